@@ -33,7 +33,8 @@ pub mod database {
 pub mod diagnosis {
     pub use crate::identity::sent_announcements::{SentAnnouncement, going_out};
     pub use crate::model::diagnosis::{
-        Diagnosis, Label, Party, Remedy, Severity, Unserved, fault_in_words, how_to_read_refusal, split_advice,
+        Diagnosis, Party, Remedy, Severity, StateLabel, UnservedChannel, describe_error, how_to_read_refusal,
+        split_advice,
     };
     pub use crate::queue::inspect::explain::{Explanation, Line, explanation};
     pub use crate::queue::inspect::trouble::problem::remedy_of;

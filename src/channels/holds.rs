@@ -4,7 +4,7 @@ use postrider_actors::ChannelName;
 use sqlx::{Connection, PgConnection};
 
 use super::{built_in, receiver_names, receivers_of};
-use crate::model::names::{ANNOUNCEMENT, EMAIL, named};
+use crate::model::names::{ANNOUNCEMENT, EMAIL, parse_channel_name};
 use crate::queue::messages::at;
 use crate::queue::{self, Filter, HeldChannel, Operator};
 use crate::receivers;
@@ -34,7 +34,7 @@ pub async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Resu
 /// The database failed, and nothing was released.
 pub async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<Vec<ChannelName>, sqlx::Error> {
     let (mut transaction, mut released) = (connection.begin().await?, Vec::new());
-    for channel in MAIL.map(named) {
+    for channel in MAIL.map(parse_channel_name) {
         if queue::release_channel(&mut transaction, &channel, by).await? {
             released.push(channel);
         }

@@ -64,7 +64,7 @@ pub fn built_in() -> Vec<ChannelPolicy> {
 /// The settings that all processes must share if they sign tokens for one issuer.
 fn signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 2] {
     let kids = keys.iter().map(|key| key.kid());
-    [SharedSetting::binding("--issuer", issuer), SharedSetting::advised("--signing-key", kids)]
+    [SharedSetting::must_match("--issuer", issuer), SharedSetting::should_match("--signing-key", kids)]
 }
 
 /// Defers a delivery for which this process lacks a setting. The wait is short at first, because another replica may have the

@@ -23,10 +23,12 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::identity::lookups;
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::model::delivery::metadata::Metadata;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
-use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES, Tables};
+use crate::model::directory::{
+    DirectoryTables, LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR,
+};
 use crate::model::event::Occurred;
 use crate::model::mutex::IgnorePoison;
 use crate::model::names;
@@ -45,16 +47,16 @@ fn mark_of_both() -> Value {
 }
 
 /// The tables that can decide about the account or group of `event`, which is recorded with a directory of the tables `own`.
-pub(super) fn tables_of(event: &Occurred<'_>, own: Tables) -> Tables {
-    if own == Tables::Host && event.is_of_reference_domain { Tables::Both } else { own }
+pub(super) fn tables_of(event: &Occurred<'_>, own: DirectoryTables) -> DirectoryTables {
+    if own == DirectoryTables::Host && event.is_from_reference_domain { DirectoryTables::Both } else { own }
 }
 
 /// Notes in `delivery` that its sender must read `tables`.
-pub(super) fn marked(delivery: NewDelivery, tables: Tables) -> Result<NewDelivery, InvalidDelivery> {
+pub(super) fn marked(delivery: NewDelivery, tables: DirectoryTables) -> Result<NewDelivery, InvalidDelivery> {
     match tables {
-        Tables::Reference => Ok(delivery),
-        Tables::Host => Ok(delivery.with_metadata(Metadata::new(&mark())?)),
-        Tables::Both => Ok(delivery.with_metadata(Metadata::new(&mark_of_both())?)),
+        DirectoryTables::Reference => Ok(delivery),
+        DirectoryTables::Host => Ok(delivery.with_metadata(Metadata::new(&mark())?)),
+        DirectoryTables::Both => Ok(delivery.with_metadata(Metadata::new(&mark_of_both())?)),
     }
 }
 
@@ -83,7 +85,7 @@ pub(super) async fn needs_host(connection: &mut PgConnection, lease: &Lease) -> 
         return Ok(false);
     }
     let channel = &lease.delivery.channel;
-    let has_host_sent = was_served_from(connection, channel, Tables::Host).await?;
+    let has_host_sent = was_served_from(connection, channel, DirectoryTables::Host).await?;
     if !has_host_sent && WARNED.locked().insert(channel.clone()) {
         tracing::warn!(%channel, "a service with its own directory records in this channel but has never sent in it, so Postrider's tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the service send in this channel");
     }
@@ -103,16 +105,16 @@ async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> 
 pub(super) async fn is_foreign<T>(
     connection: &mut PgConnection,
     lease: &Lease,
-    own: Tables,
-    in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> Boxed<'c, Result<Option<T>, sqlx::Error>>,
+    own: DirectoryTables,
+    in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<Option<T>, sqlx::Error>>,
 ) -> Result<bool, sqlx::Error> {
-    if own == Tables::Reference {
+    if own == DirectoryTables::Reference {
         return needs_host(connection, lease).await;
     }
     if lookups::has_looked() || has_mark(connection, lease, mark()).await? {
         return Ok(false);
     }
-    if !was_served_from(connection, &lease.delivery.channel, Tables::Reference).await? {
+    if !was_served_from(connection, &lease.delivery.channel, DirectoryTables::Reference).await? {
         return Ok(false);
     }
     // In SCIM, a directory with separate tables would delete an account that the reference tables still have.
@@ -130,14 +132,14 @@ pub(super) async fn is_foreign<T>(
 }
 
 /// Defers a delivery for a process that reads other tables than this one's `own`.
-pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: Tables) -> Outcome {
-    if own == Tables::Reference && reads.host_sends_in(&lease.delivery.channel) {
+pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: DirectoryTables) -> Outcome {
+    if own == DirectoryTables::Reference && reads.host_sends_in(&lease.delivery.channel) {
         reads.give_way_to_host(&lease.delivery.channel);
-        return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST), wait: SHORTEST_WAIT };
+        return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST_ERROR), wait: SHORTEST_WAIT };
     }
     let kind = match own {
-        Tables::Reference => &MISSING_DIRECTORY,
-        Tables::Host | Tables::Both => &MISSING_REFERENCE_TABLES,
+        DirectoryTables::Reference => &MISSING_DIRECTORY_ERROR,
+        DirectoryTables::Host | DirectoryTables::Both => &MISSING_REFERENCE_TABLES_ERROR,
     };
     // The wait is short at first, because the other process may only be restarting.
     Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(SHORTEST_WAIT, LONGEST_WAIT) }

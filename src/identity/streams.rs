@@ -209,7 +209,7 @@ pub(crate) async fn write_status(
     .execute(&mut *connection)
     .await?;
     if status == StreamStatus::Disabled {
-        for channel in CHANNELS.map(names::named) {
+        for channel in CHANNELS.map(names::parse_channel_name) {
             cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverDisabled).await?;
         }
     }
@@ -244,7 +244,7 @@ pub async fn remove_stream(connection: &mut PgConnection, stream: StreamId) -> R
     if sqlx::query(delete).bind(stream).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Stream));
     }
-    for channel in CHANNELS.map(names::named) {
+    for channel in CHANNELS.map(names::parse_channel_name) {
         cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverRemoved).await?;
         forget_owner(connection, &channel, &stream.to_string()).await?;
     }

@@ -1,173 +1,173 @@
 //! The causes of errors that have several. They stand beside the error in the history of attempts, so `last_error` and metrics
-//! keep its word.
+//! keep its code.
 
 /// Why there was no secure connection, or at which step a mail relay failed. The list is closed, so it holds no text from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cause {
-    Expired,
-    NotYetValid,
-    Untrusted,
-    WrongName,
+pub(crate) enum ErrorCause {
+    CertificateExpired,
+    CertificateNotYetValid,
+    CertificateUntrusted,
+    CertificateNameMismatch,
     NoCommonCipher,
     NoTls,
     NoStartTls,
     SlowGreeting,
-    SlowAnswer,
+    SlowReply,
     SessionRefused,
-    NoLogin,
+    AuthNotOffered,
     LoginRefused,
-    WantsToken,
+    TokenRequired,
     MailRefused,
     RefusesAll,
-    Unanswered,
+    NoReplyAfterData,
     ContentRefused,
     ConnectTimeout,
-    StatedRate,
+    ConfiguredRateLimit,
 }
 
-/// Each cause in the order of its declaration, with the word that is stored, and with the next step.
-const ALL: [(Cause, &str, &str); 19] = [
-    (Cause::Expired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
+/// Each cause in the order of its declaration, with the code that is stored, and with the next step.
+const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 19] = [
+    (ErrorCause::CertificateExpired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
-        Cause::NotYetValid,
+        ErrorCause::CertificateNotYetValid,
         "tls_not_yet_valid",
         "the receiver's certificate is not valid yet; check the clock of this machine",
     ),
     (
-        Cause::Untrusted,
+        ErrorCause::CertificateUntrusted,
         "tls_untrusted",
         "the receiver's certificate is not trusted; pass it or its authority to `serve` with --extra-roots, or have \
          the receiver send its whole chain; in Rust, the setting is extra_roots",
     ),
     (
-        Cause::WrongName,
+        ErrorCause::CertificateNameMismatch,
         "tls_wrong_name",
         "the receiver's certificate is for another name; correct the host in the URL, or have its owner add the name",
     ),
     (
-        Cause::NoCommonCipher,
+        ErrorCause::NoCommonCipher,
         "tls_no_common_cipher",
         "the receiver broke off the TLS handshake, most likely for lack of a common cipher; its owner must enable TLS 1.3, \
          or TLS 1.2 with ECDHE and AES-GCM or ChaCha20",
     ),
     (
-        Cause::NoTls,
+        ErrorCause::NoTls,
         "tls_plain_port",
         "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// for a relay that \
          offers STARTTLS there",
     ),
     (
-        Cause::NoStartTls,
+        ErrorCause::NoStartTls,
         "tls_no_starttls",
         "the relay does not offer STARTTLS; use its smtps:// port in --smtp-url (Settings.smtp_urls), or \
          smtp+plain:// on this machine",
     ),
     (
-        Cause::SlowGreeting,
+        ErrorCause::SlowGreeting,
         "smtp_slow_greeting",
         "the relay took the connection but did not greet in time; if it is slow, raise --send-timeout; otherwise check \
          scheme and port in --smtp-url, because an smtps:// port sends no greeting to an smtp:// client",
     ),
     (
-        Cause::SlowAnswer,
+        ErrorCause::SlowReply,
         "smtp_slow_answer",
         "the relay greeted, but was too slow with authentication or a later command; raise --send-timeout",
     ),
     (
-        Cause::SessionRefused,
+        ErrorCause::SessionRefused,
         "smtp_session",
         "the relay refuses the session, because it is busy or does not accept this machine; read the text of its refusal",
     ),
     (
-        Cause::NoLogin,
+        ErrorCause::AuthNotOffered,
         "smtp_no_login",
         "the relay offers no authentication of this kind; check scheme and port in --smtp-url, or remove the credentials there",
     ),
     (
-        Cause::LoginRefused,
+        ErrorCause::LoginRefused,
         "smtp_login",
         "the relay refuses the SMTP credentials; correct the user, password or token in --smtp-url",
     ),
     (
-        Cause::WantsToken,
+        ErrorCause::TokenRequired,
         "smtp_token",
         "the relay does not accept the password; correct it in --smtp-url, or, if passwords are switched off, use \
          an OAuth token: smtp://USER@HOST?token-file=PATH",
     ),
     (
-        Cause::MailRefused,
+        ErrorCause::MailRefused,
         "smtp_mail",
         "the relay refuses mail before it knows the recipient; the cause is not known, but the usual ones are a \
          sender that is not verified or that this SMTP user may not use, an account in a sandbox, a limit, a full disk or a \
          stopped filter",
     ),
     (
-        Cause::RefusesAll,
+        ErrorCause::RefusesAll,
         "smtp_all",
         "the relay refuses one mail after another; the cause is not known, but the usual ones are a sender that is not \
          verified, an account that is in a sandbox or paused, a limit, a stopped filter or a spam verdict",
     ),
     (
-        Cause::Unanswered,
+        ErrorCause::NoReplyAfterData,
         "smtp_unanswered",
         "the relay got the whole message and did not answer, so the next attempt may deliver the message twice",
     ),
     (
-        Cause::ContentRefused,
+        ErrorCause::ContentRefused,
         "smtp_content",
         "the relay has read the message and refuses it; the cause is not known, but the usual ones are a sender that is \
          not verified, an account that is in a sandbox or not activated, a spam verdict, or a blocked link or attachment",
     ),
     (
-        Cause::ConnectTimeout,
+        ErrorCause::ConnectTimeout,
         "smtp_connect",
         "the relay did not take the connection in time; check its host and port. Your hosting platform may block SMTP: try \
          port 587, 2525, 2465 or 2587 if your provider has it, or its HTTP API with resend://, postmark://, ses:// or \
          mailgun:// in --smtp-url",
     ),
     (
-        Cause::StatedRate,
+        ErrorCause::ConfiguredRateLimit,
         "smtp_rate",
         "mail waits for its turn at the rate that you have set; raise --smtp-per-minute or --smtp-per-second if the relay \
          allows more, and mark mail that can wait as bulk",
     ),
 ];
 
-impl Cause {
-    /// The word that is stored.
+impl ErrorCause {
+    /// The code that is stored.
     pub(crate) const fn as_str(self) -> &'static str {
-        ALL[self as usize].1
+        CODES_AND_MESSAGES[self as usize].1
     }
 
-    pub(crate) fn stored(word: &str) -> Option<Self> {
-        ALL.iter().find(|(_, stored, _)| *stored == word).map(|(cause, ..)| *cause)
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
+        CODES_AND_MESSAGES.iter().find(|(_, stored, _)| *stored == code).map(|(cause, ..)| *cause)
     }
 
     /// The cause and the next step.
-    pub(crate) const fn words(self) -> &'static str {
-        ALL[self as usize].2
+    pub(crate) const fn message(self) -> &'static str {
+        CODES_AND_MESSAGES[self as usize].2
     }
 
-    /// Like [`words`](Self::words), if the receiver is a mail relay. A relay on the same machine usually has a certificate that its
+    /// Like [`message`](Self::message), if the receiver is a mail relay. A relay on the same machine usually has a certificate that its
     /// package has made.
-    pub(crate) fn words_for_mail(self) -> String {
+    pub(crate) fn message_for_mail(self) -> String {
         match self {
-            Self::Untrusted | Self::WrongName => {
-                format!("{}. For a relay on this machine, write smtp+plain:// in the URL", self.words())
+            Self::CertificateUntrusted | Self::CertificateNameMismatch => {
+                format!("{}. For a relay on this machine, write smtp+plain:// in the URL", self.message())
             }
-            _ => self.words().to_owned(),
+            _ => self.message().to_owned(),
         }
     }
 
     /// Whether the relay knew something of the message when it failed.
-    pub(crate) fn may_be_of_one_message(self) -> bool {
+    pub(crate) fn may_be_message_specific(self) -> bool {
         matches!(
             self,
-            Self::SlowAnswer | Self::MailRefused | Self::RefusesAll | Self::Unanswered | Self::ContentRefused
+            Self::SlowReply | Self::MailRefused | Self::RefusesAll | Self::NoReplyAfterData | Self::ContentRefused
         )
     }
 
-    pub(crate) fn is_of_tls(self) -> bool {
+    pub(crate) fn is_tls(self) -> bool {
         self.as_str().starts_with("tls_")
     }
 }
@@ -177,9 +177,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cause_reads_back_from_its_word() {
-        for (cause, ..) in ALL {
-            assert_eq!(Cause::stored(cause.as_str()), Some(cause));
+    fn each_cause_reads_back_from_its_code() {
+        for (cause, ..) in CODES_AND_MESSAGES {
+            assert_eq!(ErrorCause::from_code(cause.as_str()), Some(cause));
         }
     }
 }

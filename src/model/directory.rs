@@ -2,26 +2,25 @@
 
 use postrider_actors::ErrorKind;
 
-pub(crate) const LEFT_TO_HOST: ErrorKind =
+pub(crate) const LEFT_TO_HOST_ERROR: ErrorKind =
     ErrorKind::new("left_to_host", "it waits for a running replica that reads your service's own tables");
-pub(crate) const MISSING_DIRECTORY: ErrorKind = ErrorKind::new(
+pub(crate) const MISSING_DIRECTORY_ERROR: ErrorKind = ErrorKind::new(
     "missing_directory",
     "it needs your service's own tables, and the replica reads only Postrider's; start the service that has the directory",
 );
-pub(crate) const MISSING_REFERENCE_TABLES: ErrorKind = ErrorKind::new(
+pub(crate) const MISSING_REFERENCE_TABLES_ERROR: ErrorKind = ErrorKind::new(
     "missing_reference_tables",
     "it needs Postrider's tables, and the replica reads your service's own; start `postrider serve` with this channel",
 );
 
 /// The meaning of `error`, if it is one of these kinds. A replica of an earlier release does not declare them.
-pub(crate) fn meaning(error: &str) -> Option<&'static str> {
-    let all = [LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES];
+pub(crate) fn error_meaning(error: &str) -> Option<&'static str> {
+    let all = [LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR];
     all.iter().find(|kind| kind.name() == error).map(ErrorKind::meaning)
 }
 
-/// The tables that a directory reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tables {
+pub(crate) enum DirectoryTables {
     /// Those of the schema `postrider_identity`.
     Reference,
     Host,
@@ -29,8 +28,8 @@ pub(crate) enum Tables {
     Both,
 }
 
-impl Tables {
-    pub(crate) const fn of(reads_reference_tables: bool) -> Self {
+impl DirectoryTables {
+    pub(crate) const fn new(reads_reference_tables: bool) -> Self {
         if reads_reference_tables { Self::Reference } else { Self::Host }
     }
 
@@ -47,10 +46,10 @@ impl Tables {
 /// The error of a directory's method that the host has left out.
 #[derive(thiserror::Error)]
 #[error("the host's Directory does not implement {0}")]
-pub(crate) struct NotImplemented(pub(crate) &'static str);
+pub(crate) struct NotImplementedError(pub(crate) &'static str);
 
 /// Shows the sentence, because `unwrap` and `main` print this form.
-impl std::fmt::Debug for NotImplemented {
+impl std::fmt::Debug for NotImplementedError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::fmt::Display::fmt(self, f)
     }

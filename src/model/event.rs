@@ -27,14 +27,14 @@ pub trait Event: Serialize + Send + Sync + 'static {
 pub struct Occurred<'a> {
     id: Uuid,
     kind: &'static str,
-    fact: &'a (dyn Any + Send + Sync),
+    event: &'a (dyn Any + Send + Sync),
     /// A function of the reference domain records it.
-    pub(crate) is_of_reference_domain: bool,
+    pub(crate) is_from_reference_domain: bool,
 }
 
 impl<'a> Occurred<'a> {
     pub(crate) fn new<E: Event>(id: Uuid, event: &'a E) -> Self {
-        Self { id, kind: E::KIND, fact: event, is_of_reference_domain: false }
+        Self { id, kind: E::KIND, event, is_from_reference_domain: false }
     }
 
     /// Returns the event's id in the table of events, a UUID of version 7.
@@ -55,7 +55,7 @@ impl<'a> Occurred<'a> {
 
     /// Returns the event itself if it has the type `E`.
     pub fn of<E: Event>(&self) -> Option<&'a E> {
-        self.fact.downcast_ref()
+        self.event.downcast_ref()
     }
 }
 

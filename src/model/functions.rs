@@ -4,9 +4,9 @@
 pub(crate) const REVISION: i32 = 16;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
-pub(crate) type Function = (&'static str, &'static str);
+pub(crate) type SqlFunction = (&'static str, &'static str);
 
-macro_rules! functions {
+macro_rules! sql_functions {
     ($($folder:literal: [$($name:literal,)+])+) => {
         &[$($(($name, include_str!(concat!("../../migrations/functions/", $folder, "/", $name, ".sql"))),)+)+]
     };
@@ -14,7 +14,7 @@ macro_rules! functions {
 
 /// The functions that need only the schema `postrider`: the queue's own, and those of the channels. The `expressions` come last,
 /// because PostgreSQL resolves their names when it creates them.
-pub(crate) const QUEUE: &[Function] = functions! {
+pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
     "queue": [
         "cancel_deliveries",
         "cancel_replaced",
@@ -91,7 +91,7 @@ pub(crate) const QUEUE: &[Function] = functions! {
 };
 
 /// The functions that come with the identity schema.
-pub(crate) const IDENTITY: &[Function] = functions! {
+pub(crate) const IDENTITY_FUNCTIONS: &[SqlFunction] = sql_functions! {
     "identity": [
         "erase_accounts",
         "group_id",
@@ -114,24 +114,23 @@ pub(crate) const IDENTITY: &[Function] = functions! {
     ]
 };
 
-const DELIVERIES: &[&str] = &["postrider.deliveries"];
-const ACCOUNTS: &[&str] = &["postrider.deliveries", "postrider_identity.accounts"];
+const DELIVERY_TABLES: &[&str] = &["postrider.deliveries"];
+const DELIVERY_AND_ACCOUNT_TABLES: &[&str] = &["postrider.deliveries", "postrider_identity.accounts"];
 
 /// Functions for hosts that do more than record to registered receivers. `migrate` grants each only to roles that have this
 /// privilege on these tables. Only the command `postrider erase` calls one of them.
-pub(crate) const RESTRICTED: &[(&str, &str, &[&str])] = &[
-    ("erase", "delete", ACCOUNTS),
-    ("log_out_client", "insert", DELIVERIES),
-    ("put_account", "insert", ACCOUNTS),
-    ("put_group", "insert", ACCOUNTS),
-    ("put_member", "insert", ACCOUNTS),
-    ("remove_account", "delete", ACCOUNTS),
-    ("remove_group", "delete", ACCOUNTS),
-    ("remove_member", "delete", ACCOUNTS),
-    ("results", "select", DELIVERIES),
+pub(crate) const REQUIRED_PRIVILEGES: &[(&str, &str, &[&str])] = &[
+    ("erase", "delete", DELIVERY_AND_ACCOUNT_TABLES),
+    ("log_out_client", "insert", DELIVERY_TABLES),
+    ("put_account", "insert", DELIVERY_AND_ACCOUNT_TABLES),
+    ("put_group", "insert", DELIVERY_AND_ACCOUNT_TABLES),
+    ("put_member", "insert", DELIVERY_AND_ACCOUNT_TABLES),
+    ("remove_account", "delete", DELIVERY_AND_ACCOUNT_TABLES),
+    ("remove_group", "delete", DELIVERY_AND_ACCOUNT_TABLES),
+    ("remove_member", "delete", DELIVERY_AND_ACCOUNT_TABLES),
+    ("results", "select", DELIVERY_TABLES),
 ];
 
-/// The names of all functions.
-pub(crate) fn names() -> Vec<&'static str> {
-    QUEUE.iter().chain(IDENTITY).map(|(name, _)| *name).collect()
+pub(crate) fn sql_function_names() -> Vec<&'static str> {
+    QUEUE_FUNCTIONS.iter().chain(IDENTITY_FUNCTIONS).map(|(name, _)| *name).collect()
 }

@@ -7,8 +7,8 @@ use std::num::NonZeroU32;
 pub(crate) mod of_api {
     use std::num::NonZeroU32;
 
-    pub(crate) const PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
-    pub(crate) const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    pub(crate) const DEFAULT_REQUESTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(100).unwrap();
+    pub(crate) const DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER: NonZeroU32 = NonZeroU32::new(100).unwrap();
 }
 
 /// Limits of a channel, counted over all replicas. None is set by default.
@@ -36,7 +36,7 @@ pub struct Limits {
 
 impl Limits {
     /// Whether owners take turns.
-    pub(crate) const fn in_turn(&self) -> bool {
+    pub(crate) const fn has_owner_limit(&self) -> bool {
         self.owner_in_flight.is_some() || self.owner_per_second.is_some()
     }
 }

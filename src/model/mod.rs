@@ -1,12 +1,9 @@
 //! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
 
-pub(crate) mod answer;
 pub(crate) mod boxed;
 pub(crate) mod cause;
 pub mod delivery;
 pub(crate) mod diagnosis;
-#[cfg(test)]
-pub(crate) mod dice;
 pub(crate) mod directory;
 #[doc(hidden)]
 pub mod event;
@@ -20,8 +17,11 @@ pub(crate) mod not_sent;
 pub(crate) mod outage;
 #[doc(hidden)]
 pub mod policy;
+pub(crate) mod receiver_signal;
 #[cfg(test)]
 pub(crate) mod scorecard;
+#[cfg(test)]
+pub(crate) mod seeded_rng;
 pub(crate) mod service;
 pub(crate) mod sqlstate;
 pub(crate) mod tables;

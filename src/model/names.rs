@@ -10,11 +10,12 @@ pub(crate) const SSF_POLL: &str = "ssf_poll";
 pub(crate) const SSF_PUSH: &str = "ssf_push";
 pub(crate) const WEBHOOK: &str = "webhook";
 
-pub(crate) const BUILT_IN: &[&str] = &[ANNOUNCEMENT, BACKCHANNEL_LOGOUT, EMAIL, SCIM, SSF_POLL, SSF_PUSH, WEBHOOK];
+pub(crate) const BUILT_IN_CHANNELS: &[&str] =
+    &[ANNOUNCEMENT, BACKCHANNEL_LOGOUT, EMAIL, SCIM, SSF_POLL, SSF_PUSH, WEBHOOK];
 
 /// Parses a name that is a constant in the source code.
 #[track_caller]
 #[allow(clippy::expect_used)] // a malformed constant fails at every start, and a test reads each one
-pub(crate) fn named(constant: &'static str) -> ChannelName {
+pub(crate) fn parse_channel_name(constant: &'static str) -> ChannelName {
     constant.parse().expect("a well-formed name")
 }

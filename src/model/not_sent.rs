@@ -16,7 +16,7 @@ pub(crate) const UP_TO_DATE: ErrorKind =
     ErrorKind::new("up_to_date", "nothing had changed since the destination's last update");
 
 /// The meaning of `error`, if it is one of these reasons.
-pub(crate) fn meaning(error: &str) -> Option<&'static str> {
+pub(crate) fn reason_meaning(error: &str) -> Option<&'static str> {
     let all = [VERIFICATION_ENDED, RECOVERY_ENDED, NOT_A_RECIPIENT, UP_TO_DATE];
     all.iter().find(|kind| kind.name() == error).map(ErrorKind::meaning)
 }

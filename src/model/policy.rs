@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, ChannelName, ChannelTiming, ErrorKind};
 
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 use crate::model::limits::Limits;
-use crate::model::service::{Service, SharedSetting};
+use crate::model::service::{ChannelServingState, SharedSetting};
 
 /// The built-in channels whose owners are people, for code that has only a connection. The database stores no policies.
-pub(crate) const BUILT_IN_FOR_PEOPLE: &[&str] = &[super::names::EMAIL, super::names::ANNOUNCEMENT];
+pub(crate) const MAIL_CHANNELS: &[&str] = &[super::names::EMAIL, super::names::ANNOUNCEMENT];
 
 pub(crate) const SIMPLE_CHANNEL_OWNER: &str = "provider";
 
@@ -36,10 +36,10 @@ pub struct ChannelPolicy {
     errors: &'static [ErrorKind],
     /// The kinds that a simple channel reports beside those of its host.
     built_in_errors: &'static [ErrorKind],
-    service: Service,
+    service: ChannelServingState,
     default_slots_per_sender: NonZeroUsize,
-    adapts: bool,
-    is_for_people: bool,
+    has_adaptive_limits: bool,
+    is_mail: bool,
     has_one_provider: bool,
 }
 
@@ -58,10 +58,10 @@ impl ChannelPolicy {
             timing,
             errors: &[],
             built_in_errors: &[],
-            service: Service::default(),
+            service: ChannelServingState::default(),
             default_slots_per_sender: NonZeroUsize::MIN,
-            adapts: false,
-            is_for_people: false,
+            has_adaptive_limits: false,
+            is_mail: false,
             has_one_provider: false,
         }
     }
@@ -72,7 +72,7 @@ impl ChannelPolicy {
     /// If `name` is not a [`ChannelName`]. To use a name from elsewhere, parse it and call [`ChannelPolicy::new`].
     #[track_caller]
     pub fn named(name: &'static str) -> Self {
-        Self::new(super::names::named(name))
+        Self::new(super::names::parse_channel_name(name))
     }
 
     /// Sets the maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
@@ -108,33 +108,33 @@ impl ChannelPolicy {
 
     /// Names the thing without which this process cannot send. Once a process that can has run on the database, this one
     /// claims nothing, unless it `drops` the deliveries.
-    pub(crate) fn lacking(mut self, what: &str, drops: bool) -> Self {
+    pub(crate) fn with_missing_setting(mut self, what: &str, drops: bool) -> Self {
         (self.service.lacks, self.service.drops) = (Some(what.to_owned()), drops);
         self
     }
 
     /// Tells other processes whose tables this one reads when it sends. `None` if it reads no directory.
-    pub(crate) fn reading(mut self, tables: Option<Tables>) -> Self {
-        self.service.reads_host_tables = tables == Some(Tables::Host);
+    pub(crate) fn with_directory_tables(mut self, tables: Option<DirectoryTables>) -> Self {
+        self.service.reads_host_tables = tables == Some(DirectoryTables::Host);
         self.service.has_directory = tables.is_some();
         self
     }
 
     /// Adds settings that other processes of the channel compare with theirs.
-    pub(crate) fn sharing(mut self, settings: impl IntoIterator<Item = SharedSetting>) -> Self {
+    pub(crate) fn with_shared_settings(mut self, settings: impl IntoIterator<Item = SharedSetting>) -> Self {
         self.service.settings.extend(settings);
         self
     }
 
     /// Tells the channel's SQL function what this process can send.
-    pub(crate) fn offering(mut self, offers: BTreeMap<String, Vec<String>>) -> Self {
+    pub(crate) fn with_offers(mut self, offers: BTreeMap<String, Vec<String>>) -> Self {
         self.service.offers = offers;
         self
     }
 
-    /// Says that the owners are people. Each gets her deliveries in order, and passes a backlog of others.
-    pub(crate) fn for_people(self) -> Self {
-        Self { is_for_people: true, ..self.with_one_provider() }
+    /// Marks a mail channel, whose owners are people. Each gets their deliveries in order, and passes a backlog of others.
+    pub(crate) fn for_mail(self) -> Self {
+        Self { is_mail: true, ..self.with_one_provider() }
     }
 
     /// Says that all deliveries go to the same provider, so its outage ends for all of them at once.
@@ -146,11 +146,11 @@ impl ChannelPolicy {
         self.has_one_provider
     }
 
-    pub(crate) fn is_for_people(&self) -> bool {
-        self.is_for_people
+    pub(crate) fn is_mail(&self) -> bool {
+        self.is_mail
     }
 
-    pub(crate) fn service(&self) -> &Service {
+    pub(crate) fn service(&self) -> &ChannelServingState {
         &self.service
     }
 
@@ -181,7 +181,7 @@ impl ChannelPolicy {
     /// Owners take turns, and those that fail share at most half of the slots. A receiver that fails every attempt gets
     /// one a second.
     pub fn with_adaptive_limits(self, adapts: bool) -> Self {
-        Self { adapts, ..self }
+        Self { has_adaptive_limits: adapts, ..self }
     }
 
     /// See [`ChannelPolicy::with_default_slots_per_sender`].
@@ -191,7 +191,7 @@ impl ChannelPolicy {
 
     /// See [`ChannelPolicy::with_adaptive_limits`].
     pub fn has_adaptive_limits(&self) -> bool {
-        self.adapts
+        self.has_adaptive_limits
     }
 
     /// See [`ChannelPolicy::without_sending`].
@@ -242,7 +242,7 @@ impl ChannelPolicy {
         [self.built_in_errors, self.errors].concat()
     }
 
-    pub(crate) fn renamed(self, name: &ChannelName) -> Self {
+    pub(crate) fn with_name(self, name: &ChannelName) -> Self {
         Self { name: name.clone(), ..self }
     }
 

@@ -8,18 +8,18 @@ use support::scorecard::check_table;
 
 /// The end of one message that its receiver would accept in good times.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Journey {
-    pub(crate) recorded: Duration,
-    pub(crate) expires: Duration,
-    pub(crate) arrived: Option<Duration>,
+pub(crate) struct MessageTimeline {
+    pub(crate) recorded_at: Duration,
+    pub(crate) expires_at: Duration,
+    pub(crate) arrived_at: Option<Duration>,
     /// A person waits for it.
     pub(crate) is_urgent: bool,
 }
 
-impl Journey {
+impl MessageTimeline {
     /// A lost message counts until its maximum age, so that losing it never improves a delay.
-    fn end(&self) -> Duration {
-        self.arrived.unwrap_or(self.expires)
+    fn ended_at(&self) -> Duration {
+        self.arrived_at.unwrap_or(self.expires_at)
     }
 }
 
@@ -30,31 +30,31 @@ pub(crate) struct Score {
     lost: usize,
     urgent_delays: Vec<Duration>,
     /// For each world, the time of its last arrival.
-    ends: Vec<Duration>,
+    last_arrivals: Vec<Duration>,
     tries: usize,
-    at_spare: usize,
+    tries_at_spare_relay: usize,
 }
 
 impl Score {
     /// Adds a world. `tries` and `at_spare` also count the messages that no receiver wants.
-    pub(crate) fn add(&mut self, journeys: &[Journey], tries: usize, at_spare: usize) {
-        self.messages += journeys.len();
-        self.lost += journeys.iter().filter(|journey| journey.arrived.is_none()).count();
-        let urgent = journeys.iter().filter(|journey| journey.is_urgent);
-        self.urgent_delays.extend(urgent.map(|journey| journey.end() - journey.recorded));
-        self.ends.extend(journeys.iter().filter_map(|journey| journey.arrived).max());
+    pub(crate) fn add_run(&mut self, timelines: &[MessageTimeline], tries: usize, at_spare: usize) {
+        self.messages += timelines.len();
+        self.lost += timelines.iter().filter(|timeline| timeline.arrived_at.is_none()).count();
+        let urgent = timelines.iter().filter(|timeline| timeline.is_urgent);
+        self.urgent_delays.extend(urgent.map(|timeline| timeline.ended_at() - timeline.recorded_at));
+        self.last_arrivals.extend(timelines.iter().filter_map(|timeline| timeline.arrived_at).max());
         self.tries += tries;
-        self.at_spare += at_spare;
+        self.tries_at_spare_relay += at_spare;
     }
 
-    fn cells(&self) -> [String; 6] {
+    fn format_cells(&self) -> [String; 6] {
         [
             self.lost.to_string(),
-            seconds(mean(&self.urgent_delays)),
-            seconds(self.urgent_delays.iter().max().copied()),
-            seconds(mean(&self.ends)),
+            format_seconds(mean(&self.urgent_delays)),
+            format_seconds(self.urgent_delays.iter().max().copied()),
+            format_seconds(mean(&self.last_arrivals)),
             self.tries.to_string(),
-            self.at_spare.to_string(),
+            self.tries_at_spare_relay.to_string(),
         ]
     }
 }
@@ -63,25 +63,25 @@ fn mean(times: &[Duration]) -> Option<Duration> {
     times.iter().sum::<Duration>().checked_div(times.len() as u32)
 }
 
-fn seconds(time: Option<Duration>) -> String {
+fn format_seconds(time: Option<Duration>) -> String {
     time.map_or_else(|| "-".to_owned(), |time| format!("{:.0}", time.as_secs_f64()))
 }
 
 /// One kind of world.
 #[derive(Debug, Default)]
-pub(crate) struct Row {
+pub(crate) struct ScorecardRow {
     pub(crate) world: String,
     pub(crate) ours: Score,
-    pub(crate) plain: Score,
+    pub(crate) baseline: Score,
 }
 
 /// Fails unless the scorecard has these rows under the heading.
-pub(crate) fn check_rows(heading: &str, rows: &[Row]) {
+pub(crate) fn check_rows(heading: &str, rows: &[ScorecardRow]) {
     let columns =
         ["world", "messages", "lost", "urgent, mean", "urgent, worst", "backlog gone", "tries", "at the spare"];
-    let cells = |row: &Row| {
-        let pairs = row.ours.cells().into_iter().zip(row.plain.cells());
-        let figures = pairs.map(|(ours, plain)| format!("{ours} ({plain})"));
+    let cells = |row: &ScorecardRow| {
+        let pairs = row.ours.format_cells().into_iter().zip(row.baseline.format_cells());
+        let figures = pairs.map(|(ours, baseline)| format!("{ours} ({baseline})"));
         [row.world.clone(), row.ours.messages.to_string()].into_iter().chain(figures).collect()
     };
     check_table(heading, &columns, &rows.iter().map(cells).collect::<Vec<_>>());

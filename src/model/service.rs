@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// One process's service in one channel. Other releases read it from the database.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Service {
+pub(crate) struct ChannelServingState {
     /// The operator has switched sending off.
     pub(crate) is_off: bool,
     /// The thing without which the process cannot send, and the flag that supplies it.
@@ -29,13 +29,13 @@ pub(crate) struct Service {
     pub(crate) fault: Option<String>,
 }
 
-impl Service {
+impl ChannelServingState {
     pub(crate) fn can_send(&self) -> bool {
         !self.is_off && self.lacks.is_none()
     }
 
     /// Pairs each setting with that of `other` if the two have no value in common.
-    pub(crate) fn differences<'a>(
+    pub(crate) fn conflicting_settings<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = (&'a SharedSetting, &'a SharedSetting)> {
@@ -58,11 +58,11 @@ pub(crate) struct SharedSetting {
 }
 
 impl SharedSetting {
-    pub(crate) fn binding(flag: &str, value: impl Into<String>) -> Self {
+    pub(crate) fn must_match(flag: &str, value: impl Into<String>) -> Self {
         Self { flag: flag.to_owned(), values: vec![value.into()], is_binding: true }
     }
 
-    pub(crate) fn advised(flag: &str, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
+    pub(crate) fn should_match(flag: &str, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { flag: flag.to_owned(), values: values.into_iter().map(Into::into).collect(), is_binding: false }
     }
 }

@@ -14,7 +14,7 @@ use postrider_actors::Reason;
 use super::address::PublicAddr;
 use super::named_certificates::is_about_the_issuer;
 use super::note_cause;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 
 /// Connects to the first admitted address that takes the connection. See [`dial`].
 pub(super) async fn connect(addresses: &[PublicAddr], deadline: Instant) -> Result<TcpStream, Reason> {
@@ -59,23 +59,23 @@ pub(crate) async fn handshake(
     })
 }
 
-fn fault_of(error: &rustls::Error) -> Option<Cause> {
+fn fault_of(error: &rustls::Error) -> Option<ErrorCause> {
     use CertificateError as E;
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     let fault = match error {
         rustls::Error::InvalidCertificate(fault) => fault,
         rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
-        | rustls::Error::PeerIncompatible(_) => return Some(Cause::NoCommonCipher),
-        rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => return Some(Cause::NoTls),
+        | rustls::Error::PeerIncompatible(_) => return Some(ErrorCause::NoCommonCipher),
+        rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => return Some(ErrorCause::NoTls),
         _ => return None,
     };
     match fault {
-        E::Expired | E::ExpiredContext { .. } => Some(Cause::Expired),
-        E::NotValidYet | E::NotValidYetContext { .. } => Some(Cause::NotYetValid),
-        E::NotValidForName | E::NotValidForNameContext { .. } => Some(Cause::WrongName),
+        E::Expired | E::ExpiredContext { .. } => Some(ErrorCause::CertificateExpired),
+        E::NotValidYet | E::NotValidYetContext { .. } => Some(ErrorCause::CertificateNotYetValid),
+        E::NotValidForName | E::NotValidForNameContext { .. } => Some(ErrorCause::CertificateNameMismatch),
         // An authority with the name of a trusted one, but with another key.
-        E::BadSignature => Some(Cause::Untrusted),
-        _ => is_about_the_issuer(error).then_some(Cause::Untrusted),
+        E::BadSignature => Some(ErrorCause::CertificateUntrusted),
+        _ => is_about_the_issuer(error).then_some(ErrorCause::CertificateUntrusted),
     }
 }
 

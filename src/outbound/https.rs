@@ -26,7 +26,7 @@ use super::refusal_log;
 use super::reply::Reply;
 use super::resolver::resolve;
 use super::tls::{self, TlsSetupError};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 
 /// The client's settings. The defaults suit production.
 #[derive(Debug, Clone)]
@@ -240,7 +240,7 @@ impl HttpsClient {
         deadline: Instant,
         destination: &'a Destination,
         request: Request<Full<Bytes>>,
-    ) -> Boxed<'a, Result<Reply, Reason>> {
+    ) -> BoxFuture<'a, Result<Reply, Reason>> {
         Box::pin(async move {
             let connect_deadline = deadline.min(start + self.connect_timeout);
             let resolved = timeout_at(connect_deadline, resolve(&self.names, destination, &self.policy)).await;

@@ -8,13 +8,13 @@ use std::cell::Cell;
 
 use postrider_actors::ReplyCode;
 
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 
 /// The facts about an attempt's last request.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct LastRequest {
     pub(crate) code: Option<ReplyCode>,
-    pub(crate) cause: Option<Cause>,
+    pub(crate) cause: Option<ErrorCause>,
     /// It had a connection, so a failure may be about its message.
     pub(crate) was_sent: bool,
 }
@@ -29,7 +29,7 @@ pub(crate) fn note_code(code: Option<ReplyCode>) {
 }
 
 /// Notes why the attempt failed; `None` if the cause has no name.
-pub(crate) fn note_cause(cause: Option<Cause>) {
+pub(crate) fn note_cause(cause: Option<ErrorCause>) {
     let _ = LAST.try_with(|last| last.set(LastRequest { cause, ..last.get() }));
 }
 
@@ -38,7 +38,7 @@ pub(super) fn note_sent(was_sent: bool) {
 }
 
 /// The fault that this attempt noted last.
-pub(crate) fn last_cause() -> Option<Cause> {
+pub(crate) fn last_cause() -> Option<ErrorCause> {
     LAST.try_with(|last| last.get().cause).ok().flatten()
 }
 

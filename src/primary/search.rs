@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::database_url::{DatabaseUrl, address};
 use super::provider::with_provider;
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 
 /// The time limit for connecting to a host and asking it.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,7 +114,7 @@ pub(super) async fn search(url: &DatabaseUrl, current: Option<usize>, mut tell: 
     }
 }
 
-fn probe(options: PgConnectOptions, needs_writable: bool) -> Boxed<'static, Result<(), Unfit>> {
+fn probe(options: PgConnectOptions, needs_writable: bool) -> BoxFuture<'static, Result<(), Unfit>> {
     Box::pin(async move {
         let mut connection = connect(options).await?;
         let judged = judge(&mut connection, needs_writable).await;

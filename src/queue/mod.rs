@@ -169,7 +169,7 @@ pub(crate) use self::sql::was_cancelled_by_postrider;
 use self::watch::ProblemWatch;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
-use crate::model::service::Service;
+use crate::model::service::ChannelServingState;
 use crate::primary::Primary;
 pub use crate::schema::{MigrateError, SchemaError, has_identity_schema, migration_sql, oldest_supported_server};
 #[doc(hidden)]
@@ -253,7 +253,7 @@ impl PgQueue {
                 slots: u32::try_from(slots).unwrap_or(u32::MAX),
                 are_slots_set,
                 adapts: policy.has_adaptive_limits(),
-                is_for_people: policy.is_for_people(),
+                is_for_people: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
             };
             (policy.name().clone(), scheduling)
@@ -274,7 +274,7 @@ impl PgQueue {
     /// Sets how this process serves each channel, which decides whether it claims there.
     pub(crate) fn serving(
         self,
-        services: BTreeMap<String, Service>,
+        services: BTreeMap<String, ChannelServingState>,
         declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
     ) -> Self {
         Self { membership: Arc::new(Membership::new(services, declarations)), ..self }

@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
-use crate::model::diagnosis::Flow;
+use crate::model::diagnosis::DeliveryHealth;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::inspect::trouble::Look;
 use crate::queue::inspect::trouble::problem::{Problem, ProblemState};
@@ -48,12 +48,13 @@ impl ProblemWatch {
         for channel in channels.iter().map(ChannelName::as_str).chain(look.verdicts.keys().map(String::as_str)) {
             let verdict = look.verdicts.get(channel);
             let flow = verdict.map(|verdict| verdict.flow);
-            let misses_many = verdict.is_some_and(|one| one.outcomes.misses_many() || one.outcomes.bounces_many());
+            let misses_many =
+                verdict.is_some_and(|one| one.outcomes.has_many_undelivered() || one.outcomes.has_many_bounces());
             gauges.channel(
                 channel,
-                flow == Some(Flow::Down),
-                flow == Some(Flow::Held),
-                flow == Some(Flow::Troubled) && misses_many,
+                flow == Some(DeliveryHealth::Down),
+                flow == Some(DeliveryHealth::Held),
+                flow == Some(DeliveryHealth::Degraded) && misses_many,
             );
         }
         for Problem { channel, state, error, deliveries, blocked, since, .. } in &found {

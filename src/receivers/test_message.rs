@@ -90,7 +90,7 @@ pub async fn first_attempt(
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
     let cause =
-        cause.map(|cause| if channel == names::EMAIL { cause.words_for_mail() } else { cause.words().to_owned() });
+        cause.map(|cause| if channel == names::EMAIL { cause.message_for_mail() } else { cause.message().to_owned() });
     Ok(Tested::NotAccepted { error, meaning: cause.or(meaning) })
 }
 

@@ -10,10 +10,10 @@ use super::apply::run;
 use super::installed::{installed_functions, select_installed};
 use super::script::quoted;
 use super::{IDENTITY, Part, QUEUE, ownership};
-use crate::model::functions::{Function, RESTRICTED, REVISION};
+use crate::model::functions::{REQUIRED_PRIVILEGES, REVISION, SqlFunction};
 
 /// The earlier forms of the functions whose arguments or language changed in 0.3.0.
-pub(super) const RENAMED: [Function; 3] = [
+pub(super) const RENAMED: [SqlFunction; 3] = [
     ("new_id_in_plpgsql", include_str!("../../migrations/functions/renamed/new_id_in_plpgsql.sql")),
     ("send_mail_with_17_arguments", include_str!("../../migrations/functions/renamed/send_mail_with_17_arguments.sql")),
     (
@@ -45,7 +45,7 @@ pub(super) async fn install(connection: &mut PgConnection) -> Result<(), sqlx::E
 
 /// The block of PL/pgSQL that installs the functions of the parts that the database has.
 pub(super) fn block() -> String {
-    let restricted = RESTRICTED
+    let restricted = REQUIRED_PRIVILEGES
         .iter()
         .map(|(name, privilege, tables)| format!("('{name}', '{privilege}', array['{}'])", tables.join("', '")));
     // They have only their caller's privileges, so the grant on today's function decides.

@@ -22,7 +22,7 @@ pub(crate) struct Installed {
 
 /// The statement that selects each function as [`Installed`], with its `oid` and `is_definer`.
 pub(crate) fn select_installed() -> String {
-    let names = functions::names().join("', '");
+    let names = functions::sql_function_names().join("', '");
     format!(
         "select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,

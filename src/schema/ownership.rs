@@ -19,7 +19,7 @@ static MISPLACED: LazyLock<String> = LazyLock::new(|| {
         _ => None,
     });
     let relations = created.chain([QUEUE.table, IDENTITY.table]);
-    let mut names = crate::model::functions::names();
+    let mut names = crate::model::functions::sql_function_names();
     names.extend(functions::RENAMED.map(|(name, _)| name));
     format!(
         include_str!("misplaced.sql"),

@@ -132,13 +132,13 @@ impl<M: SimpleMessage> Message for M {}
 
 mod private {
     use super::{Logout, Mail, Outbox, Refusal, SimpleMessage, Statement, WebhookEvent, simple};
-    use crate::model::boxed::Boxed;
+    use crate::model::boxed::BoxFuture;
 
     pub trait IntoStatement {
         fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal>;
 
         /// The same, but a large message is encoded on another thread.
-        fn statement_without_blocking<'a>(self, outbox: &'a Outbox) -> Boxed<'a, Result<Statement, Refusal>>
+        fn statement_without_blocking<'a>(self, outbox: &'a Outbox) -> BoxFuture<'a, Result<Statement, Refusal>>
         where
             Self: Sized + 'a,
         {
@@ -151,7 +151,7 @@ mod private {
             self.into_statement(outbox.seal_key.as_ref())
         }
 
-        fn statement_without_blocking<'a>(self, outbox: &'a Outbox) -> Boxed<'a, Result<Statement, Refusal>>
+        fn statement_without_blocking<'a>(self, outbox: &'a Outbox) -> BoxFuture<'a, Result<Statement, Refusal>>
         where
             Self: 'a,
         {

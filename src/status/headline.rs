@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{Flow, Outcomes, Severity, sentence};
+use crate::model::diagnosis::{ChannelOutcomes, DeliveryHealth, Severity, to_sentence};
 use crate::model::names;
 use crate::queue::Look;
 use crate::queue::messages::{ago, length};
@@ -29,31 +29,38 @@ impl Headline {
         for (channel, one, all) in URGENT {
             let Some(verdict) = verdicts.get(channel) else { continue };
             let (outcomes, share) = (&verdict.outcomes, share(&verdict.outcomes, scene.now));
-            let last = ago(outcomes.got_out.last_at.min(scene.now), scene.now);
+            let last = ago(outcomes.delivered.last_at.min(scene.now), scene.now);
             clauses.push(match verdict.flow {
-                Flow::Sending => (Severity::Notice, format!("the last {one} was delivered {last}; {share}")),
-                Flow::Quiet if outcomes.due() == 0 => (Severity::Notice, format!("no {one} was due in the last hour")),
-                Flow::Quiet => (
+                DeliveryHealth::Sending => (Severity::Notice, format!("the last {one} was delivered {last}; {share}")),
+                DeliveryHealth::Quiet if outcomes.due_count() == 0 => {
+                    (Severity::Notice, format!("no {one} was due in the last hour"))
+                }
+                DeliveryHealth::Quiet => (
                     Severity::Notice,
-                    format!("no {one} was delivered in the last hour; {} bounced or still waiting", outcomes.due()),
+                    format!(
+                        "no {one} was delivered in the last hour; {} bounced or still waiting",
+                        outcomes.due_count()
+                    ),
                 ),
-                Flow::Troubled if outcomes.due() == 0 => {
+                DeliveryHealth::Degraded if outcomes.due_count() == 0 => {
                     (Severity::Warning, format!("some {all} are not being delivered. The latest ones have failed"))
                 }
-                Flow::Troubled => {
+                DeliveryHealth::Degraded => {
                     (Severity::Warning, format!("some {all} are not being delivered. Delivered: {share}"))
                 }
-                Flow::Idle => (Severity::Warning, format!("no replica sends {all}")),
-                Flow::Held => (Severity::Critical, format!("{all} are not being delivered, because they are held")),
-                Flow::Down => (Severity::Critical, format!("{all} are not being delivered")),
+                DeliveryHealth::Idle => (Severity::Warning, format!("no replica sends {all}")),
+                DeliveryHealth::Held => {
+                    (Severity::Critical, format!("{all} are not being delivered, because they are held"))
+                }
+                DeliveryHealth::Down => (Severity::Critical, format!("{all} are not being delivered")),
             });
-            if outcomes.unanswered > 0 {
-                let count = outcomes.unanswered;
+            if outcomes.hanging > 0 {
+                let count = outcomes.hanging;
                 let mails = if count == 1 { "e-mail" } else { "e-mails" };
                 let clause = format!("the mail relay has not answered {count} {mails} yet; check its log and its load");
                 clauses.push((Severity::Warning, clause));
             }
-            if let (Flow::Down, Some(fault)) = (verdict.flow, &outcomes.fault_of_ended_link) {
+            if let (DeliveryHealth::Down, Some(fault)) = (verdict.flow, &outcomes.ended_link_error) {
                 clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
             }
         }
@@ -63,9 +70,9 @@ impl Headline {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }
         for (channel, verdict) in verdicts {
-            if verdict.flow == Flow::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
+            if verdict.flow == DeliveryHealth::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
                 clauses.push((Severity::Warning, format!("nothing is being delivered in the channel {channel}")));
-            } else if verdict.flow == Flow::Troubled
+            } else if verdict.flow == DeliveryHealth::Degraded
                 && verdict.has_troubled_accounts
                 && verdict.outcomes.is_widely_affected()
             {
@@ -78,13 +85,13 @@ impl Headline {
         let severity = clauses.first().map_or(Severity::Notice, |(severity, _)| *severity);
         // Good news would get the colour of the bad, and distract from it.
         clauses.retain(|(own, _)| *own != Severity::Notice || severity == Severity::Notice);
-        Self { text: clauses.iter().map(|(_, clause)| sentence(clause)).collect::<Vec<_>>().join(" "), severity }
+        Self { text: clauses.iter().map(|(_, clause)| to_sentence(clause)).collect::<Vec<_>>().join(" "), severity }
     }
 }
 
 /// Such as "212 of 214 in the last hour".
-pub(crate) fn share(outcomes: &Outcomes, now: DateTime<Utc>) -> String {
-    let period = now - outcomes.got_out.counted_since;
+pub(crate) fn share(outcomes: &ChannelOutcomes, now: DateTime<Utc>) -> String {
+    let period = now - outcomes.delivered.counted_since;
     let period = if period < TimeDelta::hours(1) { length(period) } else { "hour".to_owned() };
-    format!("{} of {} in the last {period}", outcomes.got_out.count, outcomes.due())
+    format!("{} of {} in the last {period}", outcomes.delivered.count, outcomes.due_count())
 }

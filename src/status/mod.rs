@@ -20,7 +20,7 @@ use self::nouns::Nouns;
 pub(crate) use self::nouns::role_in;
 use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
 use crate::queue::{Counted, Look, Problem, ProblemState, ReplicaTrouble};
 
@@ -87,7 +87,7 @@ pub fn status<'a>(
     connection: &'a mut PgConnection,
     channel: Option<&'a str>,
     owner: Option<&'a str>,
-) -> Boxed<'a, Result<Status, sqlx::Error>> {
+) -> BoxFuture<'a, Result<Status, sqlx::Error>> {
     Box::pin(async move {
         let look = Look::take(connection, channel, owner).await?;
         let (now, recent, mut problems) = (look.scene.now, look.scene.recent, look.merged(NAMED_OWNERS, true));

@@ -1,6 +1,6 @@
 //! The operators' words for the messages and the receivers of each channel.
 
-use crate::model::diagnosis::{Label, Party};
+use crate::model::diagnosis::{Party, StateLabel};
 use crate::model::names;
 use crate::queue::{Counted, Problem, ProblemState};
 
@@ -51,12 +51,12 @@ impl Nouns {
         let (count, [one, many]) = (problem.count(), self.message);
         let is_one = count == Counted { least: 1, more: false };
         let own = match (problem.diagnosis.label, is_one) {
-            (Label::Mismatch, _) => return String::new(),
+            (StateLabel::Mismatch, _) => return String::new(),
             _ if count.least == 0 => "Nothing is waiting.".to_owned(),
-            (Label::Bounced, true) => format!("1 {one} has bounced."),
-            (Label::Bounced, false) => format!("{count} {many} have bounced."),
-            (Label::Failed, true) => format!("1 {one} has failed."),
-            (Label::Failed, false) => format!("{count} {many} have failed."),
+            (StateLabel::Bounced, true) => format!("1 {one} has bounced."),
+            (StateLabel::Bounced, false) => format!("{count} {many} have bounced."),
+            (StateLabel::Failed, true) => format!("1 {one} has failed."),
+            (StateLabel::Failed, false) => format!("{count} {many} have failed."),
             (_, true) => format!("1 {one} is waiting."),
             (_, false) => format!("{count} {many} are waiting."),
         };

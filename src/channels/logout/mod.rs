@@ -73,7 +73,7 @@ impl BackchannelLogout {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::BACKCHANNEL_LOGOUT)
+        names::parse_channel_name(names::BACKCHANNEL_LOGOUT)
     }
 }
 
@@ -86,7 +86,7 @@ impl Channel for BackchannelLogout {
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[PROBABLY_LOGGED_OUT, WAITING_TO_SIGN])
-            .sharing(signing_settings(&self.signer.issuer, &self.signer.keys))
+            .with_shared_settings(signing_settings(&self.signer.issuer, &self.signer.keys))
     }
 
     /// One for each client that received tokens from the session and registered a logout URI.

@@ -87,7 +87,7 @@ impl Announcement {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::ANNOUNCEMENT)
+        names::parse_channel_name(names::ANNOUNCEMENT)
     }
 }
 
@@ -98,11 +98,11 @@ impl Channel for Announcement {
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
             .with_errors(ERRORS)
-            .reading(self.directory.as_ref().map(|directory| directory.tables()))
-            .for_people();
+            .with_directory_tables(self.directory.as_ref().map(|directory| directory.tables()))
+            .for_mail();
         match &self.mailer {
-            Some(mailer) => mailer.describe(policy.offering(mailer.offers()), self.links.as_ref()),
-            None => policy.lacking("a mailer", false),
+            Some(mailer) => mailer.describe(policy.with_offers(mailer.offers()), self.links.as_ref()),
+            None => policy.with_missing_setting("a mailer", false),
         }
     }
 

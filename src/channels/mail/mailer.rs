@@ -86,11 +86,11 @@ impl Mailer {
     /// Adds to the `policy` of a channel what other processes must know about this mailer.
     pub(super) fn describe(&self, policy: ChannelPolicy, links: Option<&Links>) -> ChannelPolicy {
         if self.smtp.is_none() {
-            return policy.lacking("a mail relay (--smtp-url)", self.always_drops);
+            return policy.with_missing_setting("a mail relay (--smtp-url)", self.always_drops);
         }
-        let links = links.map(|links| SharedSetting::advised("--link-key", links.keys.fingerprints()));
-        let seals = SharedSetting::advised("--seal-key", self.seal_keys.iter().map(SealKey::id));
-        policy.sharing(links.into_iter().chain((!self.seal_keys.is_empty()).then_some(seals)))
+        let links = links.map(|links| SharedSetting::should_match("--link-key", links.keys.fingerprints()));
+        let seals = SharedSetting::should_match("--seal-key", self.seal_keys.iter().map(SealKey::id));
+        policy.with_shared_settings(links.into_iter().chain((!self.seal_keys.is_empty()).then_some(seals)))
     }
 
     /// The senders' domains and the operator's templates, as `postrider.check_mail_offered` reads them.

@@ -15,8 +15,8 @@ use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use super::synchronise::SynchronisationRequested;
 use crate::identity::directory::ids::DestinationId;
-use crate::model::delivery::json_text;
-use crate::model::directory::Tables;
+use crate::model::delivery::to_storable_json;
+use crate::model::directory::DirectoryTables;
 use crate::model::event::{Event, RecordError};
 use crate::model::names;
 use crate::queue::Effect;
@@ -31,7 +31,7 @@ pub(super) async fn refresh_groups(
     subject: Subject,
     doubted: &[&str],
     lost: &[String],
-    tables: Tables,
+    tables: DirectoryTables,
 ) -> Result<Option<Effect>, sqlx::Error> {
     let select = match subject {
         Subject::User(_) => {
@@ -74,7 +74,7 @@ async fn request(
     connection: &mut PgConnection,
     id: DestinationId,
     mut subjects: Vec<Subject>,
-    tables: Tables,
+    tables: DirectoryTables,
 ) -> Result<(), sqlx::Error> {
     let waiting: Vec<Uuid> = sqlx::query_scalar(
         "select d.subject::uuid from postrider.deliveries d
@@ -98,8 +98,8 @@ async fn request(
         error => sqlx::Error::Encode(Box::new(error)),
     };
     let event = SynchronisationRequested { destination: id, subjects };
-    let payload = json_text("event", &event).map_err(|error| unfit(error.into()))?;
-    let channel = names::named(names::SCIM);
+    let payload = to_storable_json("event", &event).map_err(|error| unfit(error.into()))?;
+    let channel = names::parse_channel_name(names::SCIM);
     let deliveries = new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(unfit)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
     let event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };

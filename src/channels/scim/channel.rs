@@ -23,7 +23,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::identity::lookups::has_account;
 use crate::keys::secrets::Secrets;
 use crate::model::delivery::NewDelivery;
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::limits::Limits;
@@ -82,7 +82,7 @@ impl Scim {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::SCIM)
+        names::parse_channel_name(names::SCIM)
     }
 }
 
@@ -94,7 +94,7 @@ impl Channel for Scim {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .reading(self.sending.is_some().then(|| self.directory.tables()));
+            .with_directory_tables(self.sending.is_some().then(|| self.directory.tables()));
         policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERRORS)
     }
 
@@ -126,11 +126,11 @@ impl Channel for Scim {
         let mut tables = tables_of(event, self.directory.tables());
         // `account_changed` reads no table, so a host can call it for an account of its own.
         if let Some(AccountChanged { account }) = event.of().copied()
-            && tables == Tables::Both
+            && tables == DirectoryTables::Both
             && !destinations.is_empty()
             && !has_account(connection, account).await?
         {
-            tables = Tables::Host;
+            tables = DirectoryTables::Host;
         }
         new_deliveries(connection, &destinations, &subjects, tables).await
     }

@@ -2,7 +2,7 @@
 
 use postrider_actors::ErrorKind;
 
-use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES};
+use crate::model::directory::{LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR};
 use crate::model::not_sent::UP_TO_DATE;
 
 pub(super) const WAITING_FOR_MEMBERS: ErrorKind =
@@ -28,7 +28,7 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     ANSWER_TOO_LARGE,
     UNCONFIRMED_DELETION,
     UP_TO_DATE,
-    LEFT_TO_HOST,
-    MISSING_DIRECTORY,
-    MISSING_REFERENCE_TABLES,
+    LEFT_TO_HOST_ERROR,
+    MISSING_DIRECTORY_ERROR,
+    MISSING_REFERENCE_TABLES_ERROR,
 ];

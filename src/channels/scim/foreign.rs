@@ -12,7 +12,7 @@ use crate::channels::origin::{is_foreign, marked_among, needs_host};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 use crate::queue::Reads;
 
 /// Whether another process must send the delivery. `is_wanted` says that `directory` has `subject` for this destination.
@@ -38,13 +38,13 @@ pub(super) async fn needs_other_tables(
     }
     let is_in_reference = match subject {
         Subject::User(account) => {
-            is_foreign(connection, lease, Tables::Host, move |connection| {
+            is_foreign(connection, lease, DirectoryTables::Host, move |connection| {
                 ReferenceDirectory.user(connection, destination, account)
             })
             .await?
         }
         Subject::Group(group) => {
-            is_foreign(connection, lease, Tables::Host, move |connection| {
+            is_foreign(connection, lease, DirectoryTables::Host, move |connection| {
                 ReferenceDirectory.group(connection, destination, group)
             })
             .await?

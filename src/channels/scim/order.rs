@@ -9,7 +9,7 @@ use super::destinations::ScimDestination;
 use super::subject::Subject;
 use crate::channels::origin::marked;
 use crate::model::delivery::NewDelivery;
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 use crate::model::event::RecordError;
 use crate::model::names;
 use crate::queue::pooler::statement;
@@ -37,7 +37,7 @@ pub(crate) async fn new_deliveries(
     connection: &mut PgConnection,
     destinations: &[ScimDestination],
     subjects: &[Subject],
-    tables: Tables,
+    tables: DirectoryTables,
 ) -> Result<Vec<NewDelivery>, RecordError> {
     let shared = in_shared_keys(connection, destinations, subjects).await?;
     let mut deliveries = Vec::with_capacity(destinations.len() * subjects.len());

@@ -449,7 +449,7 @@ impl Provisioner<'_> {
             return Ok(false);
         }
         let subjects: Vec<String> = subjects.iter().map(Uuid::to_string).collect();
-        let (channel, owner) = (names::named(names::SCIM), self.destination.id.to_string());
+        let (channel, owner) = (names::parse_channel_name(names::SCIM), self.destination.id.to_string());
         self.reads
             .run(async |connection| under_way(connection, &channel, &owner, &subjects).await)
             .await

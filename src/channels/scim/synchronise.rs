@@ -108,7 +108,7 @@ pub(super) async fn synchronise_others(
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
     super::require_visible(connection).await?;
-    let channel = names::named(names::SCIM);
+    let channel = names::parse_channel_name(names::SCIM);
     let mut before = unfinished_of_owner(connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {
         // These may have changed since, and their deliveries will be cancelled.

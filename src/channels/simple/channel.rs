@@ -16,7 +16,7 @@ use super::payload::{Payload, mismatch};
 use crate::channels::{left_for_newer, until_set};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::keys::seal_key::{SealKey, Unopened};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::{Occurred, RecordError};
 use crate::model::mutex::IgnorePoison;
@@ -40,7 +40,7 @@ const UNREADABLE_MESSAGE: ErrorKind = ErrorKind::new(
 const ERRORS: &[ErrorKind] = &[MISSING_SEAL_KEY, BROKEN_SEAL, UNREADABLE_MESSAGE, UNSENDABLE_REQUEST];
 
 /// The host's function.
-pub(crate) type SendMessage<M> = Arc<dyn Fn(M, Attempt) -> Boxed<'static, Outcome> + Send + Sync>;
+pub(crate) type SendMessage<M> = Arc<dyn Fn(M, Attempt) -> BoxFuture<'static, Outcome> + Send + Sync>;
 
 pub(crate) struct SimpleChannel {
     policy: ChannelPolicy,
@@ -56,9 +56,10 @@ impl SimpleChannel {
     ) -> Result<Self, String> {
         let name = channel_of::<M>()?;
         let default = ChannelPolicy::new(name.clone()).with_default_slots_per_sender(SLOTS_PER_SENDER);
-        let mut policy = M::policy(default).renamed(&name).with_built_in_errors(ERRORS).with_one_provider();
+        let mut policy = M::policy(default).with_name(&name).with_built_in_errors(ERRORS).with_one_provider();
         if !keys.is_empty() {
-            policy = policy.sharing([SharedSetting::advised("--seal-key", keys.iter().map(SealKey::id))]);
+            policy =
+                policy.with_shared_settings([SharedSetting::should_match("--seal-key", keys.iter().map(SealKey::id))]);
         }
         let transport = Arc::new(SimpleTransport { send, client, keys, logged_keys: Mutex::default() });
         Ok(Self { policy, transport })

@@ -252,7 +252,7 @@ impl Parts {
         if said.is_empty() {
             return Ok(());
         }
-        let (channel, owner) = (names::named(names::SSF_POLL), stream.to_string());
+        let (channel, owner) = (names::parse_channel_name(names::SSF_POLL), stream.to_string());
         let settling = async {
             let mut connection = self.pool.acquire().await?;
             fetch::settle_and_list_failed(&mut connection, &channel, &owner, &said).await
@@ -285,7 +285,7 @@ impl Parts {
         let owner = stream.id.to_string();
         let reading = async {
             let mut connection = self.pool.acquire().await?;
-            fetch::waiting(&mut connection, &names::named(names::SSF_POLL), &owner, which, most + 1).await
+            fetch::waiting(&mut connection, &names::parse_channel_name(names::SSF_POLL), &owner, which, most + 1).await
         };
         let mut waiting = in_time(reading).await?;
         let mut handed = Handed { more_available: waiting.len() > most as usize, ..Handed::default() };

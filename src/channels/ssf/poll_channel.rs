@@ -47,7 +47,7 @@ impl SsfPoll {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::SSF_POLL)
+        names::parse_channel_name(names::SSF_POLL)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::keys::secrets::refused::RefusedSecrets;
 use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
 use crate::model::delivery::NewDelivery;
-use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES};
+use crate::model::directory::{LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 use crate::model::limits::Limits;
@@ -104,7 +104,7 @@ impl SsfPush {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::SSF_PUSH)
+        names::parse_channel_name(names::SSF_PUSH)
     }
 }
 
@@ -116,9 +116,17 @@ impl Channel for SsfPush {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .reading(self.sending.is_some().then(|| self.directory.tables()))
-            .with_errors(&[EARLIER_EVENT, LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES, WAITING_TO_SIGN])
-            .sharing(self.sending.iter().flat_map(|sending| signing_settings(&sending.issuer, &sending.keys)))
+            .with_directory_tables(self.sending.is_some().then(|| self.directory.tables()))
+            .with_errors(&[
+                EARLIER_EVENT,
+                LEFT_TO_HOST_ERROR,
+                MISSING_DIRECTORY_ERROR,
+                MISSING_REFERENCE_TABLES_ERROR,
+                WAITING_TO_SIGN,
+            ])
+            .with_shared_settings(
+                self.sending.iter().flat_map(|sending| signing_settings(&sending.issuer, &sending.keys)),
+            )
     }
 
     /// One for each stream whose receiver asked for the event and has its tokens pushed.

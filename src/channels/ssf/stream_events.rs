@@ -94,7 +94,7 @@ pub(crate) async fn is_preceded(
 
 /// Makes deliveries of the stream `owner` due that were deferred for one of `reasons`.
 pub(crate) async fn wake(connection: &mut PgConnection, owner: &str, reasons: &[Reason]) -> Result<(), sqlx::Error> {
-    make_deferred_due(connection, &names::named(names::SSF_PUSH), owner, reasons, ROWS).await
+    make_deferred_due(connection, &names::parse_channel_name(names::SSF_PUSH), owner, reasons, ROWS).await
 }
 
 /// Wakes them when the outcome is recorded.

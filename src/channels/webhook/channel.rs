@@ -13,11 +13,11 @@ use tokio::time::{Instant, timeout};
 use super::credentials::Unopened;
 use crate::channels::webhook::{Failures, Target, Targets, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
-use crate::model::answer::WEBHOOK_KEY;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::{Occurred, RecordError};
 use crate::model::limits::Limits;
 use crate::model::names;
+use crate::model::receiver_signal::WEBHOOK_KEY_ERROR;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, unreadable};
@@ -80,7 +80,7 @@ impl Webhook {
 
     /// The name of the channel.
     pub fn channel_name() -> ChannelName {
-        names::named(names::WEBHOOK)
+        names::parse_channel_name(names::WEBHOOK)
     }
 }
 
@@ -92,8 +92,8 @@ impl Channel for Webhook {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .with_errors(&[WEBHOOK_KEY])
-            .sharing([self.sending.key.setting()])
+            .with_errors(&[WEBHOOK_KEY_ERROR])
+            .with_shared_settings([self.sending.key.setting()])
     }
 
     /// None: an event of another channel is no webhook.
@@ -137,7 +137,7 @@ impl WebhookTransport {
             Ok(Some(target)) => {
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
                 let Ok(headers) = self.sending.headers(lease, &target) else {
-                    return Outcome::retry(Reason::declared(&WEBHOOK_KEY)).into();
+                    return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
                 };
                 // The sender's limit began before the read. If it ended the attempt, a silent endpoint would never be held.
                 let time = time.saturating_sub(began.elapsed() + BEFORE_THE_SENDER);

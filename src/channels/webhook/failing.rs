@@ -9,8 +9,8 @@ use sqlx::PgConnection;
 use super::channel::GONE;
 use super::shared_effect::SharedEffect;
 use super::{EndpointId, Target, Targets};
-use crate::model::answer::Answer;
 use crate::model::names;
+use crate::model::receiver_signal::ReceiverSignal;
 use crate::queue::{Effect, HoldKind, Operator, hold_all};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
@@ -69,13 +69,13 @@ impl Failures {
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
-        match Answer::of_outcome(outcome, true) {
+        match ReceiverSignal::from_outcome(outcome, true) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
-            Answer::Accepted if failing_for.is_some() => {
+            ReceiverSignal::Accepted if failing_for.is_some() => {
                 targets.forget(id);
                 return Some(self.changes.add(Change { endpoint: id, is_failing: false }));
             }
-            Answer::Accepted | Answer::NotAsked => return None,
+            ReceiverSignal::Accepted | ReceiverSignal::NotContacted => return None,
             _ => {}
         }
         let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == GONE);
@@ -194,7 +194,7 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
     if endpoints.is_empty() {
         return Ok(());
     }
-    let channel = names::named(names::WEBHOOK);
+    let channel = names::parse_channel_name(names::WEBHOOK);
     let held = hold_all(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::named(POSTRIDER)).await?;
     if held.is_empty() {
         return Ok(());

@@ -61,7 +61,7 @@ impl WebhookKey {
     }
 
     pub(super) fn setting(&self) -> SharedSetting {
-        SharedSetting { values: self.all().map(name).collect(), ..SharedSetting::binding(FLAG, "") }
+        SharedSetting { values: self.all().map(name).collect(), ..SharedSetting::must_match(FLAG, "") }
     }
 
     /// The secret that each key derives, in the keys' order.

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex};
 
 use sqlx::PgConnection;
 
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::Effect;
 
 /// Gets all items of a batch, once for each recording that has one of the batch's outcomes.
-type Apply<T> = for<'c> fn(&'c mut PgConnection, Vec<T>) -> Boxed<'c, Result<(), sqlx::Error>>;
+type Apply<T> = for<'c> fn(&'c mut PgConnection, Vec<T>) -> BoxFuture<'c, Result<(), sqlx::Error>>;
 
 pub(super) struct SharedEffect<T> {
     most_items: usize,

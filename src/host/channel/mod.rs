@@ -159,7 +159,7 @@ impl Channels {
     pub fn with_policies(&self, change: impl Fn(ChannelPolicy) -> ChannelPolicy) -> Self {
         let changed = self.0.iter().map(|Registered { channel, policy }| Registered {
             channel: Arc::clone(channel),
-            policy: change(policy.clone()).renamed(policy.name()),
+            policy: change(policy.clone()).with_name(policy.name()),
         });
         Self(changed.collect())
     }

@@ -9,7 +9,7 @@ use sqlx::{Connection, PgPool};
 
 use super::{SetupError, Subsystem, SubsystemConfig};
 use crate::host::channel::{Channel, Channels};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::primary::Primary;
 use crate::queue::pooler::{SessionError, connect_to_session};
 use crate::queue::{MigrateError, migrate, migrate_without_identity};
@@ -150,7 +150,7 @@ impl SubsystemBuilder {
         self.start_boxed().await
     }
 
-    fn start_boxed(self) -> Boxed<'static, Result<Subsystem, BuildError>> {
+    fn start_boxed(self) -> BoxFuture<'static, Result<Subsystem, BuildError>> {
         Box::pin(async move {
             let channels = Channels::new(self.channels).map_err(SetupError::from)?;
             self.config.prove(&channels)?;

@@ -52,7 +52,7 @@ impl std::fmt::Debug for MailNotSent {
 pub async fn all_mail_sent(subsystem: &Subsystem) -> Result<(), MailNotSent> {
     let channels = [names::EMAIL, names::ANNOUNCEMENT];
     // A host's commit may have sent no wake-up.
-    channels.iter().for_each(|channel| subsystem.engine.hint(&names::named(channel)));
+    channels.iter().for_each(|channel| subsystem.engine.hint(&names::parse_channel_name(channel)));
     let mut state = "the database does not answer".to_owned();
     let polling = async {
         while !subsystem.engine.has_ended() {

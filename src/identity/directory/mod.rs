@@ -23,7 +23,7 @@ pub use self::provisioning::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser
 pub use self::streams::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 pub use self::token_digest::TokenDigest;
 use crate::identity::directory::ids::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId};
-use crate::model::directory::{NotImplemented, Tables};
+use crate::model::directory::{DirectoryTables, NotImplementedError};
 
 /// The host's own tables, as channels read them.
 ///
@@ -188,11 +188,11 @@ pub trait Directory: Send + Sync + 'static {
 }
 
 fn not_served(method: &'static str) -> sqlx::Error {
-    sqlx::Error::Configuration(Box::new(NotImplemented(method)))
+    sqlx::Error::Configuration(Box::new(NotImplementedError(method)))
 }
 
 impl dyn Directory {
-    pub(crate) fn tables(&self) -> Tables {
-        Tables::of(self.reads_reference_tables())
+    pub(crate) fn tables(&self) -> DirectoryTables {
+        DirectoryTables::new(self.reads_reference_tables())
     }
 }

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 
 /// An e-mail address of an account.
 #[derive(Clone, PartialEq, Eq)]
@@ -137,7 +137,7 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
 }
 
 impl dyn ProvisioningDirectory {
-    pub(crate) fn tables(&self) -> Tables {
-        Tables::of(self.reads_reference_tables())
+    pub(crate) fn tables(&self) -> DirectoryTables {
+        DirectoryTables::new(self.reads_reference_tables())
     }
 }

@@ -7,7 +7,7 @@ use crate::identity::directory::ids::{AccountId, StreamId};
 use crate::identity::directory::signals::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use crate::keys::secrets::SecretRef;
 use crate::keys::signing::SigningAlgorithm;
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 
 /// How a stream's tokens reach its receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,7 +102,7 @@ pub trait StreamDirectory: Send + Sync + 'static {
 }
 
 impl dyn StreamDirectory {
-    pub(crate) fn tables(&self) -> Tables {
-        Tables::of(self.reads_reference_tables())
+    pub(crate) fn tables(&self) -> DirectoryTables {
+        DirectoryTables::new(self.reads_reference_tables())
     }
 }

@@ -3,12 +3,12 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::delivery::{InvalidDelivery, category, json_text};
+use crate::model::delivery::{InvalidDelivery, json_error_category, to_storable_json};
 
 /// The largest metadata, as JSON text: 4 KiB.
 pub const MAX_METADATA_BYTES: usize = 4096;
 
-const FIELD: &str = "metadata";
+const FIELD_NAME: &str = "metadata";
 
 /// A small JSON object with data of the host, for example a ticket, a region or the receiver's id for the message.
 /// Operators see it, so it must not contain a secret. The queue never uses it.
@@ -29,15 +29,16 @@ impl Metadata {
     /// # Errors
     /// The value is not an object, is over 4 KiB, has more than 127 levels or contains a NUL.
     pub fn new(object: &impl Serialize) -> Result<Self, InvalidDelivery> {
-        let text = json_text(FIELD, object)?;
+        let text = to_storable_json(FIELD_NAME, object)?;
         if !text.starts_with('{') {
-            return Err(InvalidDelivery::NotAnObject { field: FIELD });
+            return Err(InvalidDelivery::NotAnObject { field: FIELD_NAME });
         }
         if text.len() > MAX_METADATA_BYTES {
-            return Err(InvalidDelivery::TooLong { field: FIELD, got: text.len(), limit: MAX_METADATA_BYTES });
+            return Err(InvalidDelivery::TooLong { field: FIELD_NAME, got: text.len(), limit: MAX_METADATA_BYTES });
         }
         // Lists of deliveries parse it again.
-        serde_json::from_str::<Value>(&text).map_err(|error| InvalidDelivery::PayloadNotJson(category(&error)))?;
+        serde_json::from_str::<Value>(&text)
+            .map_err(|error| InvalidDelivery::PayloadNotJson(json_error_category(&error)))?;
         Ok(Self(text))
     }
 

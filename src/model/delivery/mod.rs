@@ -59,7 +59,7 @@ pub enum InvalidDelivery {
         field: &'static str,
     },
     /// A text is too long, or the field `delay` reaches the maximum age.
-    #[error("{}", too_long(.field, *.got, *.limit))]
+    #[error("{}", format_too_long(.field, *.got, *.limit))]
     TooLong {
         /// The name of the field.
         field: &'static str,
@@ -70,19 +70,19 @@ pub enum InvalidDelivery {
     },
 }
 
-const DELAY: &str = "delay";
+const DELAY_FIELD_NAME: &str = "delay";
 
 impl InvalidDelivery {
     /// Hosts may match all variants, so this case cannot have one of its own.
-    pub(crate) fn too_late(delay: Duration, max_age: Duration) -> Self {
+    pub(crate) fn delay_reaches_max_age(delay: Duration, max_age: Duration) -> Self {
         let [got, limit] = [delay, max_age].map(|time| usize::try_from(time.as_secs()).unwrap_or(usize::MAX));
-        Self::TooLong { field: DELAY, got, limit }
+        Self::TooLong { field: DELAY_FIELD_NAME, got, limit }
     }
 }
 
-fn too_long(field: &str, got: usize, limit: usize) -> String {
+fn format_too_long(field: &str, got: usize, limit: usize) -> String {
     match field {
-        DELAY => format!(
+        DELAY_FIELD_NAME => format!(
             "the delay of {got} s reaches the maximum age of {limit} s, so the delivery would never be sent; record it later, or \
              raise the maximum age"
         ),
@@ -140,7 +140,7 @@ impl NewDelivery {
             dedup_key: None,
             metadata: None,
             traceparent: None,
-            payload: json_text("payload", payload)?,
+            payload: to_storable_json("payload", payload)?,
         };
         check_text("owner", &delivery.owner, MAX_KEY_BYTES)?;
         check_text("destination", &delivery.destination, MAX_DESTINATION_BYTES)?;
@@ -166,7 +166,7 @@ impl NewDelivery {
         let key = key.into();
         check_text("ordering key", &key, MAX_KEY_BYTES)?;
         self.ordering_key = Some(key);
-        self.check_keys()
+        self.check_key_conflict()
     }
 
     /// Records the delivery only if no delivery with this key is pending in its channel.
@@ -185,10 +185,10 @@ impl NewDelivery {
         let key = key.into();
         check_text("dedup key", &key, MAX_KEY_BYTES)?;
         self.dedup_key = Some(key);
-        self.check_keys()
+        self.check_key_conflict()
     }
 
-    fn check_keys(self) -> Result<Self, InvalidDelivery> {
+    fn check_key_conflict(self) -> Result<Self, InvalidDelivery> {
         let both = self.ordering_key.is_some() && self.dedup_key.is_some();
         if both { Err(InvalidDelivery::OrderedAndDeduplicated) } else { Ok(self) }
     }
@@ -228,8 +228,9 @@ impl NewDelivery {
 }
 
 /// Writes a value as JSON text that PostgreSQL can store.
-pub(crate) fn json_text(field: &'static str, value: &impl Serialize) -> Result<String, InvalidDelivery> {
-    let text = serde_json::to_string(value).map_err(|error| InvalidDelivery::PayloadNotJson(category(&error)))?;
+pub(crate) fn to_storable_json(field: &'static str, value: &impl Serialize) -> Result<String, InvalidDelivery> {
+    let text =
+        serde_json::to_string(value).map_err(|error| InvalidDelivery::PayloadNotJson(json_error_category(&error)))?;
     if text.len() > MAX_PAYLOAD_BYTES {
         return Err(InvalidDelivery::PayloadTooLarge { got: text.len(), limit: MAX_PAYLOAD_BYTES });
     }
@@ -239,7 +240,7 @@ pub(crate) fn json_text(field: &'static str, value: &impl Serialize) -> Result<S
     Ok(text)
 }
 
-fn category(error: &serde_json::Error) -> &'static str {
+fn json_error_category(error: &serde_json::Error) -> &'static str {
     match error.classify() {
         serde_json::error::Category::Io => "io",
         serde_json::error::Category::Syntax => "syntax",

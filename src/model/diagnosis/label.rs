@@ -5,7 +5,7 @@ use serde::{Serialize, Serializer};
 /// The state of a delivery in one or two words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs)]
-pub enum Label {
+pub enum StateLabel {
     Succeeded,
     NotSent,
     Cancelled,
@@ -26,7 +26,7 @@ pub enum Label {
     Mismatch,
 }
 
-impl Label {
+impl StateLabel {
     /// The text for people and for JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -52,7 +52,7 @@ impl Label {
     }
 }
 
-impl Serialize for Label {
+impl Serialize for StateLabel {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.as_str())
     }

@@ -1,28 +1,28 @@
 //! Gives the reason why a delivery waits or has ended, the party that has the problem, and the next step.
 //!
-//! The queue reads facts. `rule.rs` makes a [`Situation`] of them, this file gives it its words, and `flow.rs` judges a channel.
+//! The queue reads facts. `rule.rs` makes a [`DeliverySituation`] of them, this file describes it, and `health.rs` judges a channel.
 //! The admin page, the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.
 
+mod attempt_error;
 mod evidence;
-mod faults;
-mod flow;
+mod health;
 mod label;
 mod rule;
 mod serving;
 
 use serde::Serialize;
 
-pub(crate) use self::evidence::judge;
-pub(crate) use self::faults::{Fault, ORDINARY_DEFERRALS};
-pub use self::faults::{error_in_words, fault_in_words, how_to_read_refusal, split_advice};
-pub(crate) use self::flow::{Flow, Outcomes, Successes};
-pub use self::label::Label;
-pub(crate) use self::rule::{DeliveryState, Facts, Finding, Restraint};
-pub(crate) use self::serving::{CANNOT_SEND, SEND_OFF, UnservedCause};
-pub use self::serving::{Unserved, how_to_send, how_to_serve};
+pub(crate) use self::attempt_error::{AttemptError, ROUTINE_DEFERRAL_REASONS};
+pub use self::attempt_error::{describe_error, error_in_words, how_to_read_refusal, split_advice};
+pub(crate) use self::evidence::assess_channel_health;
+pub(crate) use self::health::{ChannelOutcomes, DeliveryHealth, RecentSuccesses};
+pub use self::label::StateLabel;
+pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, OwnerRestrictions};
+pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause};
+pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
 use super::hold::HoldKind;
 use super::names;
-pub(crate) use super::names::BUILT_IN;
+pub(crate) use super::names::BUILT_IN_CHANNELS;
 
 /// A backlog in this channel needs no operator. The diagnosis and the audit must agree on that.
 pub(crate) const BULK_CHANNEL: &str = names::ANNOUNCEMENT;
@@ -51,7 +51,7 @@ pub enum Party {
 
 impl Party {
     /// The party at the other end of `channel`.
-    pub(crate) fn far_end(channel: &str) -> Self {
+    pub(crate) fn peer_of(channel: &str) -> Self {
         match channel {
             names::EMAIL | names::ANNOUNCEMENT => Self::Relay,
             names::WEBHOOK => Self::Customer,
@@ -74,7 +74,7 @@ pub enum Severity {
     Notice,
 }
 
-/// The act of an operator that helps once the cause is gone.
+/// The action of an operator that helps once the cause is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Remedy {
@@ -92,7 +92,7 @@ pub enum Remedy {
 
 /// The reason why a retry of a failed delivery is of no use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Obsolete {
+pub(crate) enum ObsoleteReason {
     /// A retry of many leaves it out, unless the operator insists.
     PastOwnMaxAge,
     Erased,
@@ -100,54 +100,54 @@ pub(crate) enum Obsolete {
 
 /// The facts about a delivery, or about a group of deliveries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Situation {
+pub(crate) enum DeliverySituation {
     Delivered,
     /// It succeeded without a send.
-    NotNeeded(Fault),
+    NotNeeded(AttemptError),
     /// By Postrider for this reason, or else by an operator.
-    Cancelled(Option<Fault>),
+    Cancelled(Option<AttemptError>),
     /// A test message had this fault, and was cancelled so that it does not arrive hours later.
-    TestFailed(Fault),
+    TestFailed(AttemptError),
     /// It was cancelled after this fault. That includes tests of endpoints and streams, which look like any other message.
-    CancelledAfter(Fault),
-    Failed(Fault),
-    UnderWay,
+    CancelledAfter(AttemptError),
+    Failed(AttemptError),
+    InFlight,
     Delayed,
     Due,
-    /// It waits behind a delivery of its ordering key that is not in trouble.
+    /// It waits behind a delivery of its ordering key that has no problem.
     Behind,
-    /// The channel has put it off, as it ordinarily does.
-    Deferred(Fault),
-    Retrying(Fault),
+    /// The channel has deferred it, as it ordinarily does.
+    Deferred(AttemptError),
+    Retrying(AttemptError),
     /// It waits behind a delivery of its ordering key that has this fault.
     Blocked {
-        fault: Fault,
+        fault: AttemptError,
         has_failed: bool,
     },
-    /// `last` is the fault that led to an automatic hold.
+    /// `last_error` led to an automatic hold.
     Held {
         kind: HoldKind,
         by: Option<String>,
         is_whole_channel: bool,
-        last: Option<Fault>,
+        last_error: Option<AttemptError>,
     },
-    Late(Obstacle),
+    Late(DelayCause),
     /// Two replicas differ in the setting that the text names.
-    Disagreeing(String),
+    SettingMismatch(String),
 }
 
 /// The reason why a due delivery gets no attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Obstacle {
+pub(crate) enum DelayCause {
     /// No replica sends in the channel, for this reason.
-    Unserved(Unserved),
+    Unserved(UnservedChannel),
     /// The channel's actors are down in every replica.
-    Actors,
+    ActorsDown,
     /// Other deliveries to its receiver fail, so the receiver gets few.
-    Failing(Option<Fault>),
-    AskedToWait,
+    ReceiverFailing(Option<AttemptError>),
+    RetryAfter,
     /// An operator or a customer has set a rate.
-    Rate,
+    RateLimit,
     /// None of these: the channel is working through its backlog.
     Backlog,
 }
@@ -157,9 +157,9 @@ pub(crate) enum Obstacle {
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct Diagnosis {
-    /// One or two words, such as `retrying` or `held`.
+    /// One or two words, such as `retrying` or `diagnose_hold`.
     #[cfg_attr(feature = "http", schema(value_type = String))]
-    pub label: Label,
+    pub label: StateLabel,
     /// The reason, such as "The mail relay refuses the SMTP credentials (535)."
     pub sentence: String,
     /// The party that has the problem.
@@ -185,16 +185,16 @@ pub struct Diagnosis {
     #[serde(skip)]
     remedy_note: Option<&'static str>,
     #[serde(skip)]
-    pub(crate) obsolete: Option<Obsolete>,
+    pub(crate) obsolete: Option<ObsoleteReason>,
 }
 
 impl Diagnosis {
-    fn new(label: Label, clause: impl Into<String>) -> Self {
+    fn new(label: StateLabel, clause: impl Into<String>) -> Self {
         let cause = clause.into();
         let (party, severity) = (Party::Nobody, Severity::Notice);
         Self {
             label,
-            sentence: sentence(&cause),
+            sentence: to_sentence(&cause),
             party,
             severity,
             next_step: None,
@@ -207,27 +207,27 @@ impl Diagnosis {
         }
     }
 
-    fn of(self, party: Party, severity: Severity, step: &str) -> Self {
-        Self { party, severity, next_step: Some(sentence(step)), ..self }
+    fn with_advice(self, party: Party, severity: Severity, step: &str) -> Self {
+        Self { party, severity, next_step: Some(to_sentence(step)), ..self }
     }
 
-    fn caused_by(self, channel: &str, fault: &Fault) -> Self {
-        let refusal_hint = how_to_read_refusal(channel, &fault.error).filter(|_| !fault.is_wait_at_stated_rate());
+    fn with_error(self, channel: &str, fault: &AttemptError) -> Self {
+        let refusal_hint = how_to_read_refusal(channel, &fault.error).filter(|_| !fault.is_configured_rate_limit());
         Self { error: Some(fault.error.clone()), refusal_hint, ..self }
     }
 
-    fn ended_by(self, remedy: Remedy) -> Self {
+    fn with_remedy(self, remedy: Remedy) -> Self {
         Self { remedy: Some(remedy), ..self }
     }
 
     /// Replaces the advice to retry.
-    fn without_retry(self, obsolete: Obsolete, channel: &str, fault: &Fault) -> Self {
+    fn without_retry_advice(self, obsolete: ObsoleteReason, channel: &str, fault: &AttemptError) -> Self {
         let (consequence, note) = match obsolete {
-            Obsolete::PastOwnMaxAge => (
+            ObsoleteReason::PastOwnMaxAge => (
                 "Its own max_age has passed, so it is probably out of date.",
                 "A cancel ends this warning, and a retry by its id would still send it.",
             ),
-            Obsolete::Erased => {
+            ObsoleteReason::Erased => {
                 ("Its sealed content is erased, so the person must ask again.", "A cancel ends this warning.")
             }
         };
@@ -238,7 +238,7 @@ impl Diagnosis {
             obsolete: Some(obsolete),
             ..self
         };
-        let advice = fault.read(channel).advice;
+        let advice = fault.explain(channel).advice;
         diagnosis
             .set_next_step(advice.as_deref().or(fault.advice_for_status(channel, false)).unwrap_or("fix the cause"));
         diagnosis
@@ -249,7 +249,7 @@ impl Diagnosis {
     }
 
     fn set_next_step(&mut self, clause: &str) {
-        let step = sentence(clause);
+        let step = to_sentence(clause);
         self.next_step = Some(match self.remedy_note {
             Some(note) => format!("{step} {note}"),
             None => step,
@@ -258,66 +258,67 @@ impl Diagnosis {
 
     /// The remedy, unless the wait is ordinary and ends by itself.
     pub fn advised_remedy(&self) -> Option<Remedy> {
-        let is_paused = self.error.as_deref().is_some_and(|error| Fault::of(error).is_pause());
+        let is_paused = self.error.as_deref().is_some_and(|error| AttemptError::new(error).is_receiver_paused());
         self.remedy.filter(|remedy| *remedy != Remedy::Send || self.severity != Severity::Notice || is_paused)
     }
 
     /// A sentence that says how to see the peer's own text, if the reason is a refusal.
     pub fn how_to_read_refusal(&self) -> Option<String> {
-        self.refusal_hint.map(sentence)
+        self.refusal_hint.map(to_sentence)
     }
 
-    /// Whether the reason needs an operator's attention or comes from an operator's act.
-    pub fn is_trouble(&self) -> bool {
+    /// Whether the reason needs an operator's attention or comes from an operator's action.
+    pub fn is_problem(&self) -> bool {
         self.party != Party::Nobody
     }
 }
 
 /// Makes a sentence of a clause.
-pub(crate) fn sentence(clause: &str) -> String {
+pub(crate) fn to_sentence(clause: &str) -> String {
     let mut letters = clause.chars();
     let first = letters.next().map(|first| first.to_ascii_uppercase());
     first.into_iter().chain(letters).chain(['.']).collect()
 }
 
-impl Situation {
+impl DeliverySituation {
     pub(crate) fn diagnose(&self, channel: &str) -> Diagnosis {
-        let ordinary = |label, fault: &Fault| Diagnosis::new(label, fault.read(channel).clause);
+        let ordinary = |label, fault: &AttemptError| Diagnosis::new(label, fault.explain(channel).clause);
         match self {
-            Self::Delivered if Party::far_end(channel) == Party::Relay => {
-                Diagnosis::new(Label::Succeeded, "the mail relay has accepted it")
+            Self::Delivered if Party::peer_of(channel) == Party::Relay => {
+                Diagnosis::new(StateLabel::Succeeded, "the mail relay has accepted it")
             }
-            Self::Delivered => Diagnosis::new(Label::Succeeded, "it was delivered"),
-            Self::NotNeeded(fault) => ordinary(Label::NotSent, fault),
-            Self::Cancelled(Some(fault)) => ordinary(Label::Cancelled, fault),
-            Self::Cancelled(None) => Diagnosis::new(Label::Cancelled, "an operator or your service cancelled it"),
-            Self::TestFailed(fault) => failed_test(channel, fault),
+            Self::Delivered => Diagnosis::new(StateLabel::Succeeded, "it was delivered"),
+            Self::NotNeeded(fault) => ordinary(StateLabel::NotSent, fault),
+            Self::Cancelled(Some(fault)) => ordinary(StateLabel::Cancelled, fault),
+            Self::Cancelled(None) => Diagnosis::new(StateLabel::Cancelled, "an operator or your service cancelled it"),
+            Self::TestFailed(fault) => diagnose_failed_test(channel, fault),
             Self::CancelledAfter(fault) => {
-                let error = fault.read(channel).clause;
+                let error = fault.explain(channel).clause;
                 let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
-                let next_step = fault.advice_for_status(channel, true).map(sentence);
-                Diagnosis { next_step, ..Diagnosis::new(Label::Cancelled, clause).caused_by(channel, fault) }
+                let next_step = fault.advice_for_status(channel, true).map(to_sentence);
+                Diagnosis { next_step, ..Diagnosis::new(StateLabel::Cancelled, clause).with_error(channel, fault) }
             }
-            Self::UnderWay => Diagnosis::new(Label::BeingSent, "an attempt is under way"),
-            Self::Delayed => Diagnosis::new(Label::Delayed, "it is not due yet"),
-            Self::Due => Diagnosis::new(Label::Due, "the next free sender takes it"),
+            Self::InFlight => Diagnosis::new(StateLabel::BeingSent, "an attempt is under way"),
+            Self::Delayed => Diagnosis::new(StateLabel::Delayed, "it is not due yet"),
+            Self::Due => Diagnosis::new(StateLabel::Due, "the next free sender takes it"),
             Self::Behind => {
-                Diagnosis::new(Label::Behind, "it waits for an earlier delivery with the same ordering key")
+                Diagnosis::new(StateLabel::Behind, "it waits for an earlier delivery with the same ordering key")
             }
-            Self::Deferred(fault) if fault.is_wait_for_a_connection(channel) => {
-                Diagnosis::new(Label::Deferred, "it waits for a free connection to the mail relay")
+            Self::Deferred(fault) if fault.is_connection_wait(channel) => {
+                Diagnosis::new(StateLabel::Deferred, "it waits for a free connection to the mail relay")
             }
-            Self::Deferred(fault) => ordinary(Label::Deferred, fault),
-            Self::Failed(fault) => with_fault(channel, fault, true),
-            Self::Retrying(fault) => with_fault(channel, fault, false),
+            Self::Deferred(fault) => ordinary(StateLabel::Deferred, fault),
+            Self::Failed(fault) => diagnose_error(channel, fault, true),
+            Self::Retrying(fault) => diagnose_error(channel, fault, false),
             Self::Blocked { fault, has_failed } => {
-                Diagnosis { label: Label::Blocked, remedy: None, ..with_fault(channel, fault, *has_failed) }
+                Diagnosis { label: StateLabel::Blocked, remedy: None, ..diagnose_error(channel, fault, *has_failed) }
             }
-            Self::Held { kind, by, is_whole_channel, last } => {
-                held(channel, *kind, by.as_deref(), *is_whole_channel, last.as_ref()).ended_by(Remedy::Release)
+            Self::Held { kind, by, is_whole_channel, last_error } => {
+                diagnose_hold(channel, *kind, by.as_deref(), *is_whole_channel, last_error.as_ref())
+                    .with_remedy(Remedy::Release)
             }
-            Self::Late(obstacle) => late(channel, obstacle),
-            Self::Disagreeing(words) => Diagnosis::new(Label::Mismatch, words).of(
+            Self::Late(cause) => diagnose_delay(channel, cause),
+            Self::SettingMismatch(message) => Diagnosis::new(StateLabel::Mismatch, message).with_advice(
                 Party::Service,
                 Severity::Warning,
                 "give both the same setting, or end the older replica if you are changing it",
@@ -326,14 +327,14 @@ impl Situation {
     }
 }
 
-fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
-    let reading = fault.read(channel);
-    let (party, is_paused) = (reading.party, fault.is_pause() && !has_failed);
+fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diagnosis {
+    let explanation = fault.explain(channel);
+    let (party, is_paused) = (explanation.party, fault.is_receiver_paused() && !has_failed);
     let is_bounce = has_failed && party == Party::Person;
     let is_ordinary =
-        is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_turn_of_bulk_mail(channel);
+        is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_throttled_bulk_mail(channel);
     let for_status = fault.advice_for_status(channel, has_failed);
-    let step = match (reading.advice.as_deref().or(for_status), party, has_failed) {
+    let step = match (explanation.advice.as_deref().or(for_status), party, has_failed) {
         (Some(advice), ..) => advice,
         (None, Party::Person, true) => {
             "no action is needed; if a person misses a mail, check the address, and at a new provider that the sender is verified and the account has left its sandbox"
@@ -347,54 +348,62 @@ fn with_fault(channel: &str, fault: &Fault, has_failed: bool) -> Diagnosis {
         (None, ..) => "read the log of your service, and fix the cause there",
     };
     let (label, remedy) = match (has_failed, is_paused) {
-        _ if is_bounce => (Label::Bounced, None),
-        (true, _) => (Label::Failed, Some(Remedy::Retry)),
-        (false, true) if channel == names::SSF_PUSH => (Label::Paused, Some(Remedy::Resume)),
-        (false, true) => (Label::Paused, Some(Remedy::Send)),
+        _ if is_bounce => (StateLabel::Bounced, None),
+        (true, _) => (StateLabel::Failed, Some(Remedy::Retry)),
+        (false, true) if channel == names::SSF_PUSH => (StateLabel::Paused, Some(Remedy::Resume)),
+        (false, true) => (StateLabel::Paused, Some(Remedy::Send)),
         // The delivery keeps its lease, so no command can make it due.
-        (false, false) if fault.is_failed_effect() => (Label::Retrying, None),
-        (false, false) => (Label::Retrying, Some(Remedy::Send)),
+        (false, false) if fault.is_failed_effect() => (StateLabel::Retrying, None),
+        (false, false) => (StateLabel::Retrying, Some(Remedy::Send)),
     };
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
-    let diagnosis = Diagnosis::new(label, &reading.clause).of(party, severity, step);
-    Diagnosis { remedy, cause: reading.whole(), ..diagnosis.caused_by(channel, fault) }
+    let diagnosis = Diagnosis::new(label, &explanation.clause).with_advice(party, severity, step);
+    Diagnosis { remedy, cause: explanation.full_message(), ..diagnosis.with_error(channel, fault) }
 }
 
-fn failed_test(channel: &str, fault: &Fault) -> Diagnosis {
-    // Relays often refuse a sender only after they have heard the recipient.
-    const AFTER_BOUNCE: &str = "check the address; if it is right, the cause is not known, but the usual ones are a sender that \
+fn diagnose_failed_test(channel: &str, fault: &AttemptError) -> Diagnosis {
+    // Relays often refuse a sender only after they have seen the recipient.
+    const BOUNCE_ADVICE: &str = "check the address; if it is right, the cause is not known, but the usual ones are a sender that \
                                 is not verified and an account in a sandbox";
-    let reading = fault.read(channel);
-    let is_bounce = reading.party == Party::Person && matches!(fault.error.parse::<u16>(), Ok(500..));
+    let explanation = fault.explain(channel);
+    let is_bounce = explanation.party == Party::Person && matches!(fault.error.parse::<u16>(), Ok(500..));
     let step = if is_bounce {
-        Some(AFTER_BOUNCE)
+        Some(BOUNCE_ADVICE)
     } else {
-        reading.advice.as_deref().or(fault.advice_for_status(channel, true))
+        explanation.advice.as_deref().or(fault.advice_for_status(channel, true))
     };
     let diagnosis =
-        Diagnosis::new(Label::Cancelled, format!("the test failed and is not repeated: {}", reading.clause));
-    Diagnosis { next_step: step.map(sentence), ..diagnosis.caused_by(channel, fault) }
+        Diagnosis::new(StateLabel::Cancelled, format!("the test failed and is not repeated: {}", explanation.clause));
+    Diagnosis { next_step: step.map(to_sentence), ..diagnosis.with_error(channel, fault) }
 }
 
-fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool, last: Option<&Fault>) -> Diagnosis {
+fn diagnose_hold(
+    channel: &str,
+    kind: HoldKind,
+    by: Option<&str>,
+    is_whole_channel: bool,
+    last_error: Option<&AttemptError>,
+) -> Diagnosis {
     let who = kind.words(by);
     let diagnosis = match kind {
         HoldKind::Automatic => {
-            let why = last
-                .map_or_else(|| "the receiver is gone or keeps failing".to_owned(), |last| last.read(channel).clause);
-            let step = match Party::far_end(channel) {
+            let why = last_error.map_or_else(
+                || "the receiver is gone or keeps failing".to_owned(),
+                |last_error| last_error.explain(channel).clause,
+            );
+            let step = match Party::peer_of(channel) {
                 Party::Customer => "tell the customer to fix the endpoint, and release it afterwards",
                 _ => "tell the receiver's operator, and release the receiver when it is fixed",
             };
-            let diagnosis = Diagnosis::new(Label::Held, format!("{why}, so it is {who}"));
-            let diagnosis = diagnosis.of(Party::far_end(channel), Severity::Warning, step);
+            let diagnosis = Diagnosis::new(StateLabel::Held, format!("{why}, so it is {who}"));
+            let diagnosis = diagnosis.with_advice(Party::peer_of(channel), Severity::Warning, step);
             let diagnosis = Diagnosis { cause: format!("{who}: {why}"), ..diagnosis };
-            return match last {
-                Some(last) => diagnosis.caused_by(channel, last),
+            return match last_error {
+                Some(last_error) => diagnosis.with_error(channel, last_error),
                 None => diagnosis,
             };
         }
-        HoldKind::Customer => Diagnosis::new(Label::Held, format!("the endpoint is {who}")).of(
+        HoldKind::Customer => Diagnosis::new(StateLabel::Held, format!("the endpoint is {who}")).with_advice(
             Party::Customer,
             Severity::Notice,
             "no action is needed, because the customer can release it",
@@ -405,7 +414,7 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
             } else {
                 ("deliveries are", Severity::Notice)
             };
-            Diagnosis::new(Label::Held, format!("{what} {who}")).of(
+            Diagnosis::new(StateLabel::Held, format!("{what} {who}")).with_advice(
                 Party::Operator,
                 severity,
                 "release the hold when its reason is gone",
@@ -415,51 +424,56 @@ fn held(channel: &str, kind: HoldKind, by: Option<&str>, is_whole_channel: bool,
     Diagnosis { cause: who, ..diagnosis }
 }
 
-fn late(channel: &str, obstacle: &Obstacle) -> Diagnosis {
-    let (far_end, noun) = (Party::far_end(channel), faults::far_end(channel));
-    let waits = |clause: &str| Diagnosis::new(Label::Waiting, clause);
-    match obstacle {
-        Obstacle::Unserved(unserved) => {
+fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {
+    let (peer, noun) = (Party::peer_of(channel), attempt_error::peer_noun(channel));
+    let waits = |clause: &str| Diagnosis::new(StateLabel::Waiting, clause);
+    match cause {
+        DelayCause::Unserved(unserved) => {
             let (party, severity) = match unserved.cause {
                 UnservedCause::SwitchedOff => (Party::Operator, Severity::Warning),
                 UnservedCause::DatabaseFault | UnservedCause::NoSender => (Party::Service, Severity::Critical),
             };
-            Diagnosis::new(Label::NotServed, &unserved.message).of(party, severity, &unserved.next_step(channel))
+            Diagnosis::new(StateLabel::NotServed, &unserved.message).with_advice(
+                party,
+                severity,
+                &unserved.next_step(channel),
+            )
         }
-        Obstacle::Actors => waits("the actors of this channel keep dying").of(
+        DelayCause::ActorsDown => waits("the actors of this channel keep dying").with_advice(
             Party::Service,
             Severity::Critical,
             "read the replica's log for the cause; the actors restart by themselves",
         ),
-        Obstacle::Failing(Some(fault)) => {
-            Diagnosis { label: Label::Waiting, remedy: None, ..with_fault(channel, fault, false) }
+        DelayCause::ReceiverFailing(Some(fault)) => {
+            Diagnosis { label: StateLabel::Waiting, remedy: None, ..diagnose_error(channel, fault, false) }
         }
-        Obstacle::Failing(None) => waits(&format!("{noun} fails every attempt")).of(
-            far_end,
+        DelayCause::ReceiverFailing(None) => waits(&format!("{noun} fails every attempt")).with_advice(
+            peer,
             Severity::Warning,
             "tell the receiver's operator; Postrider keeps trying meanwhile",
         ),
-        Obstacle::AskedToWait => waits(&format!("{noun} has asked for a wait (Retry-After)")).of(
-            far_end,
+        DelayCause::RetryAfter => waits(&format!("{noun} has asked for a wait (Retry-After)")).with_advice(
+            peer,
             Severity::Warning,
             "no action is needed, because sending starts again when the wait ends",
         ),
-        Obstacle::Rate => waits(&format!("{noun} has a rate limit, and has reached it")).of(
+        DelayCause::RateLimit => waits(&format!("{noun} has a rate limit, and has reached it")).with_advice(
             Party::Operator,
             Severity::Notice,
             "raise the rate if the deliveries should go out faster",
         ),
-        Obstacle::Backlog if channel == BULK_CHANNEL => waits("bulk mail goes out at the pace of the mail relay").of(
-            Party::Service,
-            Severity::Notice,
-            "no action is needed, because password resets and codes are sent first",
-        ),
+        DelayCause::Backlog if channel == BULK_CHANNEL => waits("bulk mail goes out at the pace of the mail relay")
+            .with_advice(
+                Party::Service,
+                Severity::Notice,
+                "no action is needed, because password resets and codes are sent first",
+            ),
         // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow receiver.
-        Obstacle::Backlog => Diagnosis::new(
-            Label::Late,
+        DelayCause::Backlog => Diagnosis::new(
+            StateLabel::Late,
             format!("deliveries come faster than {noun} or the replicas take them"),
         )
-        .of(
+        .with_advice(
             Party::Service,
             Severity::Warning,
             &format!(

@@ -4,12 +4,12 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
-use super::{Diagnosis, Fault, Obsolete, Obstacle, Remedy, Situation};
+use super::{AttemptError, DelayCause, DeliverySituation, Diagnosis, ObsoleteReason, Remedy};
 use crate::model::hold::HoldKind;
 use crate::model::names;
 
-/// A relay that works answers within this time, even if it scans the mail first.
-const USUAL_ANSWER: TimeDelta = TimeDelta::seconds(45);
+/// A relay that works replies within this time, even if it scans the mail first.
+const MAX_NORMAL_REPLY_TIME: TimeDelta = TimeDelta::seconds(45);
 
 /// A delivery's status, with the kinds of cancel told apart. `facts.sql` returns it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
@@ -27,7 +27,7 @@ pub(crate) enum DeliveryState {
 
 /// The facts that one or more deliveries of an owner have in common.
 #[derive(Debug, sqlx::FromRow)]
-pub(crate) struct Facts {
+pub(crate) struct DeliveryGroup {
     /// Set if the delivery was read by its id.
     pub(crate) id: Option<Uuid>,
     pub(crate) channel: String,
@@ -37,7 +37,7 @@ pub(crate) struct Facts {
     pub(crate) status: DeliveryState,
     /// The fault of these deliveries, or of the head that blocks their key.
     #[sqlx(flatten)]
-    pub(crate) fault: Fault,
+    pub(crate) fault: AttemptError,
     /// If they or their links have expired: the error of the attempt before that, and its cause.
     earlier_fault: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
@@ -56,52 +56,52 @@ pub(crate) struct Facts {
     is_erased: bool,
     is_past_own_max_age: bool,
     #[sqlx(flatten)]
-    pub(crate) counts: Counts,
+    pub(crate) counts: GroupCounts,
 }
 
-impl Facts {
+impl DeliveryGroup {
     /// Whether these mails are being sent to a relay that has stopped answering. Such an attempt lasts for ten minutes before it has an
     /// error. A row does not show when its attempt began, so the time counts from its turn or from the channel's last success.
-    pub(crate) fn hangs(&self, last_success: DateTime<Utc>, now: DateTime<Utc>) -> bool {
-        let is_under_way = self.channel == names::EMAIL && self.is_claimed && !self.is_due && !self.is_test;
-        is_under_way && now - self.counts.ready_at.max(last_success) > USUAL_ANSWER
+    pub(crate) fn is_hanging(&self, last_success: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+        let is_in_flight = self.channel == names::EMAIL && self.is_claimed && !self.is_due && !self.is_test;
+        is_in_flight && now - self.counts.ready_at.max(last_success) > MAX_NORMAL_REPLY_TIME
     }
 
-    fn obsolete(&self) -> Option<Obsolete> {
+    fn obsolete_reason(&self) -> Option<ObsoleteReason> {
         if self.is_erased {
-            Some(Obsolete::Erased)
+            Some(ObsoleteReason::Erased)
         } else {
-            self.is_past_own_max_age.then_some(Obsolete::PastOwnMaxAge)
+            self.is_past_own_max_age.then_some(ObsoleteReason::PastOwnMaxAge)
         }
     }
 
-    /// The fault that kept them from getting out. An expiry is only its result.
-    pub(super) fn root_fault(&self) -> Fault {
+    /// The fault that kept them from being delivered. An expiry is only its result.
+    pub(super) fn root_cause(&self) -> AttemptError {
         let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
         let cause = cause.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
-        Fault { cause, ..Fault::of(error) }
+        AttemptError { cause, ..AttemptError::new(error) }
     }
 }
 
-/// The number of the deliveries that share some [`Facts`], and their times.
+/// The number of the deliveries in a [`DeliveryGroup`], and their times.
 #[derive(Debug, sqlx::FromRow)]
-pub(crate) struct Counts {
+pub(crate) struct GroupCounts {
     pub(crate) deliveries: i64,
     /// There may be more than were read.
     #[sqlx(skip)]
-    pub(crate) is_cut: bool,
+    pub(crate) is_truncated: bool,
     /// The deliveries that wait behind these.
     pub(crate) blocked: i64,
     /// When the first was recorded.
     pub(crate) recorded: DateTime<Utc>,
-    /// When the trouble of the first began.
+    /// When the problem of the first began.
     pub(crate) since: DateTime<Utc>,
-    /// When the trouble of the last began.
+    /// When the problem of the last began.
     pub(crate) latest: DateTime<Utc>,
     pub(crate) due_at: DateTime<Utc>,
     /// When the first could be claimed. Unlike `due_at`, it stays during an attempt.
     pub(crate) ready_at: DateTime<Utc>,
-    /// The number of deliveries whose trouble began lately. The channel's successes are counted over the same period.
+    /// The number of deliveries whose problem began lately. The channel's successes are counted over the same period.
     pub(crate) lately: i64,
     /// Those that were recorded after the channel's last success, and when the first of them was.
     pub(crate) after_success: i64,
@@ -113,7 +113,7 @@ pub(crate) struct Counts {
 
 /// The hold or the lane that keeps back an owner's deliveries. A hold of the whole channel hides the owner's own.
 #[derive(Debug, Clone, Default, sqlx::FromRow)]
-pub(crate) struct Restraint {
+pub(crate) struct OwnerRestrictions {
     pub(crate) channel: String,
     pub(crate) owner: String,
     pub(crate) held_since: Option<DateTime<Utc>>,
@@ -126,22 +126,22 @@ pub(crate) struct Restraint {
     pub(crate) is_paused: bool,
     pub(crate) has_rate: bool,
     #[sqlx(flatten)]
-    last_fault: Fault,
+    last_error: AttemptError,
 }
 
-impl Restraint {
+impl OwnerRestrictions {
     /// The fault that led to a pause or to an automatic hold.
-    pub(crate) fn last_fault(&self) -> Option<Fault> {
-        Some(self.last_fault.clone()).filter(|fault| !fault.error.is_empty())
+    pub(crate) fn last_error(&self) -> Option<AttemptError> {
+        Some(self.last_error.clone()).filter(|fault| !fault.error.is_empty())
     }
 
-    fn pacing(&self) -> Option<Obstacle> {
+    fn throttle_cause(&self) -> Option<DelayCause> {
         if self.was_asked_to_wait {
-            Some(Obstacle::AskedToWait)
+            Some(DelayCause::RetryAfter)
         } else if self.is_paused {
-            Some(Obstacle::Failing(self.last_fault()))
+            Some(DelayCause::ReceiverFailing(self.last_error()))
         } else {
-            self.has_rate.then_some(Obstacle::Rate)
+            self.has_rate.then_some(DelayCause::RateLimit)
         }
     }
 }
@@ -149,66 +149,74 @@ impl Restraint {
 /// Deliveries with their reason.
 #[derive(Debug)]
 pub(crate) struct Finding {
-    pub(crate) facts: Facts,
-    pub(crate) restraint: Restraint,
-    pub(crate) situation: Situation,
+    pub(crate) group: DeliveryGroup,
+    pub(crate) restrictions: OwnerRestrictions,
+    pub(crate) situation: DeliverySituation,
     pub(crate) diagnosis: Diagnosis,
 }
 
 impl Finding {
     /// `stoppage` is the reason why nothing is attempted in the whole channel, if there is one.
-    pub(crate) fn new(facts: Facts, restraint: Restraint, stoppage: Option<Obstacle>) -> Self {
-        let fault = facts.fault.clone();
-        let situation = match facts.status {
-            DeliveryState::Succeeded if fault.error.is_empty() => Situation::Delivered,
-            DeliveryState::Succeeded => Situation::NotNeeded(fault),
-            DeliveryState::Cancelled if facts.is_test && !fault.error.is_empty() => Situation::TestFailed(fault),
-            DeliveryState::Cancelled if !facts.is_deferred && !fault.error.is_empty() => {
-                Situation::CancelledAfter(fault)
+    pub(crate) fn new(group: DeliveryGroup, restrictions: OwnerRestrictions, stoppage: Option<DelayCause>) -> Self {
+        let fault = group.fault.clone();
+        let situation = match group.status {
+            DeliveryState::Succeeded if fault.error.is_empty() => DeliverySituation::Delivered,
+            DeliveryState::Succeeded => DeliverySituation::NotNeeded(fault),
+            DeliveryState::Cancelled if group.is_test && !fault.error.is_empty() => {
+                DeliverySituation::TestFailed(fault)
             }
-            DeliveryState::Cancelled => Situation::Cancelled(None),
-            DeliveryState::CancelledByPostrider => Situation::Cancelled(Some(Fault { cause: None, ..fault })),
-            DeliveryState::CancelPostponed => Situation::Cancelled(Some(Fault::of("superseded"))),
-            DeliveryState::Failed => Situation::Failed(fault),
-            DeliveryState::Pending => why_pending(&facts, &restraint, stoppage),
+            DeliveryState::Cancelled if !group.is_deferred && !fault.error.is_empty() => {
+                DeliverySituation::CancelledAfter(fault)
+            }
+            DeliveryState::Cancelled => DeliverySituation::Cancelled(None),
+            DeliveryState::CancelledByPostrider => {
+                DeliverySituation::Cancelled(Some(AttemptError { cause: None, ..fault }))
+            }
+            DeliveryState::CancelPostponed => DeliverySituation::Cancelled(Some(AttemptError::new("superseded"))),
+            DeliveryState::Failed => DeliverySituation::Failed(fault),
+            DeliveryState::Pending => classify_pending(&group, &restrictions, stoppage),
         };
-        let mut diagnosis = situation.diagnose(&facts.channel);
+        let mut diagnosis = situation.diagnose(&group.channel);
         if diagnosis.remedy == Some(Remedy::Retry) {
-            if let Some(obsolete) = facts.obsolete() {
-                diagnosis = diagnosis.without_retry(obsolete, &facts.channel, &facts.fault);
-            } else if restraint.held_since.is_some() {
+            if let Some(obsolete) = group.obsolete_reason() {
+                diagnosis = diagnosis.without_retry_advice(obsolete, &group.channel, &group.fault);
+            } else if restrictions.held_since.is_some() {
                 diagnosis = diagnosis.with_remedy_note("A retry waits until the hold is released.");
             }
         }
-        Self { diagnosis, facts, restraint, situation }
+        Self { diagnosis, group, restrictions, situation }
     }
 }
 
-fn why_pending(facts: &Facts, restraint: &Restraint, stoppage: Option<Obstacle>) -> Situation {
-    let fault = facts.fault.clone();
-    if restraint.held_since.is_some() {
-        Situation::Held {
-            kind: restraint.hold_kind.unwrap_or(HoldKind::Operator),
-            by: restraint.held_by.clone(),
-            is_whole_channel: restraint.hold_kind.is_none(),
-            last: restraint.last_fault(),
+fn classify_pending(
+    group: &DeliveryGroup,
+    restrictions: &OwnerRestrictions,
+    stoppage: Option<DelayCause>,
+) -> DeliverySituation {
+    let fault = group.fault.clone();
+    if restrictions.held_since.is_some() {
+        DeliverySituation::Held {
+            kind: restrictions.hold_kind.unwrap_or(HoldKind::Operator),
+            by: restrictions.held_by.clone(),
+            is_whole_channel: restrictions.hold_kind.is_none(),
+            last_error: restrictions.last_error(),
         }
-    } else if let Some(has_failed) = facts.head_has_failed {
-        Situation::Blocked { fault, has_failed }
-    } else if facts.has_fault {
-        Situation::Retrying(fault)
-    } else if facts.is_late {
-        Situation::Late(stoppage.or(restraint.pacing()).unwrap_or(Obstacle::Backlog))
-    } else if !facts.is_head {
-        Situation::Behind
-    } else if facts.is_due {
+    } else if let Some(has_failed) = group.head_has_failed {
+        DeliverySituation::Blocked { fault, has_failed }
+    } else if group.has_fault {
+        DeliverySituation::Retrying(fault)
+    } else if group.is_late {
+        DeliverySituation::Late(stoppage.or(restrictions.throttle_cause()).unwrap_or(DelayCause::Backlog))
+    } else if !group.is_head {
+        DeliverySituation::Behind
+    } else if group.is_due {
         // A lane is a reason at once, although a delivery counts as late only after a while.
-        restraint.pacing().map_or(Situation::Due, Situation::Late)
-    } else if facts.is_claimed {
-        Situation::UnderWay
-    } else if facts.is_deferred {
-        Situation::Deferred(fault)
+        restrictions.throttle_cause().map_or(DeliverySituation::Due, DeliverySituation::Late)
+    } else if group.is_claimed {
+        DeliverySituation::InFlight
+    } else if group.is_deferred {
+        DeliverySituation::Deferred(fault)
     } else {
-        Situation::Delayed
+        DeliverySituation::Delayed
     }
 }

@@ -3,10 +3,10 @@
 use crate::model::names;
 
 /// The setting of a replica that sends nothing on purpose.
-pub(crate) const SEND_OFF: &str = "--send off";
+pub(crate) const SEND_OFF_FLAG: &str = "--send off";
 
 /// Follows the name of a replica whose calls to the database fail.
-pub(crate) const CANNOT_SEND: &str = "cannot send";
+pub(crate) const CANNOT_SEND_MESSAGE: &str = "cannot send";
 
 /// Says how to start a process that sends in `channel`.
 #[doc(hidden)]
@@ -39,21 +39,23 @@ impl UnservedCause {
         match self {
             Self::DatabaseFault => "fix this fault of the database; the replicas then go on by themselves".to_owned(),
             Self::NoSender => how_to_serve(channel),
-            Self::SwitchedOff => format!("if these messages should reach their receivers, restart without {SEND_OFF}"),
+            Self::SwitchedOff => {
+                format!("if these messages should reach their receivers, restart without {SEND_OFF_FLAG}")
+            }
         }
     }
 }
 
 /// A channel in which no replica sends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unserved {
+pub struct UnservedChannel {
     pub(crate) cause: UnservedCause,
     pub(crate) has_switched_off_replica: bool,
     /// Names the replicas, each with its reason.
     pub message: String,
 }
 
-impl Unserved {
+impl UnservedChannel {
     /// Says how to get a replica that sends in `channel`.
     pub fn next_step(&self, channel: &str) -> String {
         match self.cause {
@@ -70,7 +72,7 @@ impl Unserved {
 // The released signature has only the sentence. No other code reads the cause from it.
 #[doc(hidden)]
 pub fn how_to_send(channel: &str, why: &str) -> String {
-    let phrases = [(CANNOT_SEND, UnservedCause::DatabaseFault), (SEND_OFF, UnservedCause::SwitchedOff)];
+    let phrases = [(CANNOT_SEND_MESSAGE, UnservedCause::DatabaseFault), (SEND_OFF_FLAG, UnservedCause::SwitchedOff)];
     let found = phrases.into_iter().find(|(phrase, _)| why.contains(phrase));
     found.map_or(UnservedCause::NoSender, |(_, cause)| cause).next_step(channel)
 }

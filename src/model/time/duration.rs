@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 /// The longest duration that a setting may have: ten years.
-pub(crate) const LONGEST: Duration = Duration::from_secs(3650 * 86_400);
+pub(crate) const MAX_DURATION: Duration = Duration::from_secs(3650 * 86_400);
 
-const MINUTE: u64 = 60_000;
-const DAY: u64 = 86_400_000;
-/// More months would exceed [`LONGEST`], so a larger number before `M` means minutes.
-const MOST_MONTHS: u64 = 120;
+const MILLIS_PER_MINUTE: u64 = 60_000;
+const MILLIS_PER_DAY: u64 = 86_400_000;
+/// More months would exceed [`MAX_DURATION`], so a larger number before `M` means minutes.
+const MAX_MONTHS: u64 = 120;
 
 /// The reason why a text is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoDuration {
+pub enum ParseDurationError {
     /// The text does not consist of numbers with units.
     #[error("expected whole numbers with a unit (ms, s, m, h, d or w), such as 250ms, 10s or 1h30m")]
     Malformed,
@@ -24,73 +24,73 @@ pub enum NoDuration {
     MinutesOrMonths(u64),
     /// The unit is months or years.
     #[error("months and years differ in length: write days, such as {0}d")]
-    OfCalendar(u64),
+    CalendarUnit(u64),
     /// The duration is longer than ten years.
     #[error("the longest duration is 3650d")]
     TooLong,
 }
 
 /// Parses whole numbers, each with its unit, in any letter case. `1M` is a minute, as in earlier releases.
-pub fn parse(text: &str) -> Result<Duration, NoDuration> {
-    sum(&parts(text)?)
+pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
+    sum_parts(&parse_parts(text)?)
 }
 
 /// Parses a duration that decides which deliveries are deleted, cancelled or listed. It refuses `3M`, which can mean months.
-pub fn parse_age(text: &str) -> Result<Duration, NoDuration> {
-    let parts = parts(text)?;
+pub fn parse_age(text: &str) -> Result<Duration, ParseDurationError> {
+    let parts = parse_parts(text)?;
     // Units go from large to small, so `1H30M` and `1M 30S` have minutes.
-    let is_before_seconds = parts.get(1).is_some_and(|next| next.millis < MINUTE);
+    let is_before_seconds = parts.get(1).is_some_and(|next| next.unit_millis < MILLIS_PER_MINUTE);
     match parts.first() {
-        Some(&Part { number, unit: "M", .. }) if (1..=MOST_MONTHS).contains(&number) && !is_before_seconds => {
-            Err(NoDuration::MinutesOrMonths(number))
+        Some(&NumberWithUnit { number, unit: "M", .. }) if (1..=MAX_MONTHS).contains(&number) && !is_before_seconds => {
+            Err(ParseDurationError::MinutesOrMonths(number))
         }
-        _ => sum(&parts),
+        _ => sum_parts(&parts),
     }
 }
 
-/// A number and its unit.
-struct Part<'a> {
+struct NumberWithUnit<'a> {
     number: u64,
     unit: &'a str,
-    /// The length of the unit.
-    millis: u64,
+    unit_millis: u64,
 }
 
 /// There is at least one part.
-fn parts(text: &str) -> Result<Vec<Part<'_>>, NoDuration> {
+fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError> {
     let (mut parts, mut rest) = (Vec::new(), text.trim());
     while !rest.is_empty() || parts.is_empty() {
         let (digits, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
         let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
         if digits.is_empty() {
-            return Err(NoDuration::Malformed);
+            return Err(ParseDurationError::Malformed);
         }
         // The text has only digits, so parsing fails only if the number is too large.
-        let (number, unit) = (digits.parse::<u64>().map_err(|_| NoDuration::TooLong)?, unit.trim());
-        let millis = match unit.to_lowercase().as_str() {
+        let (number, unit) = (digits.parse::<u64>().map_err(|_| ParseDurationError::TooLong)?, unit.trim());
+        let unit_millis = match unit.to_lowercase().as_str() {
             "ms" | "millisecond" | "milliseconds" => 1,
             "s" | "sec" | "secs" | "second" | "seconds" => 1000,
-            "m" | "min" | "mins" | "minute" | "minutes" => MINUTE,
-            "h" | "hr" | "hrs" | "hour" | "hours" => 60 * MINUTE,
-            "d" | "day" | "days" => DAY,
-            "w" | "week" | "weeks" => 7 * DAY,
+            "m" | "min" | "mins" | "minute" | "minutes" => MILLIS_PER_MINUTE,
+            "h" | "hr" | "hrs" | "hour" | "hours" => 60 * MILLIS_PER_MINUTE,
+            "d" | "day" | "days" => MILLIS_PER_DAY,
+            "w" | "week" | "weeks" => 7 * MILLIS_PER_DAY,
             "mo" | "mon" | "mons" | "month" | "months" => {
-                return Err(NoDuration::OfCalendar(number.saturating_mul(30)));
+                return Err(ParseDurationError::CalendarUnit(number.saturating_mul(30)));
             }
-            "y" | "yr" | "yrs" | "year" | "years" => return Err(NoDuration::OfCalendar(number.saturating_mul(365))),
+            "y" | "yr" | "yrs" | "year" | "years" => {
+                return Err(ParseDurationError::CalendarUnit(number.saturating_mul(365)));
+            }
             // In `1 000 s`, the advice to write `1s` would be wrong.
-            "" if after.is_empty() => return Err(NoDuration::NoUnit(digits.to_owned())),
-            _ => return Err(NoDuration::Malformed),
+            "" if after.is_empty() => return Err(ParseDurationError::NoUnit(digits.to_owned())),
+            _ => return Err(ParseDurationError::Malformed),
         };
-        parts.push(Part { number, unit, millis });
+        parts.push(NumberWithUnit { number, unit, unit_millis });
         rest = after;
     }
     Ok(parts)
 }
 
-fn sum(parts: &[Part<'_>]) -> Result<Duration, NoDuration> {
-    let millis = parts.iter().try_fold(0_u64, |sum, part| sum.checked_add(part.number.checked_mul(part.millis)?));
-    millis.map(Duration::from_millis).filter(|total| *total <= LONGEST).ok_or(NoDuration::TooLong)
+fn sum_parts(parts: &[NumberWithUnit<'_>]) -> Result<Duration, ParseDurationError> {
+    let millis = parts.iter().try_fold(0_u64, |sum, part| sum.checked_add(part.number.checked_mul(part.unit_millis)?));
+    millis.map(Duration::from_millis).filter(|total| *total <= MAX_DURATION).ok_or(ParseDurationError::TooLong)
 }
 
 #[cfg(test)]
@@ -123,22 +123,24 @@ mod tests {
     fn a_capital_m_is_refused_where_it_can_mean_months() {
         assert_eq!(parse("3M"), Ok(Duration::from_secs(180)));
         for text in ["3M", "3 M", "3M 2d", "3M12H"] {
-            assert_eq!(parse_age(text), Err(NoDuration::MinutesOrMonths(3)), "{text}");
+            assert_eq!(parse_age(text), Err(ParseDurationError::MinutesOrMonths(3)), "{text}");
         }
-        assert!(NoDuration::MinutesOrMonths(3).to_string().ends_with("write 3m for minutes, or days such as 90d"));
+        assert!(
+            ParseDurationError::MinutesOrMonths(3).to_string().ends_with("write 3m for minutes, or days such as 90d")
+        );
         for (text, days) in [("3 months", 90), ("3mo", 90), ("1Y", 365)] {
-            assert_eq!(parse_age(text), Err(NoDuration::OfCalendar(days)), "{text}");
+            assert_eq!(parse_age(text), Err(ParseDurationError::CalendarUnit(days)), "{text}");
         }
     }
 
     #[test]
-    fn all_else_is_refused() {
-        assert_eq!(parse("10"), Err(NoDuration::NoUnit("10".to_owned())));
+    fn malformed_and_too_long_durations_are_refused() {
+        assert_eq!(parse("10"), Err(ParseDurationError::NoUnit("10".to_owned())));
         for text in ["", "s", "-1s", "1.5s", "1,5s", "1 000 s", "10x", "ten"] {
-            assert_eq!(parse(text), Err(NoDuration::Malformed), "{text:?}");
+            assert_eq!(parse(text), Err(ParseDurationError::Malformed), "{text:?}");
         }
         for text in ["3651d", "99999999999999999999s", "18446744073709551615d"] {
-            assert_eq!(parse(text), Err(NoDuration::TooLong), "{text}");
+            assert_eq!(parse(text), Err(ParseDurationError::TooLong), "{text}");
         }
     }
 }

@@ -4,5 +4,5 @@ pub mod duration;
 mod moment;
 mod range;
 
-pub use self::moment::{Moment, NoTime};
-pub use self::range::EmptyRange;
+pub use self::moment::{Moment, ParseTimeError};
+pub use self::range::EmptyRangeError;

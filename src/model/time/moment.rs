@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use serde::{Deserialize, Deserializer};
 
-use super::duration::{self, NoDuration};
+use super::duration::{self, ParseDurationError};
 
 /// A point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Moment {
 
 /// The reason why a text is not a time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoTime {
+pub enum ParseTimeError {
     /// The text is neither a time nor a duration.
     #[error("expected a time such as '2026-01-31 09:30' (UTC), 2026-01-31T09:30:00+01:00, or 3h for three hours ago")]
     Malformed,
@@ -30,43 +30,44 @@ pub enum NoTime {
     #[error(
         "a date must begin with all four digits of its year, as in 2026-01-31, because others can be read in several ways"
     )]
-    YearFirst,
+    YearNotFirst,
     /// An offset has a space in place of its sign.
     #[error("the offset has no sign; in a URL, write + as %2B")]
     NoSign,
     /// The text is meant as a duration.
     #[error(transparent)]
-    Age(NoDuration),
+    Age(ParseDurationError),
 }
 
 impl Moment {
     /// The time, given the database's clock.
-    pub fn at(self, now: DateTime<Utc>) -> DateTime<Utc> {
+    pub fn resolve(self, now: DateTime<Utc>) -> DateTime<Utc> {
         match self {
             Self::At(time) => time,
             Self::Day(day) => day.and_time(NaiveTime::MIN).and_utc(),
-            Self::Ago(before) => now - before.min(duration::LONGEST),
+            Self::Ago(before) => now - before.min(duration::MAX_DURATION),
         }
     }
 }
 
 /// A time without an offset is in UTC, like the times that Postrider prints. A date is the beginning of its day.
 impl FromStr for Moment {
-    type Err = NoTime;
+    type Err = ParseTimeError;
 
-    fn from_str(text: &str) -> Result<Self, NoTime> {
+    fn from_str(text: &str) -> Result<Self, ParseTimeError> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         match duration::parse_age(text.strip_suffix(" ago").unwrap_or(&text)) {
             Ok(before) => return Ok(Self::Ago(before)),
-            Err(NoDuration::Malformed | NoDuration::NoUnit(_)) => {}
-            Err(error) => return Err(NoTime::Age(error)),
+            Err(ParseDurationError::Malformed | ParseDurationError::NoUnit(_)) => {}
+            Err(error) => return Err(ParseTimeError::Age(error)),
         }
-        if lacks_year(&text) {
-            return Err(NoTime::YearFirst);
+        if lacks_leading_year(&text) {
+            return Err(ParseTimeError::YearNotFirst);
         }
         let has_lost_plus =
-            || text.rsplit_once(' ').and_then(|(time, offset)| read(&format!("{time}+{offset}"))).is_some();
-        read(&text).ok_or_else(|| if has_lost_plus() { NoTime::NoSign } else { NoTime::Malformed })
+            || text.rsplit_once(' ').and_then(|(time, offset)| parse_absolute(&format!("{time}+{offset}"))).is_some();
+        parse_absolute(&text)
+            .ok_or_else(|| if has_lost_plus() { ParseTimeError::NoSign } else { ParseTimeError::Malformed })
     }
 }
 
@@ -77,14 +78,14 @@ impl<'de> Deserialize<'de> for Moment {
 }
 
 /// Whether the text is a date that begins with a day, a month or a short year. chrono would read `28-12-26` as the year 28.
-fn lacks_year(text: &str) -> bool {
+fn lacks_leading_year(text: &str) -> bool {
     let mut numbers = text.split(['-', '/', '.']);
     let Some(first) = numbers.next().filter(|_| numbers.count() >= 2) else { return false };
     // A browser turns the year 26 into 0026. Programs write 0000 or 0001 for the beginning of time.
     first.trim().parse::<u32>().is_ok_and(|year| first.len() < 4 || (2..1000).contains(&year))
 }
 
-fn read(text: &str) -> Option<Moment> {
+fn parse_absolute(text: &str) -> Option<Moment> {
     // chrono also reads years before the first that PostgreSQL can hold. Those after 9999 have a plus.
     let (year, _) = text.strip_prefix('+').unwrap_or(text).split_at_checked(4)?;
     if !year.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -110,7 +111,7 @@ fn read(text: &str) -> Option<Moment> {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<Moment, NoTime> {
+    fn parse(text: &str) -> Result<Moment, ParseTimeError> {
         text.parse()
     }
 
@@ -136,7 +137,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), half_past_nine, "{text}");
         }
-        assert_eq!(parse("2026-01-31").unwrap().at(Utc::now()).to_rfc3339(), "2026-01-31T00:00:00+00:00");
+        assert_eq!(parse("2026-01-31").unwrap().resolve(Utc::now()).to_rfc3339(), "2026-01-31T00:00:00+00:00");
         for text in ["0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999999Z", "+10000-01-01T00:00:00Z"] {
             assert_eq!(parse(text), Ok(Moment::At(text.parse().unwrap())));
         }
@@ -148,10 +149,10 @@ mod tests {
     #[test]
     fn a_time_that_could_be_misread_is_refused_with_its_cause() {
         for text in ["28-12-26", "28-12-26 09:30", "1-2-2026", "31.01.2026", "01/02/2026", "0026-12-28T09:30"] {
-            assert_eq!(parse(text), Err(NoTime::YearFirst), "{text}");
+            assert_eq!(parse(text), Err(ParseTimeError::YearNotFirst), "{text}");
         }
-        assert_eq!(parse("2026-01-31T10:30:00 01:00"), Err(NoTime::NoSign));
-        assert_eq!(parse("3M ago"), Err(NoTime::Age(NoDuration::MinutesOrMonths(3))));
+        assert_eq!(parse("2026-01-31T10:30:00 01:00"), Err(ParseTimeError::NoSign));
+        assert_eq!(parse("3M ago"), Err(ParseTimeError::Age(ParseDurationError::MinutesOrMonths(3))));
         for text in [
             "",
             "yesterday",
@@ -162,7 +163,7 @@ mod tests {
             "2026-01-31 09:30 CET",
             "-5000-01-01",
         ] {
-            assert_eq!(parse(text), Err(NoTime::Malformed), "{text}");
+            assert_eq!(parse(text), Err(ParseTimeError::Malformed), "{text}");
         }
     }
 }

@@ -11,7 +11,7 @@ use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RecordType};
 
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 
 /// Longer than any look-up waits, because the caller limits the time.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,11 +58,11 @@ pub(super) struct Server {
 
 /// Hides the resolver's deep type, which every channel holds: see [`boxed`](crate::model::boxed).
 trait Resolver: Send + Sync {
-    fn look_up(&self, name: Name, kind: RecordType) -> Boxed<'_, Result<Lookup, NetError>>;
+    fn look_up(&self, name: Name, kind: RecordType) -> BoxFuture<'_, Result<Lookup, NetError>>;
 }
 
 impl Resolver for TokioResolver {
-    fn look_up(&self, name: Name, kind: RecordType) -> Boxed<'_, Result<Lookup, NetError>> {
+    fn look_up(&self, name: Name, kind: RecordType) -> BoxFuture<'_, Result<Lookup, NetError>> {
         Box::pin(self.lookup(name, kind))
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::cache::Cache;
 use super::question::{Fault, Found, Server};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 
 /// The limit for one question, over all servers. It leaves some of the 5 s that a connect has.
@@ -35,7 +35,7 @@ pub(crate) struct Servers {
     cache: Cache,
 }
 
-type Asked<'a> = Boxed<'a, (usize, Result<Found, Fault>)>;
+type Asked<'a> = BoxFuture<'a, (usize, Result<Found, Fault>)>;
 
 impl Servers {
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
@@ -109,7 +109,7 @@ impl Servers {
 }
 
 /// Polls all futures and removes the first that ends.
-async fn first_to_end<T>(running: &mut Vec<Boxed<'_, T>>) -> T {
+async fn first_to_end<T>(running: &mut Vec<BoxFuture<'_, T>>) -> T {
     std::future::poll_fn(|context| {
         for index in 0..running.len() {
             if let Poll::Ready(ended) = running[index].as_mut().poll(context) {

@@ -6,7 +6,7 @@ use postrider_actors::{DatabaseFault, QueueError};
 use sqlx::error::DatabaseError;
 use sqlx::postgres::PgDatabaseError;
 
-use crate::model::directory::NotImplemented;
+use crate::model::directory::NotImplementedError;
 use crate::primary::{NoPrimary, Unfit};
 use crate::queue::claim::standby::Unconfirmed;
 use crate::queue::connection::session::Replica;
@@ -58,7 +58,7 @@ pub(crate) fn cause_in_words(error: &sqlx::Error) -> String {
         E::RowNotFound => "a statement that must return a row returned none".to_owned(),
         E::ColumnNotFound(_) | E::ColumnIndexOutOfBounds { .. } => error.to_string(),
         E::ColumnDecode { index, .. } => format!("column {index} does not fit its Rust type"),
-        E::Configuration(source) if source.is::<NotImplemented>() => source.to_string(),
+        E::Configuration(source) if source.is::<NotImplementedError>() => source.to_string(),
         _ => "the error may quote data, so the log has it only at DEBUG".to_owned(),
     }
 }

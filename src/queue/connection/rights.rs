@@ -114,7 +114,7 @@ pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<
             "as the functions' owner: run `postrider migrate`, then grant execute to the roles that record".into();
         return Err(MissingRights { problem, fix }.into());
     }
-    let is_needed = |one: &Installed| functions::RESTRICTED.iter().all(|(name, ..)| *name != one.name);
+    let is_needed = |one: &Installed| functions::REQUIRED_PRIVILEGES.iter().all(|(name, ..)| *name != one.name);
     let refused: Vec<&Installed> = installed.iter().filter(|one| !one.is_allowed && is_needed(one)).collect();
     if refused.is_empty() {
         return Ok(());

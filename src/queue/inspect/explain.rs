@@ -7,10 +7,12 @@ use uuid::Uuid;
 
 use super::trouble::single::findings;
 use super::why::{LOOKED_AT, RECEIVER_FAILING, Why};
-use crate::model::boxed::Boxed;
-use crate::model::diagnosis::{DeliveryState, Diagnosis, Fault, Finding, Label, Obstacle, Situation};
+use crate::model::boxed::BoxFuture;
+use crate::model::diagnosis::{
+    AttemptError, DelayCause, DeliverySituation, DeliveryState, Diagnosis, Finding, StateLabel,
+};
 use crate::model::hold::HoldKind;
-use crate::model::policy::BUILT_IN_FOR_PEOPLE;
+use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::scheduler::LARGE;
 use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
 
@@ -73,7 +75,7 @@ pub async fn explanation(
         Some(Line { text: why.detail_beside(diagnosis, now)?, other: why.other(), is_about_other })
     };
     // Only this look finds out that a due mail waits for an earlier one.
-    let is_overruled = diagnosis.label == Label::Due && matches!(reasons[..], [Why::Behind(..)]);
+    let is_overruled = diagnosis.label == StateLabel::Due && matches!(reasons[..], [Why::Behind(..)]);
     let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
     lines.extend(reasons.iter().filter_map(|why| detail(why, &diagnosis, false)));
     if let Some(other) = reasons.iter().find_map(Why::other)
@@ -115,22 +117,22 @@ impl Explained {
         connection: &'a mut PgConnection,
         id: DeliveryId,
         policies: &'a [ChannelPolicy],
-    ) -> Boxed<'a, Result<Option<Self>, sqlx::Error>> {
+    ) -> BoxFuture<'a, Result<Option<Self>, sqlx::Error>> {
         Box::pin(async move {
             let finding = findings(connection, &[id.as_uuid()]).await?.pop();
             let Some((finding, details)) = finding.zip(details(connection, id).await?) else { return Ok(None) };
-            let known = || policies.iter().find(|policy| policy.name.as_str() == finding.facts.channel);
+            let known = || policies.iter().find(|policy| policy.name.as_str() == finding.group.channel);
             let max_age = match details.max_age_millis {
                 Some(millis) => TimeDelta::try_milliseconds(millis),
                 None => known().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
             };
-            let ages = finding.restraint.held_since.is_none() || finding.restraint.is_probed;
+            let ages = finding.restrictions.held_since.is_none() || finding.restrictions.is_probed;
             let by_channel = max_age.filter(|_| ages).map(|max_age| details.ages_from + max_age);
             let expires_at = by_channel
                 .into_iter()
                 .chain(details.expires_at)
                 .min()
-                .filter(|_| finding.facts.status == DeliveryState::Pending);
+                .filter(|_| finding.group.status == DeliveryState::Pending);
             let reasons = reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
             Ok(Some(Self {
                 diagnosis: finding.diagnosis,
@@ -166,28 +168,30 @@ async fn details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option
                          limit $2) k) k
           where w.id = $1",
     ));
-    details.bind(id.as_uuid()).bind(LOOKED_AT).bind(LARGE).bind(BUILT_IN_FOR_PEOPLE).fetch_optional(connection).await
+    details.bind(id.as_uuid()).bind(LOOKED_AT).bind(LARGE).bind(MAIL_CHANNELS).fetch_optional(connection).await
 }
 
 /// Puts a finding into the released form.
 fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> {
-    let Finding { facts, situation, restraint, .. } = finding;
+    let Finding { group: facts, situation, restrictions: restraint, .. } = finding;
     let (since, due_at) = (facts.counts.since, facts.counts.due_at);
     let behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
     match (situation, details.head) {
-        (Situation::Delivered, _) => return vec![Why::Succeeded(since)],
-        (Situation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
-        (Situation::TestFailed(_) | Situation::CancelledAfter(_), _) => return vec![Why::Cancelled(since, None)],
-        (Situation::Cancelled(fault), _) => {
+        (DeliverySituation::Delivered, _) => return vec![Why::Succeeded(since)],
+        (DeliverySituation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
+        (DeliverySituation::TestFailed(_) | DeliverySituation::CancelledAfter(_), _) => {
+            return vec![Why::Cancelled(since, None)];
+        }
+        (DeliverySituation::Cancelled(fault), _) => {
             let since = if facts.status == DeliveryState::CancelPostponed { details.now } else { since };
             return vec![Why::Cancelled(since, fault.as_ref().and_then(error_of))];
         }
-        (Situation::Failed(fault), _) => {
+        (DeliverySituation::Failed(fault), _) => {
             let holds_back = (details.behind > 0).then_some(Why::HoldsBack(details.behind));
             return [Why::Failed(since, error_of(fault))].into_iter().chain(holds_back).collect();
         }
         // The lease stays after a failed effect, and is the wait for the next attempt.
-        (Situation::Retrying(fault), _) if !facts.is_due && fault.is_failed_effect() => {
+        (DeliverySituation::Retrying(fault), _) if !facts.is_due && fault.is_failed_effect() => {
             return vec![Why::Backoff(due_at, details.attempt, fault.error.clone())];
         }
         _ if facts.is_claimed && !facts.is_due => return vec![Why::UnderWay(due_at)],
@@ -206,13 +210,13 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
         let takes_turns = details.owners_attempts > 0 || details.is_in_lane || restraint.turn_at > Some(details.now);
         reasons.push(if takes_turns { Why::OwnersTurn(details.owners_attempts) } else { Why::Due(due_at) });
     }
-    if let Situation::Late(Obstacle::Unserved(_) | Obstacle::Actors) = situation {
+    if let DeliverySituation::Late(DelayCause::Unserved(_) | DelayCause::ActorsDown) = situation {
         reasons.push(Why::NobodyServes(facts.channel.clone()));
     }
     reasons
 }
 
-fn restraint_of(Finding { facts, restraint, .. }: &Finding, now: DateTime<Utc>) -> Option<Why> {
+fn restraint_of(Finding { group: facts, restrictions: restraint, .. }: &Finding, now: DateTime<Utc>) -> Option<Why> {
     let (by, turn_at) = (restraint.held_by.clone().unwrap_or_default(), restraint.turn_at.unwrap_or(now));
     Some(match (restraint.held_since, restraint.hold_kind) {
         (Some(since), Some(HoldKind::Automatic)) => Why::ReceiverDead(since, restraint.is_probed.then_some(turn_at)),
@@ -225,7 +229,7 @@ fn restraint_of(Finding { facts, restraint, .. }: &Finding, now: DateTime<Utc>) 
 }
 
 /// A channel's own kind of error comes with the meaning that the channel has declared, and `tls` as its cause.
-fn error_of(Fault { error, cause, meaning }: &Fault) -> Option<String> {
+fn error_of(AttemptError { error, cause, meaning }: &AttemptError) -> Option<String> {
     let declared = meaning.as_ref().map(|meaning| format!("{meaning} ({error})"));
     declared.or(cause.clone().filter(|_| error == "tls")).or((!error.is_empty()).then(|| error.clone()))
 }

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
-use crate::model::time::{EmptyRange, Moment};
+use crate::model::time::{EmptyRangeError, Moment};
 use crate::queue::inspect::channels::channels_with_rows;
 
 /// Deliveries that match all fields that are set. The default matches every delivery.
@@ -44,19 +44,21 @@ impl Period {
     /// # Errors
     /// Both are the same plain date, which is meant as that whole day.
     #[doc(hidden)]
-    pub fn between(since: Option<Moment>, until: Option<Moment>, now: DateTime<Utc>) -> Result<Self, EmptyRange> {
+    pub fn between(since: Option<Moment>, until: Option<Moment>, now: DateTime<Utc>) -> Result<Self, EmptyRangeError> {
         match since {
-            Some(day @ Moment::Day(_)) if until == since => Err(EmptyRange::OneDate(day.at(now))),
-            _ => Ok(Self { since: since.map(|since| since.at(now)), until: until.map(|until| until.at(now)) }),
+            Some(day @ Moment::Day(_)) if until == since => Err(EmptyRangeError::OneDate(day.resolve(now))),
+            _ => {
+                Ok(Self { since: since.map(|since| since.resolve(now)), until: until.map(|until| until.resolve(now)) })
+            }
         }
     }
 
     /// The reason why nothing can be in it, beside a filter by age. A program that polls can ask for such a period, so commands
     /// and the API only warn.
     #[doc(hidden)]
-    pub fn why_empty(self, older_than: Option<Duration>, now: DateTime<Utc>) -> Option<EmptyRange> {
-        EmptyRange::check_order(self.since, self.until)
-            .and(EmptyRange::check_beginning(self.since, older_than, now))
+    pub fn why_empty(self, older_than: Option<Duration>, now: DateTime<Utc>) -> Option<EmptyRangeError> {
+        EmptyRangeError::check_order(self.since, self.until)
+            .and(EmptyRangeError::check_start(self.since, older_than, now))
             .err()
     }
 }

@@ -75,7 +75,7 @@ impl DeliveryRow {
     /// Says in words why it succeeded without a send. `None` if it was sent, or has not succeeded.
     pub fn not_sent(&self) -> Option<&str> {
         let error = self.last_error.as_deref().filter(|_| self.status == Status::Succeeded.as_str())?;
-        Some(crate::model::not_sent::meaning(error).unwrap_or(error))
+        Some(crate::model::not_sent::reason_meaning(error).unwrap_or(error))
     }
 }
 

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
 
 use super::messages::{ago, at, error_in_words};
-use crate::model::diagnosis::{Diagnosis, Obstacle, Remedy, Situation, sentence};
+use crate::model::diagnosis::{DelayCause, DeliverySituation, Diagnosis, Remedy, to_sentence};
 use crate::model::hold::HoldKind;
 
 /// The most deliveries of a key or an owner that are counted.
@@ -69,16 +69,16 @@ impl Why {
     }
 
     fn reason(&self) -> Option<String> {
-        let held = |kind, by| Situation::Held { kind, by, is_whole_channel: false, last: None };
+        let held = |kind, by| DeliverySituation::Held { kind, by, is_whole_channel: false, last_error: None };
         let situation = match self {
-            Self::Backoff(_, 0, _) => Situation::Late(Obstacle::Failing(None)),
+            Self::Backoff(_, 0, _) => DeliverySituation::Late(DelayCause::ReceiverFailing(None)),
             Self::Cancelled(_, Some(error)) | Self::Failed(_, Some(error)) | Self::Backoff(.., error) => {
-                return Some(sentence(&error_in_words(error)));
+                return Some(to_sentence(&error_in_words(error)));
             }
-            Self::Cancelled(..) => Situation::Cancelled(None),
+            Self::Cancelled(..) => DeliverySituation::Cancelled(None),
             Self::Held(_, by) => held(HoldKind::Operator, Some(by.clone())),
             Self::ReceiverDead(..) => held(HoldKind::Automatic, None),
-            Self::AskedToWait(_) => Situation::Late(Obstacle::AskedToWait),
+            Self::AskedToWait(_) => DeliverySituation::Late(DelayCause::RetryAfter),
             Self::NobodyServes(channel) => return Some(format!("No replica sends in the channel {channel}.")),
             Self::OwnersTurn(0) => return Some("It waits for its owner's turn.".to_owned()),
             _ => return None,

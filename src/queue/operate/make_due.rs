@@ -10,7 +10,7 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::model::outage::SOON;
+use crate::model::outage::MIN_WAIT_TO_BRING_FORWARD;
 use crate::queue::operate::act::Act;
 use crate::queue::operate::redirect::follow_receivers;
 use crate::queue::operate::single::{OperateError, Operator, lock, note};
@@ -168,7 +168,7 @@ async fn retries_of(
                 and d.earliest_retry_at >= $4 and d.earliest_retry_at < d.due_at and not d.was_brought_forward
               limit $3",
         );
-        of_channel.bind(channel.as_str()).bind(interval(SOON)).bind(ROWS).bind(since)
+        of_channel.bind(channel.as_str()).bind(interval(MIN_WAIT_TO_BRING_FORWARD)).bind(ROWS).bind(since)
     } else {
         let of_owners = sqlx::query_scalar(concat!(
             "select retry.id
@@ -186,7 +186,7 @@ async fn retries_of(
         ));
         let owners = Vec::from_iter(outages.keys().map(Recovered::owner));
         let times = Vec::from_iter(outages.values().copied());
-        of_owners.bind(channel.as_str()).bind(interval(SOON)).bind(ROWS).bind(owners).bind(times)
+        of_owners.bind(channel.as_str()).bind(interval(MIN_WAIT_TO_BRING_FORWARD)).bind(ROWS).bind(owners).bind(times)
     };
     search.fetch_all(connection).await
 }

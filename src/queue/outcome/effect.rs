@@ -8,8 +8,8 @@ use std::sync::Arc;
 use postrider_actors::{Attempted, Ended, ErrorKind, Outcome, Reason, Verdict};
 use sqlx::PgConnection;
 
-use crate::model::answer::Answer;
 use crate::model::cause;
+use crate::model::receiver_signal::ReceiverSignal;
 use crate::outbound::LastRequest;
 use crate::queue::connection::database_error::cause_in_words;
 use crate::queue::outcome::transaction_guard::NotCommitted;
@@ -143,11 +143,14 @@ pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
 }
 
 /// What an attempt says about its receiver.
-pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> Answer {
+pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> ReceiverSignal {
     // An attempt that its sender has ended at the time limit has noted nothing. A connect would have given up sooner,
     // so the receiver was reached.
     let was_cut_short = matches!(ended.verdict, Verdict::Retry { reason: Reason::Timeout, .. });
-    Answer::of(&ended.verdict, ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last.was_sent))
+    ReceiverSignal::from_verdict(
+        &ended.verdict,
+        ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last.was_sent),
+    )
 }
 
 /// The HTTP status or SMTP code that the receiver answered with.
@@ -162,10 +165,10 @@ pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
 }
 
 /// The cause of the error. One of TLS may stem from an earlier request of the attempt, so it counts only for `tls`.
-pub(super) fn cause_of(ended: &Ended<Effect>) -> Option<cause::Cause> {
+pub(super) fn cause_of(ended: &Ended<Effect>) -> Option<cause::ErrorCause> {
     match ended.verdict {
         Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
-            ended.effect.as_ref()?.last.cause.filter(|cause| !cause.is_of_tls() || reason == Reason::Tls)
+            ended.effect.as_ref()?.last.cause.filter(|cause| !cause.is_tls() || reason == Reason::Tls)
         }
         _ => None,
     }

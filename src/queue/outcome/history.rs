@@ -8,7 +8,7 @@ use serde::Serialize;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 
 /// Only the latest attempts are shown, up to this many.
 const SHOWN: usize = 20;
@@ -94,7 +94,7 @@ pub struct Attempt {
     pub duration_ms: Option<u32>,
     /// The cause of the error, if it is known.
     #[serde(skip)]
-    pub(crate) cause: Option<Cause>,
+    pub(crate) cause: Option<ErrorCause>,
 }
 
 #[allow(deprecated)]
@@ -135,7 +135,7 @@ impl Attempt {
         let replica = words.next().map(str::to_owned);
         let error = words.next().map(str::to_owned);
         let detail = words.next();
-        let cause = detail.and_then(Cause::stored);
+        let cause = detail.and_then(ErrorCause::from_code);
         // Release 0.1 wrote a code only as the error.
         let code = [detail, words.next(), error.as_deref()].into_iter().find_map(|code| code?.parse().ok());
         Some(Self { error, replica, code, cause, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))

@@ -12,7 +12,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::refusal::{Diagnostics, Refusal};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::queue::pooler::statement::query_scalar;
 
 /// Far above the limits of the functions, which say the exact size. PostgreSQL ends a session that sends a gigabyte.
@@ -90,7 +90,7 @@ impl Statement {
     pub(crate) fn run(
         self,
         connection: &mut PgConnection,
-    ) -> Boxed<'_, Result<Result<Vec<DeliveryId>, Refusal>, sqlx::Error>> {
+    ) -> BoxFuture<'_, Result<Result<Vec<DeliveryId>, Refusal>, sqlx::Error>> {
         Box::pin(async move {
             let result: String = query_scalar(self.sql).bind(self.parameter.as_str()).fetch_one(connection).await?;
             Ok(self.read(&result))

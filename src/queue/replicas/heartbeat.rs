@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::vitals::{PROGRAM, StoredActor, host_name};
 use super::{GONE_AFTER, Replica, Replicas};
-use crate::model::directory::Tables;
+use crate::model::directory::DirectoryTables;
 use crate::model::mutex::IgnorePoison;
-use crate::model::service::Service;
+use crate::model::service::ChannelServingState;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::rows::interval;
 use crate::queue::{PgQueue, Reads, declared};
@@ -32,7 +32,7 @@ const HOSTS_TURN: Duration = Duration::from_secs(3);
 /// This process's entry in the list.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct Membership {
-    services: BTreeMap<String, Service>,
+    services: BTreeMap<String, ChannelServingState>,
     declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
     is_declared: AtomicBool,
     is_registered: AtomicBool,
@@ -52,7 +52,7 @@ pub(in crate::queue) struct Membership {
 
 impl Membership {
     pub(in crate::queue) fn new(
-        services: BTreeMap<String, Service>,
+        services: BTreeMap<String, ChannelServingState>,
         declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
     ) -> Self {
         Self { services, declarations, ..Self::default() }
@@ -102,7 +102,7 @@ impl Membership {
         let mut tables = Vec::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| service.can_send()) {
             served.push(channel.as_str());
-            tables.push(service.has_directory.then(|| Tables::of(!service.reads_host_tables).as_str()));
+            tables.push(service.has_directory.then(|| DirectoryTables::new(!service.reads_host_tables).as_str()));
         }
         let mut transaction = connection.begin().await?;
         sqlx::query("select pg_advisory_xact_lock(hashtextextended('postrider.replicas', 0))")
@@ -183,7 +183,7 @@ pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> 
 pub(crate) async fn was_served_from(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    tables: Tables,
+    tables: DirectoryTables,
 ) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar(
         "select exists (select from postrider.channels c where c.name = $1 and $2 = any (c.served_from))",

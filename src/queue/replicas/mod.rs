@@ -13,8 +13,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
-use crate::model::diagnosis::{CANNOT_SEND, SEND_OFF, Unserved, UnservedCause};
-use crate::model::service::Service;
+use crate::model::diagnosis::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause, UnservedChannel};
+use crate::model::service::ChannelServingState;
 use crate::queue::rows::interval;
 
 /// A process without a heartbeat for this long is silent, and the others no longer count on it.
@@ -30,7 +30,7 @@ pub struct Replica {
     /// When it started.
     pub started_at: DateTime<Utc>,
     #[sqlx(json)]
-    channels: BTreeMap<String, Service>,
+    channels: BTreeMap<String, ChannelServingState>,
 }
 
 impl Replica {
@@ -41,7 +41,7 @@ impl Replica {
 
     fn fault(&self, channel: &str) -> Option<String> {
         let fault = self.channels.get(channel)?.fault.as_ref()?;
-        Some(format!("replica {} {CANNOT_SEND}: {fault}", self.id))
+        Some(format!("replica {} {CANNOT_SEND_MESSAGE}: {fault}", self.id))
     }
 }
 
@@ -82,7 +82,7 @@ impl Replicas {
     pub fn why_idle(&self, replica: &Replica, channel: &str) -> Option<String> {
         let service = replica.channels.get(channel)?;
         match &service.lacks {
-            _ if service.is_off => Some(format!("replica {} runs with {SEND_OFF}", replica.id)),
+            _ if service.is_off => Some(format!("replica {} runs with {SEND_OFF_FLAG}", replica.id)),
             Some(lacks) => Some(format!("replica {} lacks {lacks}", replica.id)),
             None => self.disagreement(replica, channel).filter(|one| one.waits).map(|one| one.words),
         }
@@ -100,7 +100,7 @@ impl Replicas {
 
     /// Like [`why_unserved`](Self::why_unserved), with the next step. No release promises this.
     #[doc(hidden)]
-    pub fn unserved(&self, channel: &str) -> Option<Unserved> {
+    pub fn unserved(&self, channel: &str) -> Option<UnservedChannel> {
         let mut causes = Vec::new();
         let mut reasons = Vec::new();
         for replica in self.iter() {
@@ -120,7 +120,7 @@ impl Replicas {
         };
         let has_switched_off_replica = causes.contains(&UnservedCause::SwitchedOff);
         let cause = causes.into_iter().min().unwrap_or(UnservedCause::NoSender);
-        Some(Unserved { cause, has_switched_off_replica, message })
+        Some(UnservedChannel { cause, has_switched_off_replica, message })
     }
 
     /// Whether a replica that reads the host's own tables sends in `channel`.
@@ -140,7 +140,7 @@ impl Replicas {
 
     /// Whether a replica of `channel` has `value` for the setting `flag`. `None` if the channel has no replica.
     pub(crate) fn any_has(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
-        let has = |service: &Service| {
+        let has = |service: &ChannelServingState| {
             service.settings.iter().any(|one| one.flag == flag && one.values.iter().any(|its| its == value))
         };
         self.iter().filter_map(|replica| replica.channels.get(channel)).map(has).reduce(|any, one| any || one)
@@ -150,14 +150,14 @@ impl Replicas {
         self.iter().flat_map(|replica| replica.channels().filter_map(|channel| self.disagreement(replica, channel)))
     }
 
-    fn oldest_sender(&self, channel: &str) -> Option<(&Replica, &Service)> {
+    fn oldest_sender(&self, channel: &str) -> Option<(&Replica, &ChannelServingState)> {
         self.iter().find_map(|replica| Some((replica, replica.channels.get(channel).filter(|one| one.can_send())?)))
     }
 
     fn disagreement<'a>(&self, replica: &'a Replica, channel: &'a str) -> Option<Disagreement<'a>> {
         let service = replica.channels.get(channel).filter(|service| service.can_send())?;
         let (oldest, standard) = self.oldest_sender(channel)?;
-        let (own, theirs) = service.differences(standard).max_by_key(|(own, _)| own.is_binding)?;
+        let (own, theirs) = service.conflicting_settings(standard).max_by_key(|(own, _)| own.is_binding)?;
         let (id, flag, waits) = (&replica.id, &own.flag, own.is_binding);
         let (own, theirs) = (own.values.join(", "), theirs.values.join(", "));
         let mut words = format!("{flag} is {own} in replica {id}, but {theirs} in the older replica {}", oldest.id);

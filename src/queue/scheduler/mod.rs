@@ -38,7 +38,7 @@ pub(super) use self::statement::*;
 use self::turns::{Prefer, Turns};
 use self::window::Began;
 use crate::model::limits::Limits;
-use crate::model::outage::Outage;
+use crate::model::outage::OutageDetector;
 use crate::queue::outcome::effect::{Effect, answer_of};
 
 /// A body with more bytes is large. The first byte is not content.
@@ -81,7 +81,7 @@ pub(super) struct Scheduler {
     look_at: Option<Instant>,
     attention: Attention,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
-    provider_outage: Outage,
+    provider_outage: OutageDetector,
     ended_outages: EndedOutages,
 }
 

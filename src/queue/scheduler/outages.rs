@@ -7,8 +7,8 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{Ended, Verdict};
 
 use super::Scheduler;
-use crate::model::answer::Answer;
 use crate::model::outage::EndedAttempt;
+use crate::model::receiver_signal::ReceiverSignal;
 use crate::queue::outcome::effect::{Effect, answer_of};
 
 /// The receiver that had an outage.
@@ -44,8 +44,8 @@ impl Scheduler {
         };
         let was_sent = ended.effect.as_ref().and_then(Effect::why_not_sent).is_none();
         let since = match ended.verdict {
-            Verdict::Succeeded if was_sent => outage.accepted(attempt),
-            Verdict::Retry { .. } if answer_of(ended) != Answer::NotAsked => outage.failed(attempt),
+            Verdict::Succeeded if was_sent => outage.on_success(attempt),
+            Verdict::Retry { .. } if answer_of(ended) != ReceiverSignal::NotContacted => outage.on_failure(attempt),
             _ => None,
         };
         if let Some(since) = since {
@@ -58,7 +58,7 @@ impl Scheduler {
     /// The end of an outage may shorten the wait after this attempt to this time. `None` if it may not shorten it.
     pub(in crate::queue) fn least_wait_after(&self, ended: &Ended<Effect>) -> Option<Duration> {
         let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
-        if answer_of(ended) == Answer::NotAsked {
+        if answer_of(ended) == ReceiverSignal::NotContacted {
             return None;
         }
         if self.policy.is_for_people {

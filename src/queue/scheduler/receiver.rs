@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use super::lane::LaneState;
 use super::window::Window;
-use crate::model::answer::Answer;
-use crate::model::outage::Outage;
+use crate::model::outage::OutageDetector;
+use crate::model::receiver_signal::ReceiverSignal;
 
 /// So many attempts in a row must fail. `postrider.lane_state` has the same number.
 pub(in crate::queue) const FAILURES: u32 = 32;
@@ -37,11 +37,11 @@ pub(in crate::queue) struct Heard {
 }
 
 impl Heard {
-    pub(super) fn add(&mut self, answer: Answer, asked: Option<Duration>, change: Option<Change>) {
+    pub(super) fn add(&mut self, answer: ReceiverSignal, asked: Option<Duration>, change: Option<Change>) {
         (self.asked, self.change) = (self.asked.max(asked), change.or(self.change));
         if answer.is_final() {
             (self.failures, self.has_answered) = (0, true);
-        } else if answer != Answer::NotAsked {
+        } else if answer != ReceiverSignal::NotContacted {
             self.failures = self.failures.saturating_add(1);
         }
     }
@@ -51,7 +51,7 @@ impl Heard {
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
     pub(super) window: Window,
-    pub(super) outage: Outage,
+    pub(super) outage: OutageDetector,
     /// The attempts in a row that found it unavailable.
     failures: u32,
     answered_at: Option<Instant>,
@@ -62,14 +62,17 @@ pub(super) struct Receiver {
 impl Receiver {
     /// Returns the change that an answer makes to the owner's pause. If the lane is not told, or refuses the pause during a slow
     /// start, a later answer says the same again.
-    pub(super) fn hear(&mut self, answer: Answer, now: Instant) -> Option<Change> {
+    pub(super) fn hear(&mut self, answer: ReceiverSignal, now: Instant) -> Option<Change> {
         if answer.is_final() {
             self.answered_at = Some(now);
         }
         match answer {
-            Answer::Unclear | Answer::NotAsked => None,
-            Answer::Unavailable => self.count_failure(now),
-            Answer::Accepted | Answer::Refused | Answer::Declined | Answer::Strained => self.recover(),
+            ReceiverSignal::Unclear | ReceiverSignal::NotContacted => None,
+            ReceiverSignal::Unavailable => self.count_failure(now),
+            ReceiverSignal::Accepted
+            | ReceiverSignal::Refused
+            | ReceiverSignal::Declined
+            | ReceiverSignal::Strained => self.recover(),
         }
     }
 
@@ -98,7 +101,7 @@ impl Receiver {
         match state {
             LaneState::Paused => {
                 self.is_paused = true;
-                self.outage.note_pause();
+                self.outage.on_pause();
             }
             // The hold has replaced the pause, and only a final answer may end it.
             LaneState::Probed => self.is_paused = false,
@@ -115,14 +118,14 @@ mod tests {
     use super::*;
 
     /// The attempt that begins a pause, among 100 with this answer.
-    fn paused_by(receiver: &mut Receiver, answer: Answer, now: Instant) -> Option<u32> {
+    fn paused_by(receiver: &mut Receiver, answer: ReceiverSignal, now: Instant) -> Option<u32> {
         (1..=100).find(|_| receiver.hear(answer, now) == Some(Change::Pause))
     }
 
     #[test]
     fn only_a_receiver_that_cannot_be_reached_or_asks_for_less_is_paused() {
         let paused = |error: &str, was_sent| {
-            let answer = Answer::of_outcome(&Outcome::retry(error.parse().unwrap()), was_sent);
+            let answer = ReceiverSignal::from_outcome(&Outcome::retry(error.parse().unwrap()), was_sent);
             paused_by(&mut Receiver::default(), answer, Instant::now())
         };
         for error in ["dns", "connection", "tls", "timeout"] {
@@ -139,24 +142,24 @@ mod tests {
     #[test]
     fn a_receiver_that_has_just_answered_is_not_paused_and_any_answer_ends_a_pause() {
         let (receiver, now) = (&mut Receiver::default(), Instant::now());
-        assert_eq!(receiver.hear(Answer::Accepted, now), None);
-        assert_eq!(paused_by(receiver, Answer::Unavailable, now), None);
-        assert_eq!(paused_by(receiver, Answer::Unavailable, now + TRUSTED_FOR * 2), Some(1));
-        assert_eq!(receiver.hear(Answer::NotAsked, now), None);
-        assert_eq!(receiver.hear(Answer::Declined, now), Some(Change::Recover));
+        assert_eq!(receiver.hear(ReceiverSignal::Accepted, now), None);
+        assert_eq!(paused_by(receiver, ReceiverSignal::Unavailable, now), None);
+        assert_eq!(paused_by(receiver, ReceiverSignal::Unavailable, now + TRUSTED_FOR * 2), Some(1));
+        assert_eq!(receiver.hear(ReceiverSignal::NotContacted, now), None);
+        assert_eq!(receiver.hear(ReceiverSignal::Declined, now), Some(Change::Recover));
         receiver.note_lane(LaneState::Paused);
-        assert_eq!(receiver.hear(Answer::Accepted, now), Some(Change::Recover));
+        assert_eq!(receiver.hear(ReceiverSignal::Accepted, now), Some(Change::Recover));
         receiver.note_lane(LaneState::Paused);
         receiver.note_lane(LaneState::Probed);
-        assert_eq!(receiver.hear(Answer::Declined, now), None);
+        assert_eq!(receiver.hear(ReceiverSignal::Declined, now), None);
     }
 
     #[test]
     fn a_fault_of_our_own_neither_counts_towards_a_hold_nor_ends_one() {
-        let (mut heard, key) = (Heard::default(), Reason::declared(&crate::model::answer::WEBHOOK_KEY));
+        let (mut heard, key) = (Heard::default(), Reason::declared(&crate::model::receiver_signal::WEBHOOK_KEY_ERROR));
         let retries = [Reason::Timeout, Reason::SENDER_DIED, Reason::Secret, key].map(Outcome::retry);
         for outcome in retries.iter().chain([&Outcome::failed(Reason::Expired)]) {
-            heard.add(Answer::of_outcome(outcome, true), None, None);
+            heard.add(ReceiverSignal::from_outcome(outcome, true), None, None);
         }
         assert_eq!((heard.failures, heard.has_answered), (1, false));
     }

@@ -14,7 +14,7 @@ use super::positions::Sweep;
 use super::receiver::Receiver;
 use super::statement::{Found, Position, Share};
 use super::window::{Began, Condition, LARGEST, Window};
-use crate::model::answer::Answer;
+use crate::model::receiver_signal::ReceiverSignal;
 
 /// If more owners than this are in line, the sweep waits, and each owner that was served makes room for the next.
 const MOST_IN_LINE: usize = 10_000;
@@ -229,7 +229,9 @@ impl Turns {
 
     /// Whether owners take turns even if none of them has a lane.
     pub(super) fn are_needed(&self) -> bool {
-        self.policy.adapts || self.policy.limits.in_turn() || self.owners.values().any(|one| one.waiting.is_some())
+        self.policy.adapts
+            || self.policy.limits.has_owner_limit()
+            || self.owners.values().any(|one| one.waiting.is_some())
     }
 
     fn owner(&mut self, name: Arc<str>) -> &mut Owner {
@@ -279,7 +281,7 @@ impl Turns {
 
     fn line_up(&mut self, found: &Found, from: Position, at_most: u32) {
         self.places += 1;
-        let (place, is_paced) = (self.places, found.is_paced || self.policy.limits.in_turn());
+        let (place, is_paced) = (self.places, found.is_paced || self.policy.limits.has_owner_limit());
         let owner = self.owner(found.owner.as_str().into());
         let new = Waiting { from, at_most: 0, place, latest: found.last, is_paced, rests_until: None };
         let waiting = owner.waiting.get_or_insert(new);
@@ -310,7 +312,7 @@ impl Turns {
         Some(began)
     }
 
-    pub(super) fn end(&mut self, name: &str, began: Began, end: Option<(Answer, Duration)>, now: Instant) {
+    pub(super) fn end(&mut self, name: &str, began: Began, end: Option<(ReceiverSignal, Duration)>, now: Instant) {
         self.load[began.condition as usize] -= 1;
         let (adapts, largest) = (self.policy.adapts, self.set_most().unwrap_or(LARGEST));
         let Some(owner) = self.owners.get_mut(name) else { return };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::model::answer::Answer;
+use crate::model::receiver_signal::ReceiverSignal;
 
 /// The window of a receiver that this process does not know yet, and the least of one that can be reached and is not overloaded.
 const FIRST: f64 = 4.0;
@@ -85,11 +85,11 @@ impl Window {
 
     /// The window doubles with each round of successes, and after its first fall it grows by one. Attempts that began
     /// before a fall change nothing, so one overload halves it once.
-    pub(super) fn end(&mut self, began: Began, answer: Answer, took: Duration, largest: u32) {
+    pub(super) fn end(&mut self, began: Began, answer: ReceiverSignal, took: Duration, largest: u32) {
         let counts = began.falls == self.falls;
         let before = self.size;
         match answer {
-            Answer::Accepted => {
+            ReceiverSignal::Accepted => {
                 (self.condition, self.has_just_succeeded) = (Condition::Well, true);
                 self.success_took = Some(took);
                 self.slow_failures = 0;
@@ -100,21 +100,21 @@ impl Window {
                     self.size = (self.size + step).min(f64::from(largest).max(FIRST));
                 }
             }
-            Answer::Refused => self.condition = Condition::Well,
-            Answer::NotAsked => {}
+            ReceiverSignal::Refused => self.condition = Condition::Well,
+            ReceiverSignal::NotContacted => {}
             failure => {
                 let is_silent = !std::mem::take(&mut self.has_just_succeeded) && took >= SLOW_FAILURE;
                 self.condition = if is_silent { Condition::Silent } else { Condition::Refusing };
-                if counts && matches!(failure, Answer::Strained | Answer::Unavailable) {
+                if counts && matches!(failure, ReceiverSignal::Strained | ReceiverSignal::Unavailable) {
                     (self.size, self.falls) = ((self.size / 2.0).max(1.0), self.falls.wrapping_add(1));
                     self.doubles = false;
                 }
             }
         }
         let is_quick = self.success_took.is_some_and(|success| success < SLOW_FAILURE);
-        if answer == Answer::Strained && took >= SLOW_FAILURE && !is_quick {
+        if answer == ReceiverSignal::Strained && took >= SLOW_FAILURE && !is_quick {
             self.note_slow_failure(took, before);
-        } else if matches!(answer, Answer::Refused | Answer::Declined | Answer::Strained) {
+        } else if matches!(answer, ReceiverSignal::Refused | ReceiverSignal::Declined | ReceiverSignal::Strained) {
             // The failure may be this message's alone, and the others must get past it.
             self.size = self.size.max(FIRST);
             self.slow_failures = 0;
@@ -148,10 +148,10 @@ mod tests {
 
     /// Fills the window, ends all attempts with this error or without one, and returns the new size.
     fn round(window: &mut Window, error: Option<&str>) -> u32 {
-        let retry = |error: &str| Answer::of_outcome(&Outcome::retry(error.parse().unwrap()), false);
+        let retry = |error: &str| ReceiverSignal::from_outcome(&Outcome::retry(error.parse().unwrap()), false);
         let began = window.begin(window.size());
         for _ in 0..window.size() {
-            window.end(began, error.map_or(Answer::Accepted, retry), Duration::ZERO, LARGEST);
+            window.end(began, error.map_or(ReceiverSignal::Accepted, retry), Duration::ZERO, LARGEST);
         }
         window.size()
     }
@@ -183,9 +183,9 @@ mod tests {
 
     #[test]
     fn one_timeout_after_a_success_makes_no_receiver_silent() {
-        let timeout = Answer::Strained;
+        let timeout = ReceiverSignal::Strained;
         let mut window = Window::default();
-        let conditions = [timeout, Answer::Accepted, timeout, timeout].map(|answer| {
+        let conditions = [timeout, ReceiverSignal::Accepted, timeout, timeout].map(|answer| {
             window.end(window.begin(1), answer, SLOW_FAILURE, LARGEST);
             window.condition
         });
@@ -195,10 +195,10 @@ mod tests {
     /// The timeouts after which the window is 1, if the success before them took so many milliseconds.
     fn timeouts_until_one(window: &mut Window, success: Option<u64>) -> Option<u32> {
         if let Some(millis) = success {
-            window.end(window.begin(1), Answer::Accepted, Duration::from_millis(millis), LARGEST);
+            window.end(window.begin(1), ReceiverSignal::Accepted, Duration::from_millis(millis), LARGEST);
         }
         (1..100).find(|_| {
-            window.end(window.begin(1), Answer::Strained, Duration::from_secs(10), LARGEST);
+            window.end(window.begin(1), ReceiverSignal::Strained, Duration::from_secs(10), LARGEST);
             window.size() == 1
         })
     }
@@ -222,7 +222,7 @@ mod tests {
     fn a_window_that_is_not_used_does_not_grow() {
         let mut window = Window::default();
         for _ in 0..100 {
-            window.end(window.begin(1), Answer::Accepted, Duration::ZERO, LARGEST);
+            window.end(window.begin(1), ReceiverSignal::Accepted, Duration::ZERO, LARGEST);
         }
         assert_eq!(window.size(), 4);
     }

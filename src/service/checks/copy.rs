@@ -9,7 +9,7 @@ use sqlx::types::Json;
 
 use super::check::Check;
 use crate::host::channel::Channels;
-use crate::model::diagnosis::SEND_OFF;
+use crate::model::diagnosis::SEND_OFF_FLAG;
 
 /// The values of each flag. Other releases read them from the database.
 type Values = BTreeMap<String, Vec<String>>;
@@ -36,6 +36,6 @@ pub(super) async fn examine(connection: &mut PgConnection, channels: &Channels) 
     }
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
-    let next = format!("start a copy with {SEND_OFF}; ignore this if you changed the setting on purpose");
+    let next = format!("start a copy with {SEND_OFF_FLAG}; ignore this if you changed the setting on purpose");
     Ok(vec![Check::warn("copy", found, next)])
 }

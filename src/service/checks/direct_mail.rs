@@ -6,8 +6,8 @@ use postrider_actors::{DeliveryId, Outcome};
 use uuid::Uuid;
 
 use crate::channels::mail::{EmailAddress, Letter, Mailer, test_content};
-use crate::model::boxed::Boxed;
-use crate::model::diagnosis::Fault;
+use crate::model::boxed::BoxFuture;
+use crate::model::diagnosis::AttemptError;
 use crate::model::names;
 use crate::outbound::{refusal_log, with_last_code};
 use crate::service::failure::{Exit, Failure};
@@ -17,7 +17,7 @@ use crate::service::settings::Settings;
 ///
 /// # Errors
 /// A setting or the address is not valid, or a relay did not accept its message. The error then has the lines of all relays.
-pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> Boxed<'a, Result<String, Failure>> {
+pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture<'a, Result<String, Failure>> {
     Box::pin(async move {
         if !settings.has_relay() {
             return Err(Failure::new(
@@ -58,6 +58,8 @@ async fn attempt(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
         Outcome::Retry { reason, .. }
         | Outcome::Deferred { reason, .. }
         | Outcome::Failed { reason }
-        | Outcome::Cancelled { reason } => Err(vec![Fault::of_reason(reason, last.cause).in_words(names::EMAIL)]),
+        | Outcome::Cancelled { reason } => {
+            Err(vec![AttemptError::from_reason(reason, last.cause).describe(names::EMAIL)])
+        }
     }
 }

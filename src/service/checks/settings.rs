@@ -7,7 +7,7 @@ use super::check::Check;
 use super::published_keys;
 use crate::channels::mail::relays::{KeyStatus, Smtp};
 use crate::keys::signing::SigningKeys;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::service::plan::mail::{MailPlan, host_of};
 use crate::service::plan::{self, HostParts, engine};
 use crate::service::settings::Settings;
@@ -180,7 +180,7 @@ async fn relays(settings: &Settings) -> Vec<Check> {
 
 async fn tried(smtp: &Smtp) -> Vec<Check> {
     const NAME: &str = "mail relay";
-    let judged = |(relay, tried): (String, Result<KeyStatus, (Reason, Option<Cause>)>)| match tried {
+    let judged = |(relay, tried): (String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)| match tried {
         Ok(KeyStatus::Restricted) => Check::pass(
             NAME,
             format!(
@@ -204,7 +204,7 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
             ),
         ),
         Err((reason, cause)) => {
-            let mut advice = cause.map_or_else(|| mend(reason).to_owned(), Cause::words_for_mail);
+            let mut advice = cause.map_or_else(|| mend(reason).to_owned(), ErrorCause::message_for_mail);
             if matches!(reason, Reason::Code(code) if code.get() >= 400) {
                 advice.push_str(HOW_TO_READ_REFUSAL);
             }
@@ -217,7 +217,7 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
 /// The next step for an operator whose relay failed its test without a known cause.
 fn mend(reason: Reason) -> &'static str {
     match reason {
-        Reason::Code(code) => code.kind().map_or(Cause::SessionRefused.words(), |kind| kind.meaning()),
+        Reason::Code(code) => code.kind().map_or(ErrorCause::SessionRefused.message(), |kind| kind.meaning()),
         Reason::Secret => {
             "create the file that --smtp-url (POSTRIDER_SMTP_URLS) names, with the password or token as its only line"
         }

@@ -62,7 +62,7 @@ impl Database {
     }
 
     fn new(primary: Primary, timeout: Duration) -> Self {
-        Self { options: primary.options(), primary, timeout: timeout.min(duration::LONGEST), is_private: false }
+        Self { options: primary.options(), primary, timeout: timeout.min(duration::MAX_DURATION), is_private: false }
     }
 
     /// True for a private PostgreSQL, also if another process runs it. The start always migrates it, because no operator does.

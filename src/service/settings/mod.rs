@@ -139,12 +139,12 @@ pub struct Settings {
 
     /// The API's rate limit: the most requests that this process accepts from one token in a second. The API is at
     /// /api/v1, and off until `postrider tokens add NAME` has made a token.
-    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = of_api::PER_SECOND)]
+    #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = of_api::DEFAULT_REQUESTS_PER_SECOND)]
     #[arg(help_heading = API)]
     pub api_per_second: NonZeroU32,
 
     /// A customer's token cannot add an endpoint if the customer already has this many.
-    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::ENDPOINTS_PER_CUSTOMER)]
+    #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER)]
     #[arg(help_heading = API)]
     pub api_endpoints_per_customer: NonZeroU32,
 

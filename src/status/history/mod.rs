@@ -18,7 +18,7 @@ use crate::channels::scim::Destinations;
 use crate::channels::ssf::{StreamStatus, Streams};
 use crate::channels::webhook::Endpoints;
 use crate::channels::{receiver_names, receivers_named};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::queue::{self, Operator, OperatorAct};
 use crate::receivers::{ReceiverKind, Receivers};
 
@@ -55,7 +55,7 @@ pub fn page<'a>(
     filter: &'a ActFilter,
     after: Option<ActCursor>,
     limit: u32,
-) -> Boxed<'a, Result<ActPage<Entry>, sqlx::Error>> {
+) -> BoxFuture<'a, Result<ActPage<Entry>, sqlx::Error>> {
     Box::pin(async move {
         let mut named = Vec::new();
         if let Some(name) = &filter.about {

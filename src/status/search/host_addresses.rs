@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{Criteria, Criterion};
 use crate::channels::origin::mark;
-use crate::model::policy::BUILT_IN_FOR_PEOPLE;
+use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::replicas;
 
 const NOTE: &str = "the search cannot see the addresses and handles in your service's own tables; \
@@ -21,7 +21,7 @@ impl Criteria {
     pub async fn not_searched(&self, connection: &mut PgConnection) -> Result<Option<&'static str>, sqlx::Error> {
         let is_by_name = self.texts.get(&Criterion::To).is_some_and(|to| to.parse::<Uuid>().is_err());
         let may_find_mail = !self.texts.contains_key(&Criterion::Customer)
-            && self.filter.channel.as_ref().is_none_or(|channel| BUILT_IN_FOR_PEOPLE.contains(&channel.as_str()));
+            && self.filter.channel.as_ref().is_none_or(|channel| MAIL_CHANNELS.contains(&channel.as_str()));
         Ok((is_by_name && may_find_mail && host_has_addresses(connection).await?).then_some(NOTE))
     }
 }
@@ -29,7 +29,7 @@ impl Criteria {
 /// A host that is down is not among the replicas, so the latest mail counts too.
 async fn host_has_addresses(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let running = replicas(connection).await?;
-    if BUILT_IN_FOR_PEOPLE.iter().any(|channel| running.host_sends_in(channel)) {
+    if MAIL_CHANNELS.iter().any(|channel| running.host_sends_in(channel)) {
         return Ok(true);
     }
     sqlx::query_scalar(
@@ -44,7 +44,7 @@ async fn host_has_addresses(connection: &mut PgConnection) -> Result<bool, sqlx:
                      limit (select 100)) latest
               where latest.metadata @> $3)",
     )
-    .bind(BUILT_IN_FOR_PEOPLE)
+    .bind(MAIL_CHANNELS)
     .bind(Status::ALL.map(Status::as_str))
     .bind(mark())
     .persistent(false)

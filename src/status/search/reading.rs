@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 use super::Criterion;
 use super::meaning::{Meaning, Names, finds, guesses, known};
 use super::typed::{halves, plain};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 
 /// One meaning of a text: the filters that it stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +38,10 @@ impl fmt::Display for Reading {
 ///
 /// # Errors
 /// The database failed.
-pub fn readings<'a>(connection: &'a mut PgConnection, text: &'a str) -> Boxed<'a, Result<Vec<Reading>, sqlx::Error>> {
+pub fn readings<'a>(
+    connection: &'a mut PgConnection,
+    text: &'a str,
+) -> BoxFuture<'a, Result<Vec<Reading>, sqlx::Error>> {
     Box::pin(async move {
         let text = text.trim();
         let cuts = halves(text);

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::fields::{Fields, query};
 use super::problem::{Problem, despite_locks};
 use super::visit::{Acting, Visit};
-use crate::model::time::EmptyRange;
+use crate::model::time::EmptyRangeError;
 use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
 use crate::status::search::{Doubtful, Planning};
 
@@ -92,7 +92,7 @@ async fn plan(visit: &Visit, action: BulkAction, scope: Scope) -> Result<Plan, P
     }
     let now = queue::now(&mut connection).await?;
     let criteria = visit.query.with_fixed_times(now).criteria()?;
-    EmptyRange::check_beginning(criteria.period.since, criteria.filter.older_than, now)?;
+    EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
     action.check(criteria.filter.status).map_err(Problem::NotAllowed)?;
     Ok(planning.of_matches(&mut connection, &criteria).await?)
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 
 use super::fields::{FILTER, Fields};
 use super::problem::Problem;
-use crate::model::time::{EmptyRange, Moment};
+use crate::model::time::{EmptyRangeError, Moment};
 use crate::queue::Period;
 use crate::status::search::{Criteria, Criterion};
 
@@ -67,7 +67,7 @@ impl Fields {
         ["since", "until"].into_iter().fold(self.clone(), |fields, name| {
             match self.get(name).map(str::parse::<Moment>) {
                 Some(Ok(ago @ Moment::Ago(_))) => {
-                    fields.with(name, &ago.at(now).to_rfc3339_opts(SecondsFormat::Secs, true))
+                    fields.with(name, &ago.resolve(now).to_rfc3339_opts(SecondsFormat::Secs, true))
                 }
                 _ => fields,
             }
@@ -76,7 +76,7 @@ impl Fields {
 
     pub(super) fn period(&self) -> Result<Period, Problem> {
         let (since, until) = (self.time("since")?, self.time("until")?);
-        EmptyRange::check_order(since, until)?;
+        EmptyRangeError::check_order(since, until)?;
         Ok(Period { since, until })
     }
 
@@ -85,15 +85,15 @@ impl Fields {
         match self.get(name).map(str::parse::<Moment>).transpose() {
             Ok(None) => Ok(None),
             Ok(Some(Moment::Ago(_))) => Err(Problem::Unreadable(name)),
-            Ok(Some(fixed)) => Ok(Some(fixed.at(DateTime::UNIX_EPOCH))),
+            Ok(Some(fixed)) => Ok(Some(fixed.resolve(DateTime::UNIX_EPOCH))),
             Err(why) => Err(Problem::Invalid(name, why.to_string())),
         }
     }
 }
 
-impl From<EmptyRange> for Problem {
-    fn from(empty: EmptyRange) -> Self {
-        let is_of_end = matches!(empty, EmptyRange::OneDate(_) | EmptyRange::Reversed { .. });
+impl From<EmptyRangeError> for Problem {
+    fn from(empty: EmptyRangeError) -> Self {
+        let is_of_end = matches!(empty, EmptyRangeError::OneDate(_) | EmptyRangeError::Reversed { .. });
         Self::Invalid(if is_of_end { "until" } else { "since" }, empty.to_string())
     }
 }

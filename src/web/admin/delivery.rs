@@ -17,7 +17,7 @@ use super::rows::rows;
 use super::view::{fact, time, timed_fact};
 use super::visit::{Acting, Visit};
 use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
-use crate::model::diagnosis::{Fault, Remedy};
+use crate::model::diagnosis::{AttemptError, Remedy};
 use crate::model::names;
 use crate::queue::inspect::explain::{Explanation, Line, explanation};
 use crate::queue::{self, Attempt, DeliveryRow};
@@ -155,7 +155,8 @@ fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) ->
 fn attempt(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
     let meaning = |error: &str| {
         let cause = attempt.cause.map(|cause| cause.as_str().to_owned());
-        Fault { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }.clause(channel)
+        AttemptError { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }
+            .describe_without_advice(channel)
     };
     let clock = |at: DateTime<Utc>| {
         let mut time = time(at, now);

@@ -9,7 +9,7 @@ use super::fields::query;
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::model::time::EmptyRange;
+use crate::model::time::EmptyRangeError;
 use crate::queue;
 use crate::status::history::{self, ActFilter, ActTopic, Entry};
 
@@ -33,7 +33,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     let now = queue::now(&mut connection).await?;
     let fields = visit.query.with_fixed_times(now);
     let period = fields.period()?;
-    EmptyRange::check_beginning(period.since, None, now)?;
+    EmptyRangeError::check_start(period.since, None, now)?;
     let text = |name| visit.query.get(name).map(str::to_owned);
     let topic = visit.query.read("topic")?;
     let filter = ActFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };

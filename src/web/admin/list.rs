@@ -17,8 +17,8 @@ use super::rows::rows;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::receivers_named;
-use crate::model::diagnosis::sentence;
-use crate::model::time::EmptyRange;
+use crate::model::diagnosis::to_sentence;
+use crate::model::time::EmptyRangeError;
 use crate::queue::messages::at;
 use crate::queue::{self, Counted, DeliveryRow, DeliverySearch, SearchPage};
 use crate::status::search::{Criterion, Reading, is_stored, readings};
@@ -199,9 +199,11 @@ async fn by_name_of_owner(visit: &Visit, connection: &mut PgConnection) -> Resul
 /// The filter that a problem is about, and the advice for it.
 fn mistake(problem: &Problem) -> Option<(&'static str, String)> {
     let (name, advice) = match *problem {
-        Problem::Invalid(name, ref why) => (name, sentence(why)),
-        Problem::Unreadable(name @ "status") => (name, sentence("a status is pending, succeeded, failed or cancelled")),
-        Problem::Unreadable(name @ "channel") => (name, sentence("there is no such channel; “Filters” lists them")),
+        Problem::Invalid(name, ref why) => (name, to_sentence(why)),
+        Problem::Unreadable(name @ "status") => {
+            (name, to_sentence("a status is pending, succeeded, failed or cancelled"))
+        }
+        Problem::Unreadable(name @ "channel") => (name, to_sentence("there is no such channel; “Filters” lists them")),
         Problem::Unreadable(name) => (name, problem.advice().to_owned()),
         _ => return None,
     };
@@ -235,7 +237,7 @@ async fn results(
     now: DateTime<Utc>,
 ) -> Result<(Value, Value), Problem> {
     let criteria = fields.criteria()?;
-    EmptyRange::check_beginning(criteria.period.since, criteria.filter.older_than, now)?;
+    EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
     if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|one| one != channel.as_str())) {
         return Err(Problem::Unreadable("channel"));
     }
@@ -259,7 +261,7 @@ async fn results(
     let listed = [page.rows, dropped].concat();
     let not_searched = criteria.not_searched(connection).await?;
     let around = json!({
-        "not_searched": not_searched.map(sentence),
+        "not_searched": not_searched.map(to_sentence),
         "tabs": counts.iter().map(tab).collect::<Value>(),
         "is_partial": counts.iter().any(|(_, count)| count.more),
         "count": Counted { more: false, ..count }.to_string(),

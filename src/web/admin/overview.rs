@@ -11,7 +11,7 @@ use super::view::time;
 use super::visit::Visit;
 use super::wrong_now::wrong_now;
 use super::{announcements, holds};
-use crate::model::diagnosis::Flow;
+use crate::model::diagnosis::DeliveryHealth;
 use crate::queue::{self, ChannelActors, Counted, Filter, Look};
 use crate::status::{share, status};
 
@@ -48,12 +48,12 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
 fn channel(look: &Look, name: &str, pending: Counted) -> Value {
     let verdict = &look.verdicts[name];
     let (word, mark) = match verdict.flow {
-        Flow::Held => ("held", "held"),
-        Flow::Idle => ("no sender", "cancelled"),
-        Flow::Down => ("down", "failed"),
-        Flow::Troubled => ("in trouble", "retrying"),
-        Flow::Quiet => ("quiet", "cancelled"),
-        Flow::Sending => ("sending", "succeeded"),
+        DeliveryHealth::Held => ("held", "held"),
+        DeliveryHealth::Idle => ("no sender", "cancelled"),
+        DeliveryHealth::Down => ("down", "failed"),
+        DeliveryHealth::Degraded => ("in trouble", "retrying"),
+        DeliveryHealth::Quiet => ("quiet", "cancelled"),
+        DeliveryHealth::Sending => ("sending", "succeeded"),
     };
     let (actors, are_well) = match ChannelActors::of(&look.scene.reports, name) {
         ChannelActors::Running => ("Its actors are running.", true),
@@ -68,6 +68,6 @@ fn channel(look: &Look, name: &str, pending: Counted) -> Value {
         "actors": actors,
         "are_actors_well": are_well,
         "pending": pending.to_string(),
-        "got_out": (verdict.outcomes.due() > 0).then(|| share(&verdict.outcomes, look.scene.now)),
+        "got_out": (verdict.outcomes.due_count() > 0).then(|| share(&verdict.outcomes, look.scene.now)),
     })
 }

@@ -8,7 +8,7 @@ use super::problem::Problem;
 use super::receiver::{KINDS, edit_path, registered, state};
 use super::view::time;
 use super::visit::Visit;
-use crate::model::diagnosis::fault_in_words;
+use crate::model::diagnosis::describe_error;
 use crate::queue::{self, Backlog};
 use crate::receivers::{self, Receiver};
 
@@ -55,7 +55,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
             "failed": backlog.failed.to_string(),
             "any_failed": backlog.failed.least > 0,
             "error": error,
-            "meaning": error.map(|error| fault_in_words(receiver.channel.as_str(), error)),
+            "meaning": error.map(|error| describe_error(receiver.channel.as_str(), error)),
         })
     };
     let (fields, searched) = (visit.query.only(&["kind", "q", "addresses"]), visit.query.only(&["q", "addresses"]));

@@ -11,7 +11,7 @@ use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
 use crate::channels::{receivers_of, topics};
-use crate::model::diagnosis::{Diagnosis, Label, Party, Severity};
+use crate::model::diagnosis::{Diagnosis, Party, Severity, StateLabel};
 use crate::queue::inspect::messages::when;
 use crate::queue::inspect::trouble::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
@@ -36,7 +36,7 @@ pub(super) async fn rows(
         let (since, is_pending) = (time(row.status_since, now), row.status == Status::Pending.as_str());
         let diagnosis = diagnoses.get(&row.id);
         let has_reason =
-            |one: &&Diagnosis| one.is_trouble() || row.last_error.is_some() || one.label == Label::Cancelled;
+            |one: &&Diagnosis| one.is_problem() || row.last_error.is_some() || one.label == StateLabel::Cancelled;
         json!({
             "id": id,
             "short": ShortId::shown(row.id),
@@ -61,7 +61,7 @@ pub(super) async fn rows(
 /// The style of a delivery's label. Only trouble has a warning colour, and a bounce has none.
 fn mark<'a>(row: &'a DeliveryRow, diagnosis: &Diagnosis) -> &'a str {
     match (row.status.as_str(), diagnosis.party) {
-        ("pending", _) if matches!(diagnosis.label, Label::Held | Label::Paused) => "held",
+        ("pending", _) if matches!(diagnosis.label, StateLabel::Held | StateLabel::Paused) => "held",
         ("pending", _) if diagnosis.severity < Severity::Notice => "retrying",
         ("failed", Party::Person) => "cancelled",
         _ if row.not_sent().is_some() => "cancelled",

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::problem::Problem;
 use super::receiver::kind_of;
 use super::visit::Acting;
-use crate::model::diagnosis::{how_to_read_refusal, sentence};
+use crate::model::diagnosis::{how_to_read_refusal, to_sentence};
 use crate::queue::messages::error_in_words;
 use crate::queue::{self, Attempt, AttemptOutcome};
 use crate::receivers::{self, Receiver, Receivers, last_attempt};
@@ -59,14 +59,14 @@ pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, 
         }
         Some(Attempt { outcome, error: Some(error), cause, .. }) => {
             let declared = queue::declared::error_meanings(connection, &row.channel).await?.remove(&error);
-            let meaning = cause.map(|fault| fault.words().to_owned()).or(declared);
+            let meaning = cause.map(|fault| fault.message().to_owned()).or(declared);
             let (mark, what) = match outcome {
                 AttemptOutcome::Deferred => ("pending", "waits"),
                 _ => ("failed", "was not accepted"),
             };
             let mut sentences =
                 vec![format!("The test message {what}: {}.", meaning.unwrap_or_else(|| error_in_words(&error)))];
-            sentences.extend(how_to_read_refusal(&row.channel, &error).map(sentence));
+            sentences.extend(how_to_read_refusal(&row.channel, &error).map(to_sentence));
             (mark, sentences.join(" "))
         }
         _ => ("pending", "The test message has no result yet.".to_owned()),

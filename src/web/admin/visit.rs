@@ -17,7 +17,7 @@ use super::fields::Fields;
 use super::mask::masked;
 use super::problem::Problem;
 use super::{Admin, Role, Visitor};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::queue::{HeldChannel, Operator, channels_with_rows, held_channels};
 
 /// The cookie with the token that every form must repeat.
@@ -103,7 +103,7 @@ pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
 }
 
 impl Visit {
-    pub(super) fn connection(&self) -> Boxed<'_, Result<PoolConnection<Postgres>, Problem>> {
+    pub(super) fn connection(&self) -> BoxFuture<'_, Result<PoolConnection<Postgres>, Problem>> {
         Box::pin(async {
             let mut connection = self.admin.0.pool.acquire().await?;
             if self.held_channels.get().is_none() {

@@ -7,7 +7,7 @@ use super::fields::{Field, query};
 use super::receiver::edit_path;
 use super::view::{time, upcoming};
 use super::visit::Visit;
-use crate::model::diagnosis::{Remedy, Severity, sentence};
+use crate::model::diagnosis::{Remedy, Severity, to_sentence};
 use crate::queue::ProblemState;
 use crate::queue::messages::at;
 use crate::status::{Incident, Reason, Status, total};
@@ -30,10 +30,9 @@ pub(super) fn wrong_now(visit: &Visit, status: &Status, has_replicas: bool) -> V
     let (first, further) = wrong.split_at(wrong.len().min(VISIBLE));
     let (ordinary, further_ordinary) = ordinary.split_at(ordinary.len().min(VISIBLE));
     let replicas = if has_replicas { &status.replicas[..] } else { &[] };
-    let named = replicas
-        .iter()
-        .take(NAMED_REPLICAS)
-        .map(|(short, replica)| json!({ "sentence": short, "replica": replica, "step": sentence(replica.next_step) }));
+    let named = replicas.iter().take(NAMED_REPLICAS).map(
+        |(short, replica)| json!({ "sentence": short, "replica": replica, "step": to_sentence(replica.next_step) }),
+    );
     json!({
         "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty()),
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::limits::{CONNECTIONS, STATEMENT_TIMEOUT};
-use crate::model::boxed::Boxed;
+use crate::model::boxed::BoxFuture;
 use crate::primary::Primary;
 use crate::queue;
 use crate::receivers::third_party::{self, OneAtATime};
@@ -48,7 +48,7 @@ impl Connections {
         customer: Option<&str>,
     ) -> Result<Borrowed<PoolConnection<Postgres>>, sqlx::Error> {
         let _share = self.share(customer).await?;
-        let connecting: Boxed<'_, _> = Box::pin(self.pool.acquire());
+        let connecting: BoxFuture<'_, _> = Box::pin(self.pool.acquire());
         Ok(Borrowed { connection: connecting.await?, _share })
     }
 
@@ -59,7 +59,7 @@ impl Connections {
     ) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
         let _share = self.share(customer).await?;
         let begin = if gives_way { third_party::BEGIN } else { BEGIN };
-        let beginning: Boxed<'_, _> = Box::pin(self.pool.begin_with(begin));
+        let beginning: BoxFuture<'_, _> = Box::pin(self.pool.begin_with(begin));
         Ok(Borrowed { connection: beginning.await?, _share })
     }
 

@@ -77,9 +77,9 @@ pub struct Api {
 
 impl Api {
     /// The default of [`with_rate`](Self::with_rate).
-    pub const PER_SECOND: NonZeroU32 = of_api::PER_SECOND;
+    pub const PER_SECOND: NonZeroU32 = of_api::DEFAULT_REQUESTS_PER_SECOND;
     /// The default of [`with_endpoints_per_customer`](Self::with_endpoints_per_customer).
-    pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = of_api::ENDPOINTS_PER_CUSTOMER;
+    pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = of_api::DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER;
 
     /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
     /// the actors. The pool connects at the first request. Call this within a Tokio runtime.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::internal::diagnosis::fault_in_words;
+use postrider::internal::diagnosis::describe_error;
 
 use super::seen::{Actor, Channel, Look, Trouble};
 use crate::commands::deliveries::table::cut;
@@ -97,7 +97,7 @@ const TROUBLES: usize = 5;
 fn troubles(troubles: &[Trouble]) -> Vec<Line> {
     let line = |trouble: &Trouble| {
         let Trouble { channel, state, error, deliveries, age_seconds } = trouble;
-        let cause = if error.is_empty() { String::new() } else { format!(": {}", fault_in_words(channel, error)) };
+        let cause = if error.is_empty() { String::new() } else { format!(": {}", describe_error(channel, error)) };
         let text = format!("  {channel}: {deliveries} {} for {}{cause}", state.replace('_', " "), time(*age_seconds));
         Line { text: visible(&text), bad: true }
     };

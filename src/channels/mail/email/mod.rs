@@ -65,7 +65,7 @@ impl Email {
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
-        names::named(names::EMAIL)
+        names::parse_channel_name(names::EMAIL)
     }
 }
 
@@ -76,9 +76,9 @@ impl Channel for Email {
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
             .with_errors(ERRORS)
-            .for_people()
-            .reading(self.linking.as_ref().map(|linking| linking.directory.tables()))
-            .offering(self.mailer.offers());
+            .for_mail()
+            .with_directory_tables(self.linking.as_ref().map(|linking| linking.directory.tables()))
+            .with_offers(self.mailer.offers());
         self.mailer.describe(policy, self.linking.as_ref().map(|linking| &linking.links))
     }
 

@@ -16,7 +16,7 @@ use super::judge::{Refused, Step, reason_of, unexpected};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
 use crate::keys::text_file;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::outbound::connect::{dial, handshake};
 use crate::outbound::last_cause;
 
@@ -88,9 +88,9 @@ impl Opener {
             (connection.client.stream.refused(Step::Login, reason), connection.offers.auth_mechanisms);
         let is_token = matches!(credentials, Credentials::XOauth2 { .. });
         let is_offered = offered & if is_token { AUTH_XOAUTH2 } else { AUTH_PLAIN | AUTH_LOGIN } != 0;
-        let cause = match if is_offered { refused.cause } else { Some(Cause::NoLogin) } {
-            Some(Cause::LoginRefused | Cause::NoLogin) if !is_token && offered & AUTH_XOAUTH2 != 0 => {
-                Some(Cause::WantsToken)
+        let cause = match if is_offered { refused.cause } else { Some(ErrorCause::AuthNotOffered) } {
+            Some(ErrorCause::LoginRefused | ErrorCause::AuthNotOffered) if !is_token && offered & AUTH_XOAUTH2 != 0 => {
+                Some(ErrorCause::TokenRequired)
             }
             cause => cause,
         };
@@ -162,7 +162,7 @@ impl Opener {
         let (mut in_clear, offers_in_clear) = self.greeted(tcp, deadline).await?;
         let failed = |reason| Refused::new(Step::Greeting, reason, None);
         if !offers_in_clear.has_capability(EXT_START_TLS) {
-            return Err(Refused { cause: Some(Cause::NoStartTls), ..failed(Reason::Tls) });
+            return Err(Refused { cause: Some(ErrorCause::NoStartTls), ..failed(Reason::Tls) });
         }
         let agreed = within(deadline, self.stages.reply, command(&mut in_clear, "STARTTLS\r\n")).await;
         agreed.map_err(|reason| in_clear.stream.refused(Step::Greeting, reason))?;

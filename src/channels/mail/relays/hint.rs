@@ -9,7 +9,7 @@ use super::api::refusal;
 use super::judge::Step;
 use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY, SENDING_LIMIT, TOO_MANY_LOGINS};
 use crate::channels::mail::unsent;
-use crate::model::directory::{LEFT_TO_HOST, MISSING_DIRECTORY, MISSING_REFERENCE_TABLES};
+use crate::model::directory::{LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR};
 use crate::model::not_sent;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,9 +94,9 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
     not_sent::VERIFICATION_ENDED,
     not_sent::RECOVERY_ENDED,
     not_sent::NOT_A_RECIPIENT,
-    LEFT_TO_HOST,
-    MISSING_DIRECTORY,
-    MISSING_REFERENCE_TABLES,
+    LEFT_TO_HOST_ERROR,
+    MISSING_DIRECTORY_ERROR,
+    MISSING_REFERENCE_TABLES_ERROR,
 ];
 
 /// The words of Postfix, Exim, Sendmail, Stalwart, Exchange and Amazon SES, for replies whose codes say too little.

@@ -7,7 +7,7 @@ use postrider_actors::{Outcome, Reason, ReplyCode};
 use super::guard::Fault;
 use super::hint::Hint;
 use super::limit::Limit;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::outbound::connect::is_tls;
 
 /// The point that an attempt had reached.
@@ -42,7 +42,7 @@ pub(super) struct Refused {
     pub(super) reason: Reason,
     pub(super) hint: Option<Hint>,
     /// An operator sees this beside the reason.
-    pub(super) cause: Option<Cause>,
+    pub(super) cause: Option<ErrorCause>,
     /// The session ended before the message. A kept connection may only have been idle for too long, or have carried enough.
     pub(super) is_stale: bool,
     /// The relay has just refused other mail in this way too.
@@ -86,15 +86,15 @@ impl Refused {
         };
         let cause = match (step, reason) {
             (_, Reason::Code(code)) if code.kind().is_some() => None,
-            (Step::Login, Reason::Code(code)) if code.get() >= 500 => Some(Cause::LoginRefused),
-            (Step::Greeting | Step::Login, Reason::Code(_)) => Some(Cause::SessionRefused),
-            (_, Reason::Code(code)) if is_of_the_login(code) => Some(Cause::LoginRefused),
-            (Step::Mail, Reason::Code(code)) if code.get() != 552 => Some(Cause::MailRefused),
+            (Step::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
+            (Step::Greeting | Step::Login, Reason::Code(_)) => Some(ErrorCause::SessionRefused),
+            (_, Reason::Code(code)) if is_of_the_login(code) => Some(ErrorCause::LoginRefused),
+            (Step::Mail, Reason::Code(code)) if code.get() != 552 => Some(ErrorCause::MailRefused),
             (_, Reason::Code(_)) => None,
-            (Step::Dot, _) => Some(Cause::Unanswered),
-            (Step::Connect, Reason::Timeout) => Some(Cause::ConnectTimeout),
-            (Step::Greeting, Reason::Timeout) => Some(Cause::SlowGreeting),
-            (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(Cause::SlowAnswer),
+            (Step::Dot, _) => Some(ErrorCause::NoReplyAfterData),
+            (Step::Connect, Reason::Timeout) => Some(ErrorCause::ConnectTimeout),
+            (Step::Greeting, Reason::Timeout) => Some(ErrorCause::SlowGreeting),
+            (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(ErrorCause::SlowReply),
             _ => None,
         };
         Self { step, reason, hint, cause, is_stale: false, is_common: false, api_reason: None }
@@ -106,7 +106,7 @@ impl Refused {
     }
 
     /// The cause that is recorded. The refusal of an API needs none, because its kind names the cause.
-    pub(super) fn reported_cause(&self) -> Option<Cause> {
+    pub(super) fn reported_cause(&self) -> Option<ErrorCause> {
         self.cause.filter(|_| self.api_reason.is_none())
     }
 
@@ -153,7 +153,7 @@ impl Refused {
     /// Whether the fault lasts until an operator fixes it: the login or its file, or the relay's certificate.
     pub(super) fn wants_mending(&self) -> bool {
         matches!(self.reason, Reason::Tls | Reason::Secret)
-            || matches!(self.cause, Some(Cause::LoginRefused | Cause::WantsToken))
+            || matches!(self.cause, Some(ErrorCause::LoginRefused | ErrorCause::TokenRequired))
     }
 
     /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.
@@ -168,7 +168,7 @@ impl Refused {
             || blame == Blame::Relay;
         match self.hint {
             _ if self.is_unfit() => Ruling::Unfit,
-            _ if self.cause == Some(Cause::Unanswered) => Ruling::Retry,
+            _ if self.cause == Some(ErrorCause::NoReplyAfterData) => Ruling::Retry,
             _ if is_the_relays => Ruling::Elsewhere,
             Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::RelayFault) => Ruling::Elsewhere,
             None | Some(Hint::NoMailbox | Hint::PerhapsNoMailbox) if self.is_final() && blame == Blame::Mail => {

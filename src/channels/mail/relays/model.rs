@@ -15,7 +15,7 @@ use super::envelope::Limits;
 use super::judge::unexpected;
 use super::term::Term;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 
 const MESSAGES: usize = 6;
 
@@ -62,7 +62,7 @@ pub async fn check_matching(choices: &[u8]) {
                 let expected = fate.get();
                 assert_eq!(Some(end.map_err(|refused| refused.reason)), expected.end);
                 let is_open = expected.has_the_message && end.is_err_and(|end| !matches!(end.reason, Reason::Code(_)));
-                assert_eq!(end.is_err_and(|refused| refused.cause == Some(Cause::Unanswered)), is_open);
+                assert_eq!(end.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)), is_open);
                 if !connection.can_go_on() || current.get() + 1 == MESSAGES {
                     break;
                 }

@@ -25,7 +25,7 @@ use super::term::Term;
 use super::visit::{Tried, Visit};
 use super::wire;
 use crate::channels::mail::Message;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::outbound::{NameFiles, note_cause, tls, with_last_code};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
@@ -136,7 +136,7 @@ impl Smtp {
             }
             Tried::Refused(why, _) => {
                 let pace = if why.is_late(context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
-                context.set_pace(if why.cause == Some(Cause::Unanswered) { Pace::Unanswered } else { pace });
+                context.set_pace(if why.cause == Some(ErrorCause::NoReplyAfterData) { Pace::Unanswered } else { pace });
                 (Outcome::retry(why.reported_reason()), why.reported_cause())
             }
         };
@@ -210,13 +210,13 @@ impl Smtp {
     }
 
     /// Like [`try_out`](Self::try_out), with the cause beside each reason.
-    pub(crate) async fn examine(&self) -> Vec<(String, Result<KeyStatus, (Reason, Option<Cause>)>)> {
+    pub(crate) async fn examine(&self) -> Vec<(String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)> {
         let mut tried = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
             let checking = Session::check(&self.opener, relay, Instant::now() + self.total_timeout);
             let usable = match with_last_code(checking).await.0 {
                 Ok(status) => Ok(status),
-                Err(refused) if refused.cause == Some(Cause::NoStartTls) => {
+                Err(refused) if refused.cause == Some(ErrorCause::NoStartTls) => {
                     Err((Reason::declared(&NO_STARTTLS), refused.cause))
                 }
                 Err(refused) => Err((refused.reported_reason(), refused.reported_cause())),

@@ -17,7 +17,7 @@ use super::send::Smtp;
 use super::session::Session;
 use super::term::Term;
 use crate::channels::mail::Message;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::queue::UNTIL_READABLE;
 use crate::telemetry::metrics;
 
@@ -52,7 +52,7 @@ pub(super) enum Tried {
     Accepted,
     Refused(Refused, Ruling),
     /// The relay is at a limit or was not asked. It may accept the message after this time.
-    Waits(Reason, Option<Cause>, Duration),
+    Waits(Reason, Option<ErrorCause>, Duration),
     /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other relay.
     ComesBack(Reason, Duration),
 }
@@ -61,7 +61,9 @@ impl Tried {
     /// The wait, if the relay works and is only at a limit.
     pub(super) fn wait_for_turn(&self) -> Option<Duration> {
         match *self {
-            Self::Waits(reason, None | Some(Cause::StatedRate), wait) if reason != Reason::Timeout => Some(wait),
+            Self::Waits(reason, None | Some(ErrorCause::ConfiguredRateLimit), wait) if reason != Reason::Timeout => {
+                Some(wait)
+            }
             _ => None,
         }
     }
@@ -101,8 +103,10 @@ impl Visit<'_> {
             }
         }
         let tried = self.wait_and_offer().await;
-        let may_have_it =
-            matches!(tried, Tried::Accepted | Tried::Refused(Refused { cause: Some(Cause::Unanswered), .. }, _));
+        let may_have_it = matches!(
+            tried,
+            Tried::Accepted | Tried::Refused(Refused { cause: Some(ErrorCause::NoReplyAfterData), .. }, _)
+        );
         if let Some((reads, hour)) = counted.filter(|_| !may_have_it) {
             shared.uncount_bulk(reads, hour).await;
         }
@@ -115,7 +119,9 @@ impl Visit<'_> {
             return Ok(());
         };
         match self.budget.shared.turn(reads, interval, self.mail.priority, until).await {
-            Ok(false) => Err(Tried::Waits(Reason::declared(&RELAY_BUSY), Some(Cause::StatedRate), WHILE_BUSY)),
+            Ok(false) => {
+                Err(Tried::Waits(Reason::declared(&RELAY_BUSY), Some(ErrorCause::ConfiguredRateLimit), WHILE_BUSY))
+            }
             Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
             Ok(true) | Err(_) => Ok(()),
         }
@@ -234,9 +240,9 @@ impl Visit<'_> {
             return Offered::NeedsKeptConnection;
         }
         if blame == Blame::Relay && matches!(refused.hint, None | Some(Hint::RelayFault | Hint::PerhapsNoMailbox)) {
-            refused.cause.get_or_insert(Cause::RefusesAll);
+            refused.cause.get_or_insert(ErrorCause::RefusesAll);
         } else if refused.step == Step::Dot && refused.is_final() && refused.hint.is_none() {
-            refused.cause.get_or_insert(Cause::ContentRefused);
+            refused.cause.get_or_insert(ErrorCause::ContentRefused);
         }
         let is_broken = !refused.is_unfit() && (refused.step < Step::Mail || is_of_the_session(refused.reason));
         let ruling = refused.ruling(blame);
@@ -244,7 +250,7 @@ impl Visit<'_> {
         let refuses_all = blame != Blame::Mail && (ruling == Ruling::Elsewhere || self.relay > 0);
         let passes_soon = refused.limit().is_some_and(|limit| limit != Limit::Quota);
         if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.failed(self.relay) {
-            let (reason, cause) = (refused.reported_reason(), refused.reported_cause().map(Cause::words));
+            let (reason, cause) = (refused.reported_reason(), refused.reported_cause().map(ErrorCause::message));
             tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
         }
         let wait = self.term.context.facts().wait_at_limit();

@@ -48,7 +48,8 @@ impl<'a> Statements<'a> {
     pub(super) fn new(search: &'a DeliverySearch, channels: Vec<String>) -> Self {
         let mut statuses = search.filter.statuses(&Status::ALL);
         // A success has an error only if it was not sent.
-        let may_succeed = search.filter.error.is_none_or(|error| not_sent::meaning(&error.to_string()).is_some());
+        let may_succeed =
+            search.filter.error.is_none_or(|error| not_sent::reason_meaning(&error.to_string()).is_some());
         statuses.retain(|status| may_succeed || *status != Status::Succeeded);
         let terms = search.terms.iter().zip(FIRST_OF_TERMS..);
         let terms =

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::TEST_SUBJECT;
 use super::sample::{COLUMNS, LATE_SINCE, Sample};
 use super::scene::Scene;
-use crate::model::diagnosis::{BUILT_IN, Facts, ORDINARY_DEFERRALS};
+use crate::model::diagnosis::{BUILT_IN_CHANNELS, DeliveryGroup, ROUTINE_DEFERRAL_REASONS};
 use crate::model::policy::SIMPLE_CHANNEL_OWNER;
 use crate::queue::inspect::bounded_count::COUNTED;
 use crate::queue::sql::{attempt_field, attempt_position, cause, last_attempt, unfinished, was_cancelled_by_postrider};
@@ -28,7 +28,7 @@ pub(super) async fn by_id(
     connection: &mut PgConnection,
     scene: &Scene,
     ids: &[Uuid],
-) -> Result<Vec<Facts>, sqlx::Error> {
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
     read(connection, scene, Sample::ById, &scene.channels, Wanted { ids, ..Wanted::default() }).await
 }
 
@@ -36,7 +36,7 @@ pub(super) async fn of_owner(
     connection: &mut PgConnection,
     scene: &Scene,
     owner: &str,
-) -> Result<Vec<Facts>, sqlx::Error> {
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
     let mut all = Vec::new();
     for status in ["pending", "failed"] {
         let wanted = Wanted { status, owner, ..Wanted::default() };
@@ -46,7 +46,10 @@ pub(super) async fn of_owner(
 }
 
 /// Reads the deliveries that may be in trouble: reset links that have ended unsent, pending deliveries, and failed ones.
-pub(super) async fn in_trouble(connection: &mut PgConnection, scene: &Scene) -> Result<Vec<Facts>, sqlx::Error> {
+pub(super) async fn in_trouble(
+    connection: &mut PgConnection,
+    scene: &Scene,
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
     let small = Wanted { is_small: true, ..Wanted::default() };
     let mut all = read(connection, scene, Sample::EndedLinks, &scene.channels, small).await?;
 
@@ -68,12 +71,12 @@ async fn of_status(
     status: &str,
     first: Sample,
     further: &[Sample],
-) -> Result<Vec<Facts>, sqlx::Error> {
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
     let wanted = Wanted { status, ..Wanted::default() };
     let mut found = read(connection, scene, first, &scene.channels, wanted).await?;
 
     let mut cut_channels = scene.channels.clone();
-    cut_channels.retain(|channel| found.iter().any(|one| one.channel == *channel && one.counts.is_cut));
+    cut_channels.retain(|channel| found.iter().any(|one| one.channel == *channel && one.counts.is_truncated));
     for sample in further {
         let mut more = read(connection, scene, *sample, &cut_channels, Wanted { is_small: true, ..wanted }).await?;
         let known: HashSet<_> = found.iter().map(Kind::of).collect();
@@ -94,7 +97,7 @@ struct Kind<'a> {
 }
 
 impl<'a> Kind<'a> {
-    fn of(facts: &'a Facts) -> Self {
+    fn of(facts: &'a DeliveryGroup) -> Self {
         Self {
             channel: &facts.channel,
             owner: &facts.owner,
@@ -112,7 +115,7 @@ async fn read(
     sample: Sample,
     channels: &[String],
     wanted: Wanted<'_>,
-) -> Result<Vec<Facts>, sqlx::Error> {
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
     if channels.is_empty() {
         return Ok(Vec::new());
     }
@@ -121,10 +124,10 @@ async fn read(
     let last_success: Vec<_> = successes.iter().map(|one| one.last_at).collect();
     let counted_since: Vec<_> = successes.iter().map(|one| one.counted_since).collect();
     let most = if wanted.is_small { COUNTED / 10 } else { COUNTED };
-    let mut found: Vec<Facts> = sqlx::query_as(AssertSqlSafe(statement(sample)))
+    let mut found: Vec<DeliveryGroup> = sqlx::query_as(AssertSqlSafe(statement(sample)))
         .bind(unserved) // $1
-        .bind(BUILT_IN) // $2
-        .bind(ORDINARY_DEFERRALS) // $3
+        .bind(BUILT_IN_CHANNELS) // $2
+        .bind(ROUTINE_DEFERRAL_REASONS) // $3
         .bind(TEST_SUBJECT) // $4
         .bind(channels) // $5
         .bind(last_success) // $6
@@ -163,7 +166,7 @@ fn statement(sample: Sample) -> String {
 }
 
 /// Marks the counts of one channel that may be too low, because the sample has left deliveries out.
-fn mark_cut_counts(of_channel: Vec<&mut Facts>, sample: Sample, most: i64) {
+fn mark_cut_counts(of_channel: Vec<&mut DeliveryGroup>, sample: Sample, most: i64) {
     let deliveries: i64 = of_channel.iter().map(|one| one.counts.deliveries).sum();
     let is_complete = deliveries <= most && sample != Sample::SomeOfEachError;
     if is_complete {
@@ -172,7 +175,7 @@ fn mark_cut_counts(of_channel: Vec<&mut Facts>, sample: Sample, most: i64) {
     // A sample of the latest failures that has reached old ones has all the others.
     let has_all_recent = sample == Sample::Latest && of_channel.iter().any(|one| one.is_old);
     for one in of_channel {
-        one.counts.is_cut = one.is_old || !has_all_recent;
+        one.counts.is_truncated = one.is_old || !has_all_recent;
     }
 }
 

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 
 use super::problem::Problem;
 use super::restraints::restraints;
-use crate::model::diagnosis::Situation;
+use crate::model::diagnosis::DeliverySituation;
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::COUNTED;
 
@@ -51,8 +51,8 @@ pub(super) async fn held(connection: &mut PgConnection) -> Result<Vec<Problem>, 
     let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
     let restraints = restraints(connection, owners.collect()).await?;
     let problem = |Hold { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
-        let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_fault());
-        let situation = Situation::Held { kind, by, is_whole_channel: owner.is_none(), last };
+        let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
+        let situation = DeliverySituation::Held { kind, by, is_whole_channel: owner.is_none(), last_error: last };
         Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }
     };
     Ok(holds.into_iter().map(problem).collect())

@@ -17,7 +17,9 @@ use sqlx::PgConnection;
 
 use self::problem::{Problem, ProblemState};
 use self::scene::Scene;
-use crate::model::diagnosis::{DeliveryState, Facts, Flow, Outcomes, Party, Situation, judge};
+use crate::model::diagnosis::{
+    ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Party, assess_channel_health,
+};
 use crate::queue::replicas::report::ChannelActors;
 
 /// If an error has more owners than this, [`problems`] makes them one problem.
@@ -51,8 +53,8 @@ pub async fn problems_of_owner(
 /// The verdict on a channel, and its evidence.
 #[derive(Debug)]
 pub(crate) struct Verdict {
-    pub(crate) flow: Flow,
-    pub(crate) outcomes: Outcomes,
+    pub(crate) flow: DeliveryHealth,
+    pub(crate) outcomes: ChannelOutcomes,
     /// It is a simple channel, and some of its messages are in trouble.
     pub(crate) has_troubled_accounts: bool,
 }
@@ -76,7 +78,13 @@ impl Look {
         let mut scene = Scene::read(connection).await?;
         let mut parts = held::held(connection).await?;
         for one in scene.replicas.disagreements() {
-            parts.push(Problem::new(one.channel, None, &Situation::Disagreeing(one.words), 0, one.replica.started_at));
+            parts.push(Problem::new(
+                one.channel,
+                None,
+                &DeliverySituation::SettingMismatch(one.words),
+                0,
+                one.replica.started_at,
+            ));
         }
         for part in &parts {
             if !scene.channels.contains(&part.channel) {
@@ -94,8 +102,8 @@ impl Look {
             Some(owner) => facts::of_owner(connection, &scene, owner).await?,
             None => facts::in_trouble(connection, &scene).await?,
         };
-        let hangs = |one: &Facts| {
-            scene.successes.get(&one.channel).is_some_and(|got_out| one.hangs(got_out.last_at, scene.now))
+        let hangs = |one: &DeliveryGroup| {
+            scene.successes.get(&one.channel).is_some_and(|got_out| one.is_hanging(got_out.last_at, scene.now))
         };
         // The sender of a test message sees its result.
         facts.retain(|one| {
@@ -105,20 +113,20 @@ impl Look {
 
         let mut verdicts = BTreeMap::new();
         for (name, got_out) in &scene.successes {
-            let mut own: Vec<_> = findings.extract_if(.., |one| one.facts.channel == *name).collect();
+            let mut own: Vec<_> = findings.extract_if(.., |one| one.group.channel == *name).collect();
             if owner.is_none() {
                 let actors = ChannelActors::of(&scene.reports, name);
-                let mut outcomes = Outcomes {
+                let mut outcomes = ChannelOutcomes {
                     is_held: parts
                         .iter()
                         .any(|one| one.channel == *name && one.state == ProblemState::Held && one.owner.is_none()),
                     has_sender: actors != ChannelActors::Absent,
                     is_stopped: actors == ChannelActors::Stopped,
-                    got_out: got_out.clone(),
-                    ..Outcomes::default()
+                    delivered: got_out.clone(),
+                    ..ChannelOutcomes::default()
                 };
-                let flow = judge(&mut outcomes, &mut own, scene.now);
-                let has_troubled_accounts = own.iter().any(|finding| finding.facts.account.is_some());
+                let flow = assess_channel_health(&mut outcomes, &mut own, scene.now);
+                let has_troubled_accounts = own.iter().any(|finding| finding.group.account.is_some());
                 verdicts.insert(name.clone(), Verdict { flow, outcomes, has_troubled_accounts });
             }
             parts.extend(own.into_iter().filter_map(Problem::of));

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{Diagnosis, Finding, Obstacle, Remedy, Severity, Situation};
+use crate::model::diagnosis::{DelayCause, DeliverySituation, Diagnosis, Finding, Remedy, Severity};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::{COUNTED, Counted};
 
@@ -114,19 +114,19 @@ impl Problem {
     pub(super) fn new(
         channel: &str,
         owner: Option<String>,
-        situation: &Situation,
+        situation: &DeliverySituation,
         deliveries: i64,
         since: DateTime<Utc>,
     ) -> Self {
         let (state, error) = match situation {
-            Situation::Failed(fault) => (ProblemState::Failed, Some(fault)),
-            Situation::Retrying(fault) if fault.is_pause() => (ProblemState::Paused, Some(fault)),
-            Situation::Retrying(fault) => (ProblemState::Retrying, Some(fault)),
-            Situation::Held { kind: HoldKind::Operator, .. } => (ProblemState::Held, None),
-            Situation::Held { kind: HoldKind::Customer, .. } => (ProblemState::HeldByCustomer, None),
-            Situation::Held { kind: HoldKind::Automatic, .. } => (ProblemState::HeldAutomatically, None),
-            Situation::Late(Obstacle::Unserved(_)) => (ProblemState::Unserved, None),
-            Situation::Disagreeing(_) => (ProblemState::Disagreeing, None),
+            DeliverySituation::Failed(fault) => (ProblemState::Failed, Some(fault)),
+            DeliverySituation::Retrying(fault) if fault.is_receiver_paused() => (ProblemState::Paused, Some(fault)),
+            DeliverySituation::Retrying(fault) => (ProblemState::Retrying, Some(fault)),
+            DeliverySituation::Held { kind: HoldKind::Operator, .. } => (ProblemState::Held, None),
+            DeliverySituation::Held { kind: HoldKind::Customer, .. } => (ProblemState::HeldByCustomer, None),
+            DeliverySituation::Held { kind: HoldKind::Automatic, .. } => (ProblemState::HeldAutomatically, None),
+            DeliverySituation::Late(DelayCause::Unserved(_)) => (ProblemState::Unserved, None),
+            DeliverySituation::SettingMismatch(_) => (ProblemState::Disagreeing, None),
             _ => (ProblemState::Late, None),
         };
         let diagnosis = situation.diagnose(channel);
@@ -150,14 +150,16 @@ impl Problem {
     }
 
     /// `None` if the deliveries are in no trouble, or if a hold or the head of their key counts them.
-    pub(super) fn of(Finding { facts, restraint, situation, diagnosis }: Finding) -> Option<Self> {
+    pub(super) fn of(Finding { group: facts, restrictions: restraint, situation, diagnosis }: Finding) -> Option<Self> {
         let counts = facts.counts;
         let (since, blocked, next_attempt) = match &situation {
-            Situation::Failed(_) => {
+            DeliverySituation::Failed(_) => {
                 (counts.since, if restraint.held_since.is_some() { 0 } else { counts.blocked }, None)
             }
-            Situation::Retrying(fault) => (counts.since, counts.blocked, (!fault.is_pause()).then_some(counts.due_at)),
-            Situation::Late(_) => (if facts.is_due { counts.due_at } else { counts.since }, 0, None),
+            DeliverySituation::Retrying(fault) => {
+                (counts.since, counts.blocked, (!fault.is_receiver_paused()).then_some(counts.due_at))
+            }
+            DeliverySituation::Late(_) => (if facts.is_due { counts.due_at } else { counts.since }, 0, None),
             _ => return None,
         };
         Some(Self {
@@ -166,7 +168,7 @@ impl Problem {
             diagnosis,
             latest: counts.latest,
             is_old: facts.is_old,
-            is_cut: counts.is_cut,
+            is_cut: counts.is_truncated,
             ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
         })
     }

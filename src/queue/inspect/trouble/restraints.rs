@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use sqlx::PgConnection;
 
-use crate::model::diagnosis::Restraint;
+use crate::model::diagnosis::OwnerRestrictions;
 use crate::queue::sql::{cause, last_attempt, was_asked_to_wait};
 
 /// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins thousands of
@@ -12,12 +12,12 @@ use crate::queue::sql::{cause, last_attempt, was_asked_to_wait};
 pub(super) async fn restraints(
     connection: &mut PgConnection,
     owners: HashSet<(&String, &String)>,
-) -> Result<HashMap<(String, String), Restraint>, sqlx::Error> {
+) -> Result<HashMap<(String, String), OwnerRestrictions>, sqlx::Error> {
     if owners.is_empty() {
         return Ok(HashMap::new());
     }
     let (channels, owners): (Vec<_>, Vec<_>) = owners.into_iter().unzip();
-    let found = sqlx::query_as::<_, Restraint>(concat!(
+    let found = sqlx::query_as::<_, OwnerRestrictions>(concat!(
         "with recursive errors (channel, status, error) as (
              select '', '', ''
               union all

@@ -6,7 +6,9 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
 use super::restraints::restraints;
-use crate::model::diagnosis::{CANNOT_SEND, Facts, Finding, Obstacle, Successes, Unserved, UnservedCause};
+use crate::model::diagnosis::{
+    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, RecentSuccesses, UnservedCause, UnservedChannel,
+};
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
 use crate::queue::replicas::{Replicas, replicas};
@@ -25,7 +27,7 @@ pub(crate) struct Scene {
     pub(super) replicas: Replicas,
     pub(crate) reports: Vec<ReplicaReport>,
     /// Empty until [`Scene::read_successes`].
-    pub(super) successes: HashMap<String, Successes>,
+    pub(super) successes: HashMap<String, RecentSuccesses>,
 }
 
 impl Scene {
@@ -77,11 +79,15 @@ impl Scene {
     }
 
     /// Says why no replica sends in `channel`. `None` if one does.
-    pub(crate) fn why_unserved(&self, channel: &str) -> Option<Unserved> {
+    pub(crate) fn why_unserved(&self, channel: &str) -> Option<UnservedChannel> {
         // A replica cannot report this fault itself, because its heartbeat is a write.
         if self.is_standby && !self.has_replicas() {
-            let message = format!("this database is a read-only standby, so replicas {CANNOT_SEND} from it");
-            return Some(Unserved { cause: UnservedCause::DatabaseFault, has_switched_off_replica: false, message });
+            let message = format!("this database is a read-only standby, so replicas {CANNOT_SEND_MESSAGE} from it");
+            return Some(UnservedChannel {
+                cause: UnservedCause::DatabaseFault,
+                has_switched_off_replica: false,
+                message,
+            });
         }
         self.replicas.unserved(channel)
     }
@@ -94,16 +100,17 @@ impl Scene {
     pub(super) async fn findings(
         &self,
         connection: &mut PgConnection,
-        facts: Vec<Facts>,
+        facts: Vec<DeliveryGroup>,
     ) -> Result<Vec<Finding>, sqlx::Error> {
         let restraints = restraints(connection, facts.iter().map(|one| (&one.channel, &one.owner)).collect()).await?;
         let stoppage = |channel: &String| {
             let are_down = ChannelActors::of(&self.reports, channel) == ChannelActors::Stopped;
-            let obstacle = self.why_unserved(channel).map(Obstacle::Unserved).or(are_down.then_some(Obstacle::Actors));
+            let obstacle =
+                self.why_unserved(channel).map(DelayCause::Unserved).or(are_down.then_some(DelayCause::ActorsDown));
             Some((channel.clone(), obstacle?))
         };
         let stoppages: HashMap<_, _> = self.channels.iter().filter_map(stoppage).collect();
-        let finding = |facts: Facts| {
+        let finding = |facts: DeliveryGroup| {
             let restraint = restraints.get(&(facts.channel.clone(), facts.owner.clone())).cloned().unwrap_or_default();
             let stoppage = stoppages.get(&facts.channel).cloned();
             Finding::new(facts, restraint, stoppage)

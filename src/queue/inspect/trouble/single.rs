@@ -14,7 +14,7 @@ use crate::model::diagnosis::{Diagnosis, Finding};
 /// # Errors
 /// The database failed.
 pub async fn diagnose(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Diagnosis>, sqlx::Error> {
-    Ok(findings(connection, ids).await?.into_iter().filter_map(|one| Some((one.facts.id?, one.diagnosis))).collect())
+    Ok(findings(connection, ids).await?.into_iter().filter_map(|one| Some((one.group.id?, one.diagnosis))).collect())
 }
 
 pub(in crate::queue) async fn findings(

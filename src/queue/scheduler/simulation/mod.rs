@@ -20,7 +20,7 @@ use self::replicas::{Defect, Run, Sent};
 use self::table::LEASE;
 pub(super) use self::table::lease;
 use self::world::{DEAD, Fault, MAX_AGE, TIMEOUT, World};
-use crate::model::dice::Dice;
+use crate::model::seeded_rng::SeededRng;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The time for polls, probes and the end of a hold to be noticed.
@@ -198,7 +198,7 @@ fn check(seeds: std::ops::Range<u64>, defect: Option<Defect>) -> BTreeMap<&'stat
 
 #[test]
 fn no_world_starves_an_owner_or_loses_a_message() {
-    let seeds = Dice::seeds("SCHEDULER_SEEDS", 0..support::sized(10, 100));
+    let seeds = SeededRng::seeds_from_env("SCHEDULER_SEEDS", 0..support::sized(10, 100));
     let mut broken = check(seeds.clone(), None);
     let (with_losses, example) = broken.remove("a message is lost").unwrap_or_default();
     let known = Vec::from_iter(KNOWN_LOSSES.into_iter().filter(|seed| seeds.contains(seed)));

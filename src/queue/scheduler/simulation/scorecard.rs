@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::world::{DEAD, Fault, RateLimit, Receiver, TIMEOUT, Workers, World};
 use super::{SECOND, arrival, plain, replicas};
-use crate::model::dice::Dice;
-use crate::model::scorecard::{Journey, Row, check_rows};
+use crate::model::scorecard::{MessageTimeline, ScorecardRow, check_rows};
+use crate::model::seeded_rng::SeededRng;
 
 const WELCOME: (u32, Fault) = (0, DEAD);
 /// Outages begin then, and the backlog is recorded.
@@ -66,7 +66,7 @@ impl Kind {
                 messages: Vec::new(),
                 deaths: Vec::new(),
             };
-            let mut dice = Dice::of(world.seed);
+            let mut dice = SeededRng::from_seed(world.seed);
             for _ in 0..self.backlog {
                 world.record_backlog(0, BEGINS, 1, if dice.one_in(self.one_in) { self.declined } else { WELCOME });
             }
@@ -155,26 +155,26 @@ fn others() -> [(&'static str, Kind); 19] {
     ]
 }
 
-fn journeys(world: &World, arrivals: impl Iterator<Item = Option<Duration>>) -> Vec<Journey> {
+fn journeys(world: &World, arrivals: impl Iterator<Item = Option<Duration>>) -> Vec<MessageTimeline> {
     let wanted = world.messages.iter().zip(arrivals).filter(|(message, _)| message.declined.0 < u32::MAX);
     wanted
-        .map(|(message, arrived)| Journey {
-            recorded: message.recorded,
-            expires: message.recorded + world.max_age,
-            arrived,
+        .map(|(message, arrived)| MessageTimeline {
+            recorded_at: message.recorded,
+            expires_at: message.recorded + world.max_age,
+            arrived_at: arrived,
             is_urgent: message.is_urgent,
         })
         .collect()
 }
 
-fn row(name: &str, worlds: impl Iterator<Item = World>) -> Row {
-    let mut row = Row { world: name.to_owned(), ..Row::default() };
+fn row(name: &str, worlds: impl Iterator<Item = World>) -> ScorecardRow {
+    let mut row = ScorecardRow { world: name.to_owned(), ..ScorecardRow::default() };
     for world in worlds {
         let sent = replicas::run(&world, None).sent;
         let arrivals = sent.iter().map(|attempts| arrival(attempts));
-        row.ours.add(&journeys(&world, arrivals), sent.iter().map(Vec::len).sum(), 0);
+        row.ours.add_run(&journeys(&world, arrivals), sent.iter().map(Vec::len).sum(), 0);
         let plain = plain::run(&world, |_| Duration::ZERO);
-        row.plain.add(&journeys(&world, plain.arrivals.into_iter()), plain.tries.iter().sum(), 0);
+        row.baseline.add_run(&journeys(&world, plain.arrivals.into_iter()), plain.tries.iter().sum(), 0);
     }
     row
 }

@@ -10,7 +10,7 @@ use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Reason, Verdict}
 use uuid::Uuid;
 
 use super::world::World;
-use crate::model::outage::SOON;
+use crate::model::outage::MIN_WAIT_TO_BRING_FORWARD;
 use crate::queue::scheduler::*;
 
 pub(super) const LEASE: Duration = Duration::from_secs(60);
@@ -309,7 +309,8 @@ impl<'a> Table<'a> {
 
     pub(super) fn bring_forward(&mut self, outages: &EndedOutages) {
         for (receiver, since) in outages {
-            let later = self.by_owner[number(receiver.owner().unwrap())].range((self.now + SOON, usize::MAX)..);
+            let later = self.by_owner[number(receiver.owner().unwrap())]
+                .range((self.now + MIN_WAIT_TO_BRING_FORWARD, usize::MAX)..);
             for id in Vec::from_iter(later.map(|(_, id)| *id)) {
                 let row = &mut self.rows[id];
                 let Some(earliest) = row.earliest_retry_at else { continue };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use crate::model::dice::Dice;
+use crate::model::seeded_rng::SeededRng;
 
 /// The maximum age in a drawn world.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
@@ -32,8 +32,8 @@ impl Fault {
         matches!(self, Self::Status(429 | 503) | Self::Unreachable | Self::Asking(_))
     }
 
-    fn of_one_message(dice: &mut Dice) -> Self {
-        let any = 300 + (dice.fraction() * 300.0) as u16;
+    fn of_one_message(dice: &mut SeededRng) -> Self {
+        let any = 300 + (dice.next_f64() * 300.0) as u16;
         if dice.one_in(6) { Self::Silent } else { Self::Status(dice.pick(&[any, any, 422, 429, 500, 502, 503, 504])) }
     }
 }
@@ -108,11 +108,11 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn of(seed: u64) -> Self {
-        let dice = &mut Dice::of(seed);
+        let dice = &mut SeededRng::from_seed(seed);
         let (replicas, slots) = (dice.pick(&[1, 2]), dice.pick(&[128, 768]));
         let receivers = (0..dice.pick(&[2, 4, 4, 12])).map(|_| Receiver::drawn(dice)).collect();
-        let death = |dice: &mut Dice| Death {
-            at: dice.seconds(80.0),
+        let death = |dice: &mut SeededRng| Death {
+            at: dice.duration_up_to(80.0),
             replica: dice.pick(&[0, replicas - 1]),
             is_process: dice.one_in(2),
         };
@@ -122,13 +122,14 @@ impl World {
         for owner in 0..world.receivers.len() {
             let is_ordered = dice.one_in(6);
             if owner < with_backlog {
-                let (at, declined) = (dice.seconds(30.0), (dice.pick(&[0, 0, u32::MAX]), Fault::of_one_message(dice)));
+                let (at, declined) =
+                    (dice.duration_up_to(30.0), (dice.pick(&[0, 0, u32::MAX]), Fault::of_one_message(dice)));
                 world.record_backlog(owner, at, dice.pick(&[50, 300, 600]), declined);
             }
-            let mut times: Vec<_> = (0..dice.pick(&[1, 3, 8])).map(|_| dice.seconds(70.0)).collect();
+            let mut times: Vec<_> = (0..dice.pick(&[1, 3, 8])).map(|_| dice.duration_up_to(70.0)).collect();
             times.sort();
             for at in times {
-                let late = if dice.one_in(6) && !is_ordered { dice.seconds(20.0) } else { Duration::ZERO };
+                let late = if dice.one_in(6) && !is_ordered { dice.duration_up_to(20.0) } else { Duration::ZERO };
                 world.record(owner, at, late, (dice.pick(&[0, 0, 0, 1]), Fault::of_one_message(dice)), is_ordered);
             }
         }
@@ -169,7 +170,7 @@ impl World {
 
     /// The jitter of a message's backoff after an attempt. Every rule draws the same, so chance favours none.
     pub(super) fn jitter(&self, id: usize, number: u32) -> f64 {
-        Dice::of(self.seed << 32 | (id as u64) << 16 | u64::from(number)).fraction()
+        SeededRng::from_seed(self.seed << 32 | (id as u64) << 16 | u64::from(number)).next_f64()
     }
 
     /// The fault that an attempt meets.
@@ -233,13 +234,13 @@ impl Workers {
 }
 
 impl Receiver {
-    fn drawn(dice: &mut Dice) -> Self {
-        let during = |dice: &mut Dice, longest| {
-            let from = if dice.one_in(2) { Duration::ZERO } else { dice.seconds(40.0) };
-            from..from + dice.seconds(longest)
+    fn drawn(dice: &mut SeededRng) -> Self {
+        let during = |dice: &mut SeededRng, longest| {
+            let from = if dice.one_in(2) { Duration::ZERO } else { dice.duration_up_to(40.0) };
+            from..from + dice.duration_up_to(longest)
         };
         let longest = dice.pick(&[10.0, 100.0, 400.0, 7200.0]);
-        let (asking, any) = (Fault::Asking(dice.seconds(longest)), Fault::of_one_message(dice));
+        let (asking, any) = (Fault::Asking(dice.duration_up_to(longest)), Fault::of_one_message(dice));
         let kind = dice.pick(&[DEAD, DEAD, Fault::Silent, Fault::Unreachable, asking, asking, any]);
         // The plain rule has no limit on its slots, so it alone would get a backlog through before a fault that never ends.
         let lasts = if dice.one_in(4) { Duration::ZERO..Duration::MAX } else { during(dice, 80.0) };

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::model::diagnosis::sentence;
+use crate::model::diagnosis::to_sentence;
 use crate::web::admin::fields::Fields;
 
 /// The value of a checked box.
@@ -138,7 +138,7 @@ impl Mistake {
     }
 
     pub(super) fn new(why: impl Display) -> Self {
-        Self { input: None, words: sentence(why.to_string().trim_end_matches('.')) }
+        Self { input: None, words: to_sentence(why.to_string().trim_end_matches('.')) }
     }
 
     pub(super) fn missing(input: &'static str) -> Self {

@@ -175,7 +175,7 @@ async fn check(seed: u64) {
         sqlx::query_as("select id, channel from postrider.deliveries").fetch_all(&mut *connection).await.unwrap();
     let diagnoses = diagnose(&mut connection, &rows.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await.unwrap();
     let troubled =
-        || rows.iter().map(|(id, channel)| (id, channel, &diagnoses[id])).filter(|(.., one)| one.is_trouble());
+        || rows.iter().map(|(id, channel)| (id, channel, &diagnoses[id])).filter(|(.., one)| one.is_problem());
     let status = status(&mut connection, None, None).await.unwrap();
     let reasons = || status.incidents.iter().chain(&status.old).flat_map(|incident| &incident.reasons);
     assert_eq!(
@@ -214,7 +214,7 @@ async fn check(seed: u64) {
     let list = plain(serve.get("/admin/deliveries").await.2);
     for row in list.split("data-row=\"").skip(1) {
         let diagnosis = &diagnoses[&row[..36].parse().unwrap()];
-        assert!(!diagnosis.is_trouble() || row.contains(&diagnosis.sentence), "seed {seed}: {diagnosis:?} in {row}");
+        assert!(!diagnosis.is_problem() || row.contains(&diagnosis.sentence), "seed {seed}: {diagnosis:?} in {row}");
     }
 }
 

@@ -21,7 +21,7 @@ use postrider_actors::Outcome;
 use self::queue::{Run, Tried};
 pub(super) use self::relays::connect;
 use self::world::{Act, Fate, Fault, KNOWN, Kind, Mail, Relay, Step, World};
-use crate::model::dice::Dice;
+use crate::model::seeded_rng::SeededRng;
 
 /// A reset may arrive so much later than under the plain rule.
 const LATER: Duration = Duration::from_secs(5);
@@ -207,7 +207,7 @@ fn check(worlds: impl Iterator<Item = World>) {
 
 #[test]
 fn no_world_makes_postrider_worse_than_the_plain_rule() {
-    check(Dice::seeds("RELAY_SEEDS", 0..support::sized(10, 60)).map(World::of));
+    check(SeededRng::seeds_from_env("RELAY_SEEDS", 0..support::sized(10, 60)).map(World::of));
 }
 
 #[test]

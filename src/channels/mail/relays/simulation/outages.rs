@@ -1,4 +1,4 @@
-//! A model of the statement that brings a channel's retries forward when an outage ends. The real [`Outage`] decides when it runs.
+//! A model of the statement that brings a channel's retries forward when an outage ends. The real [`OutageDetector`] decides when it runs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use postrider_actors::Outcome;
 use tokio::sync::oneshot;
 
 use super::queue::Tried;
-use crate::model::outage::{EndedAttempt, Outage, SOON};
+use crate::model::outage::{EndedAttempt, MIN_WAIT_TO_BRING_FORWARD, OutageDetector};
 
 struct Retry {
     scheduled: Duration,
@@ -18,7 +18,7 @@ struct Retry {
 
 #[derive(Default)]
 pub(super) struct Outages {
-    by_replica: BTreeMap<usize, Outage>,
+    by_replica: BTreeMap<usize, OutageDetector>,
     /// By mail.
     retries: BTreeMap<usize, Retry>,
     /// When each mail that was brought forward was due before.
@@ -48,13 +48,13 @@ impl Outages {
     pub(super) fn note(&mut self, replica: usize, attempt: EndedAttempt, tried: &Tried) {
         let outage = self.by_replica.entry(replica).or_default();
         let since = match tried.outcome {
-            Outcome::Succeeded => outage.accepted(attempt),
-            Outcome::Retry { .. } => outage.failed(attempt),
+            Outcome::Succeeded => outage.on_success(attempt),
+            Outcome::Retry { .. } => outage.on_failure(attempt),
             _ => None,
         };
         let Some(since) = since else { return };
         for (mail, retry) in std::mem::take(&mut self.retries) {
-            if timestamp(retry.scheduled) >= since && retry.due > tried.ended + SOON {
+            if timestamp(retry.scheduled) >= since && retry.due > tried.ended + MIN_WAIT_TO_BRING_FORWARD {
                 self.brought_forward.insert(mail, retry.due);
                 // A mail that had no time left for its wait has ended.
                 _ = retry.make_due.send(());

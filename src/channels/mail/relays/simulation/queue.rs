@@ -19,8 +19,8 @@ use super::world::{Kind, Step, World};
 use crate::channels::mail::Message;
 use crate::channels::mail::relays::attempt::{AttemptContext, Facts, Pace};
 use crate::channels::mail::relays::model;
-use crate::model::dice::Dice;
 use crate::model::outage::EndedAttempt;
+use crate::model::seeded_rng::SeededRng;
 
 /// The plain rule's time for each relay, up to the message.
 const SEND_TIMEOUT: Duration = Duration::from_millis(9500);
@@ -136,13 +136,13 @@ pub(super) fn run_on(replicas: usize, world: &World, is_plain: bool) -> Run {
 impl Queue {
     async fn claim(self: Rc<Self>, channel: usize) {
         let (channel, changed) = &self.channels[channel];
-        let mut dice = Dice::of(self.relays.world.seed);
+        let mut dice = SeededRng::from_seed(self.relays.world.seed);
         loop {
             changed.notified().await;
             sleep(CLAIM).await;
             let channel = &mut *channel.borrow_mut();
             let replicas = channel.claimers.len();
-            let quickest = (dice.fraction() * replicas as f64) as usize;
+            let quickest = (dice.next_f64() * replicas as f64) as usize;
             for replica in (quickest..replicas).chain(0..quickest) {
                 self.claim_for(replica, channel);
             }
@@ -177,7 +177,7 @@ impl Queue {
         let (channel, changed) = &self.channels[usize::from(is_bulk)];
         let message = self.replicas.as_ref().map(|_| model::message_at(mail, relays.world.domain_of(mail)));
         // Both rules draw the same backoffs for this mail.
-        let mut jitter = Dice(relays.world.seed << 16 | mail as u64);
+        let mut jitter = SeededRng(relays.world.seed << 16 | mail as u64);
         let (mut attempts, mut retries, mut wait) = (Vec::<Tried>::new(), 0, plan.recorded);
         sleep(wait).await;
         let ends = Instant::now() + plan.max_age;
@@ -228,7 +228,7 @@ impl Queue {
                 Outcome::Retry { .. } => {
                     retries += 1;
                     let wait =
-                        in_time(backoff.wait(retries, jitter.fraction())).max(facts.least_wait(pace, backoff.cap));
+                        in_time(backoff.wait(retries, jitter.next_f64())).max(facts.least_wait(pace, backoff.cap));
                     wait.min(channel.borrow().outages.max_backoff(mail, ended))
                 }
                 _ => Duration::ZERO,

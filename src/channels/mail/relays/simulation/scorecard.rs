@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::queue::{self, Run};
 use super::world::{Act, Fate, Fault, Greylist, KNOWN, Kind, Mail, NO_SUCH_USER, Relay, Share, Step, World};
-use crate::model::dice::Dice;
-use crate::model::scorecard::{Journey, Row, Score, check_rows};
+use crate::model::scorecard::{MessageTimeline, Score, ScorecardRow, check_rows};
+use crate::model::seeded_rng::SeededRng;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -43,9 +43,9 @@ impl World {
 
     /// Adds single calls at random times within these seconds.
     pub(super) fn with_calls(mut self, count: usize, seconds: Range<u32>, kind: Kind, fate: Fate) -> Self {
-        let mut dice = Dice::of(self.seed << 16 | self.mails.len() as u64);
+        let mut dice = SeededRng::from_seed(self.seed << 16 | self.mails.len() as u64);
         for nth in 0..count {
-            let recorded = Duration::from_secs(seconds.start.into()) + dice.seconds(seconds.len() as f64);
+            let recorded = Duration::from_secs(seconds.start.into()) + dice.duration_up_to(seconds.len() as f64);
             let max_age = if kind == Kind::Reset { [10 * MINUTE, 60 * MINUTE][nth % 2] } else { DAY };
             self.mails.push(Mail { recorded, max_age, kind, fate, shares_call: false });
         }
@@ -144,29 +144,29 @@ pub(super) fn limit_of_one_mail(seed: u64) -> World {
 
 fn add(score: &mut Score, world: &World, run: &Run) {
     let wanted = world.mails.iter().zip(&run.seen).filter(|(mail, _)| !matches!(mail.fate, Fate::Unwanted(..)));
-    let journeys = wanted.map(|(mail, seen)| Journey {
-        recorded: mail.recorded,
-        expires: mail.recorded + mail.max_age,
-        arrived: seen.arrived,
+    let journeys = wanted.map(|(mail, seen)| MessageTimeline {
+        recorded_at: mail.recorded,
+        expires_at: mail.recorded + mail.max_age,
+        arrived_at: seen.arrived,
         is_urgent: mail.kind == Kind::Reset,
     });
     let tries = run.failed_sessions + run.logs.iter().map(Vec::len).sum::<usize>();
     let at_spare: BTreeSet<_> = run.logs[1..].iter().flatten().map(|offer| offer.mail).collect();
-    score.add(&journeys.collect::<Vec<_>>(), tries, at_spare.len());
+    score.add_run(&journeys.collect::<Vec<_>>(), tries, at_spare.len());
 }
 
-fn row(name: &str, seeds: Range<u64>, world_of: impl Fn(u64) -> World) -> Row {
-    let mut row = Row { world: name.to_owned(), ..Row::default() };
+fn row(name: &str, seeds: Range<u64>, world_of: impl Fn(u64) -> World) -> ScorecardRow {
+    let mut row = ScorecardRow { world: name.to_owned(), ..ScorecardRow::default() };
     for seed in seeds {
         let world = world_of(seed);
         let replicas = 1 + seed as usize % 3;
         add(&mut row.ours, &world, &queue::run_on(replicas, &world, false));
-        add(&mut row.plain, &world, &queue::run_on(replicas, &world, true));
+        add(&mut row.baseline, &world, &queue::run_on(replicas, &world, true));
     }
     row
 }
 
-fn outages() -> Vec<Row> {
+fn outages() -> Vec<ScorecardRow> {
     let mut rows = Vec::new();
     for (look, step, act) in OUTAGES {
         let world = |seed| World::empty(seed).with_outage(10, step, act).with_resets(24, 0..660);
@@ -179,7 +179,7 @@ fn outages() -> Vec<Row> {
     rows
 }
 
-fn limits() -> Vec<Row> {
+fn limits() -> Vec<ScorecardRow> {
     vec![
         row("10 a second, known words", 0..3, |seed| ten_a_second(seed, "454 Maximum sending rate exceeded")),
         row("10 a second, unknown words", 0..3, |seed| ten_a_second(seed, UNKNOWN_LIMIT)),
@@ -194,7 +194,7 @@ fn limits() -> Vec<Row> {
     ]
 }
 
-fn refused_recipients() -> Vec<Row> {
+fn refused_recipients() -> Vec<ScorecardRow> {
     let mut rows = Vec::new();
     for (spares, suffix) in [(0, ""), (1, ", with a spare")] {
         let unavailable = ("\"mailbox unavailable\"", UNAVAILABLE);

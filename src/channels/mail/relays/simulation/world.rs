@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::model::dice::Dice;
+use crate::model::seeded_rng::SeededRng;
 
 /// Refusals in words that no table has.
 const FOR_NOW: [&str; 4] =
@@ -140,13 +140,13 @@ pub(super) struct World {
     pub(super) mails: Vec<Mail>,
 }
 
-impl Dice {
+impl SeededRng {
     fn limit(&mut self) -> &'static str {
         if self.one_in(2) { self.pick(&[KNOWN[0], KNOWN[1], VAGUE]) } else { self.pick(&FOR_NOW[..3]) }
     }
 
     fn fault(&mut self) -> Fault {
-        let (from, longest) = (self.seconds(50.0), self.pick(&[1.0, 5.0, 20.0, 20.0, 120.0, 900.0]));
+        let (from, longest) = (self.duration_up_to(50.0), self.pick(&[1.0, 5.0, 20.0, 20.0, 120.0, 900.0]));
         let acts = [
             Act::Refuse(self.pick(&FOR_NOW)),
             Act::Refuse(self.pick(&FOR_GOOD)),
@@ -154,29 +154,29 @@ impl Dice {
             Act::Refuse(self.limit()),
             Act::HangUp,
             Act::FallSilent,
-            Act::AcceptAfter(self.seconds(8.0)),
+            Act::AcceptAfter(self.duration_up_to(8.0)),
         ];
         let (step, act) = if self.one_in(8) {
             (Step::Rcpt, Act::Refuse(self.pick(&NO_RELAYING)))
         } else {
             (self.pick(&STEPS), self.pick(&acts))
         };
-        Fault { during: from..from + self.seconds(longest), step, act }
+        Fault { during: from..from + self.duration_up_to(longest), step, act }
     }
 
     fn relay(&mut self) -> Relay {
         let mut faults: Vec<Fault> = (0..self.pick(&[0, 1, 1, 2])).map(|_| self.fault()).collect();
         // Faults tend to come back.
         for again in faults.clone().into_iter().filter(|_| self.one_in(3)).collect::<Vec<_>>() {
-            let later = again.during.end - again.during.start + self.seconds(10.0);
+            let later = again.during.end - again.during.start + self.duration_up_to(10.0);
             faults.push(Fault { during: again.during.start + later..again.during.end + later, ..again });
         }
         let (step, act) =
             (self.pick(&[Step::Rcpt, Step::Rcpt, Step::Dot]), Act::Refuse(self.pick(&[FOR_NOW[0], FOR_NOW[2], VAGUE])));
-        let for_some = Some(Fault { during: Duration::ZERO..self.seconds(200.0), step, act });
+        let for_some = Some(Fault { during: Duration::ZERO..self.duration_up_to(200.0), step, act });
         let rate = (self.pick(&[1.0, 5.0, 14.0]), self.pick(&[Step::Mail, Step::Rcpt, Step::Dot]), self.limit());
         Relay {
-            greets_after: if self.one_in(8) { self.seconds(8.0) } else { Duration::ZERO },
+            greets_after: if self.one_in(8) { self.duration_up_to(8.0) } else { Duration::ZERO },
             is_pipelined: !self.one_in(4),
             faults,
             rate: self.one_in(6).then_some(rate),
@@ -203,31 +203,31 @@ impl World {
     }
 
     pub(super) fn of(seed: u64) -> Self {
-        let dice = &mut Dice::of(seed);
+        let dice = &mut SeededRng::from_seed(seed);
         let relays = (0..dice.pick(&[1, 1, 2])).map(|_| dice.relay()).collect();
         let mut mails = Vec::new();
         let limited = dice.pick(&[0.0, 0.0, 0.1, 0.7]);
         let are_single_calls = dice.one_in(2);
-        let mut add = |dice: &mut Dice, recorded, kind, fate| {
-            let fate = if fate == Fate::Welcome && dice.fraction() < limited { Fate::Limited } else { fate };
+        let mut add = |dice: &mut SeededRng, recorded, kind, fate| {
+            let fate = if fate == Fate::Welcome && dice.next_f64() < limited { Fate::Limited } else { fate };
             let max_age = Duration::from_secs(if kind == Kind::Reset { dice.pick(&[600, 3600]) } else { 86_400 });
             mails.push(Mail { recorded, max_age, kind, fate, shares_call: are_single_calls && kind != Kind::Reset });
         };
         for _ in 0..dice.pick(&[2, 8, 8, 30]) {
-            let recorded = dice.seconds(70.0);
+            let recorded = dice.duration_up_to(70.0);
             let fate = if dice.one_in(8) { dice.pick(&[Fate::Local, SPAM, DEAD_DOMAIN]) } else { Fate::Welcome };
             add(dice, recorded, Kind::Reset, fate);
         }
         for kind in [Kind::Batch, Kind::Newsletter] {
-            let (recorded, count) = (dice.seconds(60.0), dice.pick(&[0, 0, 0, 0, 10, 10, 40, 120]));
+            let (recorded, count) = (dice.duration_up_to(60.0), dice.pick(&[0, 0, 0, 0, 10, 10, 40, 120]));
             let dead = Fate::Unwanted(Step::Rcpt, dice.pick(&["550 5.1.1 Nobody here", "550 Nobody here"]));
             let (share, fate) = dice.pick(&[(0.0, dead), (0.0, dead), (0.2, dead), (0.9, dead), (1.0, SPAM)]);
             for _ in 0..count {
-                let fate = if dice.fraction() < share { fate } else { Fate::Welcome };
+                let fate = if dice.next_f64() < share { fate } else { Fate::Welcome };
                 add(dice, recorded, kind, fate);
             }
             if count > 0 {
-                let behind = recorded + dice.seconds(6.0);
+                let behind = recorded + dice.duration_up_to(6.0);
                 add(dice, behind, Kind::Reset, Fate::Welcome);
             }
         }

@@ -1,15 +1,15 @@
-//! The words for each error, and whose fault it is.
+//! The message for each error, and whose fault it is.
 //!
 //! The text of an error is a clause. If the error has its own next step, the step follows a semicolon.
 
 use postrider_actors::Reason;
 
 use super::Party;
-use crate::model::cause::Cause;
+use crate::model::cause::ErrorCause;
 use crate::model::{directory, names, not_sent};
 
-/// With these deferrals, a built-in channel only waits for its turn. Any other deferral of a built-in channel is trouble.
-pub(crate) const ORDINARY_DEFERRALS: &[&str] = &[
+/// With these deferrals, a built-in channel only waits for its turn. Any other deferral of a built-in channel is a problem.
+pub(crate) const ROUTINE_DEFERRAL_REASONS: &[&str] = &[
     "timeout",
     "unfetched",
     "earlier_event",
@@ -21,7 +21,7 @@ pub(crate) const ORDINARY_DEFERRALS: &[&str] = &[
 
 /// The refusals that are stored as a word instead of their code: by relays, by clients, by receivers of security events, and by SCIM destinations.
 #[rustfmt::skip]
-const NAMED_REFUSALS: &[&str] = &[
+const REFUSAL_ERROR_NAMES: &[&str] = &[
     "mailbox_full", "relay_busy", "relaying_denied", "sender_refused", "sending_limit", "too_many_logins",
     "account_in_sandbox", "account_suspended", "account_without_credit", "api_key_refused", "api_message_refused",
     "api_permission_missing", "api_recipient_refused", "api_request_refused", "api_stream_unknown", "api_unavailable", "sender_unverified",
@@ -32,38 +32,38 @@ const NAMED_REFUSALS: &[&str] = &[
 ];
 
 /// No setting opens a private network to a customer's endpoint, so the general advice would mislead.
-const REFUSED_ENDPOINT: &str = "the endpoint's URL is not HTTPS, or leads to an address that is not public; have the customer \
+const REFUSED_ENDPOINT_MESSAGE: &str = "the endpoint's URL is not HTTPS, or leads to an address that is not public; have the customer \
                                 correct the URL or its DNS entry, then run `postrider webhooks replay CUSTOMER --since TIME` \
                                 (for an endpoint of your own, see docs/errors.md)";
 
-const BOUNCE_IN_OWN_CHANNEL: &str = "the recipient's number or address is not valid; no action is needed, unless the delivery \
+const CUSTOM_CHANNEL_BOUNCE_MESSAGE: &str = "the recipient's number or address is not valid; no action is needed, unless the delivery \
                                      blocks an ordering key: then cancel it";
 
 /// The error of an attempt, as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
-pub(crate) struct Fault {
+pub(crate) struct AttemptError {
     /// A status code or a kind of error.
     pub(crate) error: String,
-    /// The word of a [`Cause`].
+    /// The code of an [`ErrorCause`].
     pub(crate) cause: Option<String>,
     /// The meaning that the channel has declared for its own kind of error.
     pub(crate) meaning: Option<String>,
 }
 
-pub(super) struct Reading {
+pub(super) struct ErrorExplanation {
     pub(super) clause: String,
     pub(super) advice: Option<String>,
     pub(super) party: Party,
 }
 
-impl Reading {
-    pub(super) fn whole(&self) -> String {
+impl ErrorExplanation {
+    pub(super) fn full_message(&self) -> String {
         self.advice.as_ref().map_or_else(|| self.clause.clone(), |advice| format!("{}; {advice}", self.clause))
     }
 }
 
 /// The name of the other end of `channel`.
-pub(super) fn far_end(channel: &str) -> &'static str {
+pub(super) fn peer_noun(channel: &str) -> &'static str {
     match channel {
         names::EMAIL | names::ANNOUNCEMENT => "the mail relay",
         names::WEBHOOK => "the endpoint",
@@ -79,24 +79,24 @@ pub fn split_advice(meaning: &str) -> (&str, Option<&str>) {
 }
 
 /// Whether `channel` is a host's own. The name is empty if the caller does not know the channel.
-fn is_own_channel(channel: &str) -> bool {
-    !channel.is_empty() && !names::BUILT_IN.contains(&channel)
+fn is_custom_channel(channel: &str) -> bool {
+    !channel.is_empty() && !names::BUILT_IN_CHANNELS.contains(&channel)
 }
 
 /// Explains an error of `channel` whose cause is not known.
-pub fn fault_in_words(channel: &str, error: &str) -> String {
-    Fault::of(error).in_words(channel)
+pub fn describe_error(channel: &str, error: &str) -> String {
+    AttemptError::new(error).describe(channel)
 }
 
 /// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`](crate::queue::DeliveryRow::last_error).
 /// Returns a text that is no error of this release as it is.
 pub fn error_in_words(error: &str) -> String {
-    Cause::stored(error).map_or_else(|| fault_in_words("", error), |cause| cause.words().to_owned())
+    ErrorCause::from_code(error).map_or_else(|| describe_error("", error), |cause| cause.message().to_owned())
 }
 
 /// Says how to see the text behind `error`. `None` unless the error is a refusal by a relay or a receiver.
 pub fn how_to_read_refusal(channel: &str, error: &str) -> Option<&'static str> {
-    let how = match Party::far_end(channel) {
+    let how = match Party::peer_of(channel) {
         Party::Relay => {
             "to read the relay's reply, run `postrider test email --direct --to ADDRESS` with your service's settings"
         }
@@ -104,55 +104,54 @@ pub fn how_to_read_refusal(channel: &str, error: &str) -> Option<&'static str> {
             "to log the text of refusals, add `POSTRIDER_LOG=info,postrider::refusals=debug` to the settings file and reload (in Rust, use that filter)"
         }
     };
-    (error.parse::<u16>().is_ok() || NAMED_REFUSALS.contains(&error)).then_some(how)
+    (error.parse::<u16>().is_ok() || REFUSAL_ERROR_NAMES.contains(&error)).then_some(how)
 }
 
-impl Fault {
-    pub(crate) fn of(error: &str) -> Self {
+impl AttemptError {
+    pub(crate) fn new(error: &str) -> Self {
         Self { error: error.to_owned(), ..Self::default() }
     }
 
-    /// The fault of an attempt that is not stored.
+    /// The error of an attempt that is not stored.
     #[cfg(feature = "cli")]
-    pub(crate) fn of_reason(reason: Reason, cause: Option<Cause>) -> Self {
+    pub(crate) fn from_reason(reason: Reason, cause: Option<ErrorCause>) -> Self {
         let cause = cause.map(|cause| cause.as_str().to_owned());
-        Self { error: reason.to_string(), cause, meaning: Some(words(reason).to_owned()) }
+        Self { error: reason.to_string(), cause, meaning: Some(reason_message(reason).to_owned()) }
     }
 
-    /// The fault without its advice.
     #[cfg(feature = "http")]
-    pub(crate) fn clause(&self, channel: &str) -> String {
-        self.read(channel).clause
+    pub(crate) fn describe_without_advice(&self, channel: &str) -> String {
+        self.explain(channel).clause
     }
 
     /// The clause and its advice.
-    pub(crate) fn in_words(&self, channel: &str) -> String {
-        self.read(channel).whole()
+    pub(crate) fn describe(&self, channel: &str) -> String {
+        self.explain(channel).full_message()
     }
 
     pub(crate) fn is_failed_effect(&self) -> bool {
         self.error.parse() == Ok(Reason::EFFECT_FAILED)
     }
 
-    pub(crate) fn is_pause(&self) -> bool {
+    pub(crate) fn is_receiver_paused(&self) -> bool {
         self.error.parse() == Ok(Reason::ReceiverPaused)
     }
 
-    pub(super) fn is_wait_for_a_connection(&self, channel: &str) -> bool {
-        Party::far_end(channel) == Party::Relay && self.error.parse() == Ok(Reason::Timeout)
+    pub(super) fn is_connection_wait(&self, channel: &str) -> bool {
+        Party::peer_of(channel) == Party::Relay && self.error.parse() == Ok(Reason::Timeout)
     }
 
-    pub(super) fn is_wait_for_a_turn(&self) -> bool {
+    pub(super) fn is_relay_busy(&self) -> bool {
         self.error == "relay_busy"
     }
 
-    pub(super) fn is_wait_at_stated_rate(&self) -> bool {
-        self.cause.as_deref() == Some(Cause::StatedRate.as_str())
+    pub(super) fn is_configured_rate_limit(&self) -> bool {
+        self.cause.as_deref() == Some(ErrorCause::ConfiguredRateLimit.as_str())
     }
 
     /// A newsletter may wait for hours at the relay's rate.
-    pub(super) fn is_turn_of_bulk_mail(&self, channel: &str) -> bool {
-        channel == names::ANNOUNCEMENT && self.is_wait_for_a_turn()
+    pub(super) fn is_throttled_bulk_mail(&self, channel: &str) -> bool {
+        channel == names::ANNOUNCEMENT && self.is_relay_busy()
     }
 
     /// The next step after a status whose cause may not lie with the receiver.
@@ -172,49 +171,51 @@ impl Fault {
             (names::SCIM | names::SSF_PUSH, "401") => {
                 "compare the secret for this receiver with the one that it expects"
             }
-            (_, "401" | "402" | "403") if is_own_channel(channel) => {
+            (_, "401" | "402" | "403") if is_custom_channel(channel) => {
                 "check the credentials that your channel sends, and your account's balance at the receiver"
             }
             _ => return None,
         })
     }
 
-    pub(super) fn read(&self, channel: &str) -> Reading {
-        let far_party = Party::far_end(channel);
-        let (code, is_mail) = (self.error.parse::<u16>().ok(), far_party == Party::Relay);
+    pub(super) fn explain(&self, channel: &str) -> ErrorExplanation {
+        let peer = Party::peer_of(channel);
+        let (code, is_mail) = (self.error.parse::<u16>().ok(), peer == Party::Relay);
         // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
-        let cause = self.cause.as_deref().and_then(Cause::stored).or(match code.filter(|_| is_mail) {
-            Some(530 | 534 | 535) => Some(Cause::LoginRefused),
-            Some(421) => Some(Cause::SessionRefused),
+        let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(match code.filter(|_| is_mail) {
+            Some(530 | 534 | 535) => Some(ErrorCause::LoginRefused),
+            Some(421) => Some(ErrorCause::SessionRefused),
             _ => None,
         });
-        let for_mail = cause.filter(|_| is_mail).map(Cause::words_for_mail);
+        let for_mail = cause.filter(|_| is_mail).map(ErrorCause::message_for_mail);
         let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
-            (Some(cause), ..) => (for_mail.as_deref().unwrap_or(cause.words()), far_party),
+            (Some(cause), ..) => (for_mail.as_deref().unwrap_or(cause.message()), peer),
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
-            (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT, far_party),
-            (None, Ok(Reason::InvalidAddress), _) if is_own_channel(channel) => (BOUNCE_IN_OWN_CHANNEL, Party::Person),
-            (None, Ok(reason), _) => (words(reason), party_of(&self.error).unwrap_or(far_party)),
+            (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT_MESSAGE, peer),
+            (None, Ok(Reason::InvalidAddress), _) if is_custom_channel(channel) => {
+                (CUSTOM_CHANNEL_BOUNCE_MESSAGE, Party::Person)
+            }
+            (None, Ok(reason), _) => (reason_message(reason), responsible_party(&self.error).unwrap_or(peer)),
             (None, Err(_), _) => {
-                let meaning = self.meaning.as_deref().or_else(|| not_sent::meaning(&self.error));
-                let meaning = meaning.or_else(|| directory::meaning(&self.error));
-                (meaning.unwrap_or(&self.error), party_of(&self.error).unwrap_or(far_party))
+                let meaning = self.meaning.as_deref().or_else(|| not_sent::reason_meaning(&self.error));
+                let meaning = meaning.or_else(|| directory::error_meaning(&self.error));
+                (meaning.unwrap_or(&self.error), responsible_party(&self.error).unwrap_or(peer))
             }
         };
-        let text = text.replace("the relay", "the mail relay").replace("the receiver", far_end(channel));
+        let text = text.replace("the relay", "the mail relay").replace("the receiver", peer_noun(channel));
         let (clause, advice) = split_advice(&text);
         let clause = match code {
             Some(code) if is_mail || cause.is_some() => format!("{clause} ({code})"),
             Some(code) => format!("{clause} {code}"),
             None => clause.to_owned(),
         };
-        Reading { clause, advice: advice.or_else(|| advice_for(&self.error)).map(str::to_owned), party }
+        ErrorExplanation { clause, advice: advice.or_else(|| fallback_advice(&self.error)).map(str::to_owned), party }
     }
 }
 
 /// The party of an error that does not come from the other end of its channel.
-fn party_of(error: &str) -> Option<Party> {
+fn responsible_party(error: &str) -> Option<Party> {
     Some(match error {
         "invalid_address" | "smtputf8" | "mailbox_full" | "api_recipient_refused" | "api_unsupported_address" => {
             Party::Person
@@ -258,7 +259,7 @@ fn party_of(error: &str) -> Option<Party> {
 }
 
 /// The next step for an error that a built-in channel declares without one.
-fn advice_for(error: &str) -> Option<&'static str> {
+fn fallback_advice(error: &str) -> Option<&'static str> {
     Some(match error {
         "relay_busy" | "too_many_logins" => {
             "no action is needed unless password resets wait too; then ask the relay's provider for a higher limit"
@@ -272,7 +273,7 @@ fn advice_for(error: &str) -> Option<&'static str> {
     })
 }
 
-fn words(reason: Reason) -> &'static str {
+fn reason_message(reason: Reason) -> &'static str {
     match reason {
         Reason::Code(code) => code.kind().map_or("the receiver answered", |kind| kind.meaning()),
         Reason::Dns => "the receiver's host name could not be resolved",

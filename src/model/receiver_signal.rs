@@ -3,13 +3,13 @@
 
 use postrider_actors::{ErrorKind, Outcome, Reason, Verdict};
 
-pub(crate) const WEBHOOK_KEY: ErrorKind = ErrorKind::new(
+pub(crate) const WEBHOOK_KEY_ERROR: ErrorKind = ErrorKind::new(
     "webhook_key",
     "no webhook key of this replica opens the endpoint's secret or headers; add the --webhook-key that sealed them",
 );
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ReceiverSignal {
     Accepted,
     /// The receiver refused this message for good.
     Refused,
@@ -21,26 +21,26 @@ pub(crate) enum Answer {
     Unavailable,
     /// The attempt failed, and only its channel knows whose fault that was.
     Unclear,
-    /// The attempt says nothing about the receiver. It was never asked, or the fault is this process's own.
-    NotAsked,
+    /// The attempt says nothing about the receiver. It was never contacted, or the fault is this process's own.
+    NotContacted,
 }
 
-impl Answer {
+impl ReceiverSignal {
     /// `was_sent`: the last request of the attempt is known to have gone out.
-    pub(crate) fn of(verdict: &Verdict, was_sent: bool) -> Self {
+    pub(crate) fn from_verdict(verdict: &Verdict, was_sent: bool) -> Self {
         match *verdict {
             Verdict::Succeeded => Self::Accepted,
-            Verdict::Retry { reason, .. } => Self::of_outcome(&Outcome::retry(reason), was_sent),
-            Verdict::Failed { reason } => Self::of_outcome(&Outcome::failed(reason), was_sent),
-            Verdict::Defer { .. } | Verdict::Cancelled { .. } => Self::NotAsked,
+            Verdict::Retry { reason, .. } => Self::from_outcome(&Outcome::retry(reason), was_sent),
+            Verdict::Failed { reason } => Self::from_outcome(&Outcome::failed(reason), was_sent),
+            Verdict::Defer { .. } | Verdict::Cancelled { .. } => Self::NotContacted,
         }
     }
 
-    pub(crate) fn of_outcome(outcome: &Outcome, was_sent: bool) -> Self {
+    pub(crate) fn from_outcome(outcome: &Outcome, was_sent: bool) -> Self {
         match *outcome {
             Outcome::Succeeded => Self::Accepted,
-            Outcome::Deferred { .. } | Outcome::Cancelled { .. } => Self::NotAsked,
-            Outcome::Retry { reason, .. } | Outcome::Failed { reason } if is_our_own(reason) => Self::NotAsked,
+            Outcome::Deferred { .. } | Outcome::Cancelled { .. } => Self::NotContacted,
+            Outcome::Retry { reason, .. } | Outcome::Failed { reason } if is_local_error(reason) => Self::NotContacted,
             Outcome::Failed { .. } => Self::Refused,
             Outcome::Retry { reason: Reason::Code(code), .. } => match code.get() {
                 0 => Self::Unclear, // a kind that a channel declares
@@ -68,8 +68,8 @@ impl Answer {
     }
 }
 
-fn is_our_own(reason: Reason) -> bool {
+fn is_local_error(reason: Reason) -> bool {
     use Reason::{Database, Expired, LinkKey, Panicked, Secret, SigningKey, UnreadablePayload};
     matches!(reason, Database | Expired | LinkKey | Panicked | Secret | SigningKey | UnreadablePayload)
-        || [Reason::SENDER_DIED, Reason::declared(&WEBHOOK_KEY)].contains(&reason)
+        || [Reason::SENDER_DIED, Reason::declared(&WEBHOOK_KEY_ERROR)].contains(&reason)
 }

@@ -4,23 +4,23 @@ use std::collections::HashMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-/// A channel is down if several deliveries have been due for this long, and nothing has got out.
-const STALLED_FOR: TimeDelta = TimeDelta::minutes(5);
+/// A channel is down if several deliveries have been due for this long, and nothing has been delivered.
+const STALL_TIMEOUT: TimeDelta = TimeDelta::minutes(5);
 /// A success within this time outweighs a fault that seems to concern all deliveries.
-const JUST_NOW: TimeDelta = TimeDelta::seconds(20);
+const RECENT_SUCCESS_WINDOW: TimeDelta = TimeDelta::seconds(20);
 /// This many deliveries must have met a fault that may concern only one of them.
-pub(super) const SEVERAL: i64 = 3;
+pub(super) const MIN_AFFECTED_DELIVERIES: i64 = 3;
 /// A few mistyped addresses can be all the mail of a night.
-pub(super) const MANY_PEOPLE: i64 = 10;
+pub(super) const MIN_AFFECTED_RECIPIENTS: i64 = 10;
 
-/// How well a channel gets its deliveries out.
+/// How well a channel delivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub(crate) enum DeliveryHealth {
     Sending,
-    /// Nothing has got out lately, and nothing is missing.
+    /// Nothing has been delivered lately, and nothing is missing.
     Quiet,
-    /// Some deliveries do not get out, and an operator should look.
-    Troubled,
+    /// Some deliveries do not arrive, and an operator should look.
+    Degraded,
     /// An operator holds the whole channel.
     Held,
     /// No replica sends in it, but that is on purpose or nothing is late yet.
@@ -29,9 +29,8 @@ pub(crate) enum Flow {
     Down,
 }
 
-/// The latest deliveries that got out of a channel.
 #[derive(Debug, Clone, Default, sqlx::FromRow)]
-pub(crate) struct Successes {
+pub(crate) struct RecentSuccesses {
     /// The start of the period that is counted: an hour ago, or later in a busy channel.
     pub(crate) counted_since: DateTime<Utc>,
     pub(crate) count: i64,
@@ -45,75 +44,82 @@ pub(crate) struct Successes {
 
 /// The fate of a channel's latest deliveries.
 #[derive(Debug, Default)]
-pub(crate) struct Outcomes {
+pub(crate) struct ChannelOutcomes {
     pub(crate) is_held: bool,
     pub(crate) has_sender: bool,
     /// The actors are down, or deliveries are late for lack of a replica.
     pub(crate) is_stopped: bool,
-    pub(crate) got_out: Successes,
+    pub(crate) delivered: RecentSuccesses,
     /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
     pub(crate) missing: i64,
-    /// Also the people whose mail was put off over an hour ago, if other mail has got out since.
+    /// Also the people whose mail was deferred over an hour ago, if other mail has been delivered since.
     pub(crate) bounced: i64,
     /// The people whose mail has bounced in the period that is counted.
     pub(crate) bounced_people: i64,
     /// The missing mails whose attempts hang. No list of problems has them.
-    pub(crate) unanswered: i64,
-    /// Deliveries that wait on purpose, or were put off only a moment ago.
-    pub(crate) put_off: i64,
+    pub(crate) hanging: i64,
+    /// Deliveries that wait on purpose, or were deferred only a moment ago.
+    pub(crate) deferred: i64,
     /// A delivery is missing for a reason that needs an operator.
     pub(crate) has_warning: bool,
     /// Since the last success, a delivery has met a fault that is known to concern all of them.
     pub(crate) has_common_fault: bool,
     /// The fault that a reset link has met since the last success, if the link has ended. No list of problems has that delivery.
-    pub(crate) fault_of_ended_link: Option<String>,
-    /// Several deliveries have been due since this time, and nothing has got out.
+    pub(crate) ended_link_error: Option<String>,
+    /// Several deliveries have been due since this time, and nothing has been delivered.
     pub(crate) stalled_since: Option<DateTime<Utc>>,
 }
 
-impl Outcomes {
-    pub(crate) fn flow(&self, now: DateTime<Utc>) -> Flow {
-        let is_cut_off = self.has_common_fault && now - self.got_out.last_at > JUST_NOW;
-        let is_stalled = self.stalled_since.is_some_and(|since| now - since > STALLED_FOR);
+impl ChannelOutcomes {
+    pub(crate) fn health(&self, now: DateTime<Utc>) -> DeliveryHealth {
+        let is_cut_off = self.has_common_fault && now - self.delivered.last_at > RECENT_SUCCESS_WINDOW;
+        let is_stalled = self.stalled_since.is_some_and(|since| now - since > STALL_TIMEOUT);
         if self.is_held {
-            Flow::Held
+            DeliveryHealth::Held
         } else if self.is_stopped {
-            Flow::Down
+            DeliveryHealth::Down
         } else if !self.has_sender {
-            Flow::Idle
+            DeliveryHealth::Idle
         } else if is_cut_off || is_stalled {
-            Flow::Down
-        } else if self.has_warning || self.misses_most() || self.misses_many() || self.bounces_many() {
-            Flow::Troubled
-        } else if self.got_out.count > 0 {
-            Flow::Sending
+            DeliveryHealth::Down
+        } else if self.has_warning
+            || self.is_mostly_undelivered()
+            || self.has_many_undelivered()
+            || self.has_many_bounces()
+        {
+            DeliveryHealth::Degraded
+        } else if self.delivered.count > 0 {
+            DeliveryHealth::Sending
         } else {
-            Flow::Quiet
+            DeliveryHealth::Quiet
         }
     }
 
     /// Whether more is wrong than a few messages among many.
     pub(crate) fn is_widely_affected(&self) -> bool {
-        self.stalled_since.is_some() || self.misses_most() || self.misses_many() || self.bounces_many()
+        self.stalled_since.is_some()
+            || self.is_mostly_undelivered()
+            || self.has_many_undelivered()
+            || self.has_many_bounces()
     }
 
-    pub(super) fn misses_most(&self) -> bool {
-        self.missing > self.got_out.count
+    pub(super) fn is_mostly_undelivered(&self) -> bool {
+        self.missing > self.delivered.count
     }
 
-    pub(crate) fn misses_many(&self) -> bool {
-        self.missing >= SEVERAL && self.missing * 10 > self.got_out.count + self.missing
+    pub(crate) fn has_many_undelivered(&self) -> bool {
+        self.missing >= MIN_AFFECTED_DELIVERIES && self.missing * 10 > self.delivered.count + self.missing
     }
 
     /// A relay's policy refuses with the same codes as a missing mailbox, so only the share tells them apart.
-    pub(crate) fn bounces_many(&self) -> bool {
-        let is_half = self.bounced >= MANY_PEOPLE.max(self.got_out.count);
-        let is_a_fifth = self.bounced_people * 5 >= self.got_out.count + self.bounced_people;
-        is_half || (is_a_fifth && self.bounced_people >= MANY_PEOPLE)
+    pub(crate) fn has_many_bounces(&self) -> bool {
+        let is_half = self.bounced >= MIN_AFFECTED_RECIPIENTS.max(self.delivered.count);
+        let is_a_fifth = self.bounced_people * 5 >= self.delivered.count + self.bounced_people;
+        is_half || (is_a_fifth && self.bounced_people >= MIN_AFFECTED_RECIPIENTS)
     }
 
-    /// The deliveries that should have got out.
-    pub(crate) fn due(&self) -> i64 {
-        self.got_out.count + self.missing + self.bounced + self.put_off
+    /// The deliveries that should have been delivered.
+    pub(crate) fn due_count(&self) -> i64 {
+        self.delivered.count + self.missing + self.bounced + self.deferred
     }
 }
