@@ -36,9 +36,9 @@ pub mod diagnosis {
         Diagnosis, Party, Remedy, Severity, StateLabel, UnservedChannel, describe_error, how_to_read_refusal,
         split_advice,
     };
-    pub use crate::queue::inspect::explain::{Explanation, Line, explanation};
-    pub use crate::queue::inspect::trouble::problem::remedy_of;
-    pub use crate::queue::inspect::trouble::single::diagnose;
+    pub use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
+    pub use crate::queue::inspect::problems::problem::remedy_of;
+    pub use crate::queue::inspect::problems::single::diagnose;
     pub use crate::status::{Headline, Incident, Reason, Status, status, total};
 }
 

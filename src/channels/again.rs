@@ -48,7 +48,7 @@ pub async fn send_again(
     let copy = copy
         .ok_or_else(|| ReceiverError::refused("its endpoint was removed, is ordered now, or has another customer"))?;
     let what = json!({ "delivery": id.to_string(), "copy": copy, "by": by.name() });
-    queue::note_event(&mut transaction, "delivery_sent_again", &what).await?;
+    queue::log_action(&mut transaction, "delivery_sent_again", &what).await?;
     transaction.commit().await?;
     Ok(DeliveryId::from_uuid(copy))
 }

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::{Operator, note_event};
+use crate::queue::{Operator, log_action};
 use crate::schema::has_identity_schema;
 
 /// The arguments of `postrider.erase`.
@@ -146,7 +146,7 @@ impl Person {
         let erasure = self.call(&mut transaction).await?;
         if erasure.found {
             let act = json!({ "count": erasure.erased, "remaining": erasure.remaining, "by": by.name() });
-            note_event(&mut transaction, "person_erased", &act).await?;
+            log_action(&mut transaction, "person_erased", &act).await?;
         }
         transaction.commit().await?;
         Ok(erasure)

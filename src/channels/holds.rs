@@ -5,7 +5,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::{built_in, receiver_names, receivers_of};
 use crate::model::names::{ANNOUNCEMENT, EMAIL, parse_channel_name};
-use crate::queue::messages::at;
+use crate::queue::messages::format_timestamp;
 use crate::queue::{self, Filter, HeldChannel, Operator};
 use crate::receivers;
 
@@ -57,7 +57,7 @@ pub struct Notice {
 
 /// One notice for each of the `held` channels. The mail channels share the first if both are held.
 pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
-    let whose = |one: &HeldChannel| format!("by {} since {}", one.held_by, at(one.held_since));
+    let whose = |one: &HeldChannel| format!("by {} since {}", one.held_by, format_timestamp(one.held_since));
     let (mut notices, mut rest) = (Vec::new(), Vec::from_iter(held));
     if let [one, other] = Vec::from_iter(held.iter().filter(|one| is_mail(&one.channel)))[..] {
         let details = match one.held_by == other.held_by {

@@ -44,7 +44,7 @@ pub use self::webhook::Webhook;
 use crate::keys::signing::SigningKeys;
 pub use crate::model::diagnosis::{how_to_send, how_to_serve};
 use crate::model::service::SharedSetting;
-pub use crate::queue::inspect::trouble::problem::next_step;
+pub use crate::queue::inspect::problems::problem::next_step;
 
 /// The names and maximum ages of all of them.
 pub fn built_in() -> Vec<ChannelPolicy> {

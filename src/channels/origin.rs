@@ -32,7 +32,7 @@ use crate::model::directory::{
 use crate::model::event::Occurred;
 use crate::model::mutex::IgnorePoison;
 use crate::model::names;
-use crate::queue::{Reads, was_served_from};
+use crate::queue::{Reads, was_ever_served_from};
 
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
@@ -85,7 +85,7 @@ pub(super) async fn needs_host(connection: &mut PgConnection, lease: &Lease) -> 
         return Ok(false);
     }
     let channel = &lease.delivery.channel;
-    let has_host_sent = was_served_from(connection, channel, DirectoryTables::Host).await?;
+    let has_host_sent = was_ever_served_from(connection, channel, DirectoryTables::Host).await?;
     if !has_host_sent && WARNED.locked().insert(channel.clone()) {
         tracing::warn!(%channel, "a service with its own directory records in this channel but has never sent in it, so Postrider's tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the service send in this channel");
     }
@@ -114,7 +114,7 @@ pub(super) async fn is_foreign<T>(
     if lookups::has_looked() || has_mark(connection, lease, mark()).await? {
         return Ok(false);
     }
-    if !was_served_from(connection, &lease.delivery.channel, DirectoryTables::Reference).await? {
+    if !was_ever_served_from(connection, &lease.delivery.channel, DirectoryTables::Reference).await? {
         return Ok(false);
     }
     // In SCIM, a directory with separate tables would delete an account that the reference tables still have.
@@ -133,8 +133,8 @@ pub(super) async fn is_foreign<T>(
 
 /// Defers a delivery for a process that reads other tables than this one's `own`.
 pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: DirectoryTables) -> Outcome {
-    if own == DirectoryTables::Reference && reads.host_sends_in(&lease.delivery.channel) {
-        reads.give_way_to_host(&lease.delivery.channel);
+    if own == DirectoryTables::Reference && reads.is_served_by_host(&lease.delivery.channel) {
+        reads.yield_to_host(&lease.delivery.channel);
         return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST_ERROR), wait: SHORTEST_WAIT };
     }
     let kind = match own {

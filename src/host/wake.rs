@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use crate::model::mutex::IgnorePoison;
 use crate::primary::Server;
-use crate::queue::{Hurry, PgQueue};
+use crate::queue::{CallPriority, PgQueue};
 
 const NOTIFICATION: &str = "postrider_wake";
 /// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
@@ -86,7 +86,7 @@ impl Waker {
                 tokio::select! {
                     () = end.cancelled() => {}
                     () = self.0.something.notified() => {}
-                    () = queue.returned().news.notified() => {}
+                    () = queue.requeued_channels().changed.notified() => {}
                 }
                 self.notify(queue).await;
                 end.run_until_cancelled(sleep(BETWEEN_NOTIFICATIONS)).await;
@@ -101,13 +101,14 @@ impl Waker {
 
     async fn notify(&self, queue: &PgQueue) {
         let committed = std::mem::take(&mut *self.0.to_notify.locked());
-        let returned = queue.returned().take_untold().into_iter().map(|channel| format!("{BEHIND}{channel}"));
+        let returned =
+            queue.requeued_channels().take_unannounced().into_iter().map(|channel| format!("{BEHIND}{channel}"));
         let words: Vec<String> = returned.chain(committed.iter().map(ChannelName::to_string)).collect();
         if words.is_empty() {
             return;
         }
         let payload = format!("{},{}", words.join(","), self.sender());
-        let notify = queue.notify(NOTIFICATION, &payload, Hurry::Urgent);
+        let notify = queue.notify(NOTIFICATION, &payload, CallPriority::Urgent);
         if !matches!(timeout(CALL_TIMEOUT, notify).await, Ok(Ok(_))) {
             tracing::debug!("cannot notify other processes; they find the deliveries by polling");
         }
@@ -165,7 +166,7 @@ impl Waker {
         timeout(CALL_TIMEOUT, listener.listen(NOTIFICATION)).await??;
         let echo = format!("echo:{}", Uuid::new_v4());
         let mut awaits_echo = true;
-        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, Hurry::Upkeep)).await??;
+        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, CallPriority::Upkeep)).await??;
         loop {
             let patience = if awaits_echo { CALL_TIMEOUT } else { check_interval };
             match timeout(patience, listener.try_recv()).await {
@@ -190,7 +191,7 @@ impl Waker {
                 }
                 Err(_elapsed) => {
                     awaits_echo = true;
-                    timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, Hurry::Upkeep)).await??;
+                    timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, CallPriority::Upkeep)).await??;
                 }
             }
         }
@@ -208,7 +209,7 @@ impl Waker {
             let behind = word.strip_prefix(BEHIND);
             let Some(channel) = channels.iter().find(|one| one.as_str() == behind.unwrap_or(word)) else { continue };
             if behind.is_some() {
-                queue.look_back(channel, None);
+                queue.rewind_cursors(channel, None);
             }
             engine.hint(channel);
         }

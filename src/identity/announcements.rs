@@ -9,7 +9,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use super::acts::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
 use crate::host::recorder::Recorder;
-use crate::queue::note_event;
+use crate::queue::log_action;
 use crate::queue::pooler::statement;
 
 /// The longest subject, in characters.
@@ -142,7 +142,7 @@ pub async fn send_announcement(
         "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
     });
-    note_event(connection, "announced", &act).await?;
+    log_action(connection, "announced", &act).await?;
     let recorded = recorder
         .of_reference_domain()
         .record_reporting(connection, &AnnouncementSent { announcement }, progress)

@@ -16,7 +16,7 @@ use crate::keys::secrets::SecretRef;
 use crate::keys::signing::SigningAlgorithm;
 use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
-use crate::queue::forget_owner;
+use crate::queue::delete_owner_state;
 use crate::receivers::cancel_unfinished;
 
 const CHANNELS: [&str; 2] = [names::SSF_PUSH, names::SSF_POLL];
@@ -246,7 +246,7 @@ pub async fn remove_stream(connection: &mut PgConnection, stream: StreamId) -> R
     }
     for channel in CHANNELS.map(names::parse_channel_name) {
         cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverRemoved).await?;
-        forget_owner(connection, &channel, &stream.to_string()).await?;
+        delete_owner_state(connection, &channel, &stream.to_string()).await?;
     }
     Ok(())
 }

@@ -9,20 +9,20 @@ use uuid::Uuid;
 
 use crate::queue::Reads;
 
-/// The bytes of one row of an answer. A connection keeps a buffer of this size.
-const PART: i32 = 1 << 20;
+/// The bytes of one result row. A connection keeps a buffer of this size.
+const CHUNK_BYTES: i32 = 1 << 20;
 /// The most bodies that one statement of cleanup deletes. Each may have thousands of rows of TOAST.
-const BATCH: usize = 100;
+const DELETE_BATCH_SIZE: usize = 100;
 /// A pass of cleanup begins no further batch after this long.
-const LONGEST_FORGETTING: Duration = Duration::from_secs(5);
+const CLEANUP_TIME_BUDGET: Duration = Duration::from_secs(5);
 
 impl Reads {
     /// Returns the content of a body, or `None` if it was erased. Other transports get the connection between two reads.
-    pub(crate) async fn body(&self, id: Uuid) -> Result<Option<Vec<u8>>, QueueError> {
+    pub(crate) async fn read_body(&self, id: Uuid) -> Result<Option<Vec<u8>>, QueueError> {
         let mut content = Vec::new();
         loop {
             let mut reading = self.connection().await?;
-            let read = read_on(reading.get()?, id, &mut content).await;
+            let read = read_next_chunk(reading.get()?, id, &mut content).await;
             match reading.end(read)? {
                 None => return self.require_visible(&["bodies"]).await.map(|()| None),
                 Some(true) => return Ok(Some(content)),
@@ -35,7 +35,11 @@ impl Reads {
 /// Appends the next part of a body to `content`. Returns whether it is complete, or `None` if the body is gone.
 ///
 /// The server unpacks a compressed value from its start for each `substring`. So one statement reads all parts of such a body.
-async fn read_on(connection: &mut PgConnection, id: Uuid, content: &mut Vec<u8>) -> Result<Option<bool>, sqlx::Error> {
+async fn read_next_chunk(
+    connection: &mut PgConnection,
+    id: Uuid,
+    content: &mut Vec<u8>,
+) -> Result<Option<bool>, sqlx::Error> {
     let parts = sqlx::query(
         "select substring(r.content from generate_series(1, greatest(octet_length(r.content), 1), $3) for $3), r.is_last
            from (select case when pg_column_compression(b.content) is null then substring(b.content from $2::integer for $3)
@@ -47,7 +51,7 @@ async fn read_on(connection: &mut PgConnection, id: Uuid, content: &mut Vec<u8>)
                  offset 0) r",
     );
     let from = i32::try_from(content.len() + 1).unwrap_or(i32::MAX);
-    let (mut parts, mut is_complete) = (parts.bind(id).bind(from).bind(PART).fetch(connection), None);
+    let (mut parts, mut is_complete) = (parts.bind(id).bind(from).bind(CHUNK_BYTES).fetch(connection), None);
     while let Some(part) = poll_fn(|context| parts.as_mut().poll_next(context)).await.transpose()? {
         content.extend_from_slice(part.try_get(0)?);
         is_complete = Some(part.try_get(1)?);
@@ -56,7 +60,10 @@ async fn read_on(connection: &mut PgConnection, id: Uuid, content: &mut Vec<u8>)
 }
 
 /// Deletes the unneeded bodies of `events`, in a transaction that has deleted deliveries of them.
-pub(super) async fn release(connection: &mut PgConnection, events: &[Uuid]) -> Result<(), sqlx::Error> {
+pub(super) async fn delete_unused_in_transaction(
+    connection: &mut PgConnection,
+    events: &[Uuid],
+) -> Result<(), sqlx::Error> {
     if !events.is_empty() {
         sqlx::query("select postrider.release_bodies($1)").bind(events).persistent(false).execute(connection).await?;
     }
@@ -65,22 +72,25 @@ pub(super) async fn release(connection: &mut PgConnection, events: &[Uuid]) -> R
 
 /// Deletes the unneeded bodies of `events`, after the deletion of their deliveries has committed. Leaves the events in
 /// the list for which it had no time.
-pub(super) async fn forget(connection: &mut PgConnection, events: &mut Vec<Uuid>) -> Result<(), sqlx::Error> {
+pub(super) async fn delete_unused_in_batches(
+    connection: &mut PgConnection,
+    events: &mut Vec<Uuid>,
+) -> Result<(), sqlx::Error> {
     events.sort_unstable();
     events.dedup();
     let began = Instant::now();
-    while !events.is_empty() && began.elapsed() < LONGEST_FORGETTING {
-        let rest = events.len().saturating_sub(BATCH);
+    while !events.is_empty() && began.elapsed() < CLEANUP_TIME_BUDGET {
+        let rest = events.len().saturating_sub(DELETE_BATCH_SIZE);
         sqlx::query("select postrider.forget_bodies($1)").bind(&events[rest..]).execute(&mut *connection).await?;
         events.truncate(rest);
     }
     Ok(())
 }
 
-/// Looks at one batch of bodies `from` this id on, and deletes those that no delivery needs. A crash, an earlier release
+/// Scans one batch of bodies `from` this id on, and deletes those that no delivery needs. A crash, an earlier release
 /// or a `delete` by hand leaves such bodies. After the last batch, the walk starts over. Returns whether it should go on
 /// at once.
-pub(super) async fn walk(connection: &mut PgConnection, from: &mut Uuid) -> Result<bool, sqlx::Error> {
+pub(super) async fn delete_next_orphans(connection: &mut PgConnection, from: &mut Uuid) -> Result<bool, sqlx::Error> {
     let (forgotten, next): (i64, Option<Uuid>) = sqlx::query_as(
         "select postrider.forget_bodies(w.ids[:$2]), w.ids[$2 + 1]
            from (select array(select b.id from postrider.bodies b where b.id >= $1 order by b.id limit $2::integer + 1)
@@ -88,7 +98,7 @@ pub(super) async fn walk(connection: &mut PgConnection, from: &mut Uuid) -> Resu
                  offset 0) as w (ids)",
     )
     .bind(*from)
-    .bind(BATCH as i32)
+    .bind(DELETE_BATCH_SIZE as i32)
     .fetch_one(connection)
     .await?;
     *from = next.unwrap_or_default();

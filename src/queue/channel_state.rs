@@ -8,69 +8,69 @@ use postrider_actors::{ChannelName, ClaimToken, DeliveryId};
 use tokio::sync::Semaphore;
 
 use crate::model::mutex::IgnorePoison;
-use crate::queue::claim::due::Forms;
-use crate::queue::claim::give_back::{Mark, Unreturned};
-use crate::queue::connection::purpose::Use;
-use crate::queue::scheduler::{Policy, Scheduler};
+use crate::queue::claim::due::ClaimSqlCache;
+use crate::queue::claim::give_back::{PendingReturns, TokenMark};
+use crate::queue::connection::purpose::ConnectionUse;
+use crate::queue::scheduler::{Scheduler, SchedulerPolicy};
 
 /// The state of one channel in this process.
 #[derive(Debug)]
 pub(super) struct ChannelState {
-    pub(super) policy: Policy,
+    pub(super) policy: SchedulerPolicy,
     /// With the time that a test has skipped.
     scheduler: Mutex<(Scheduler, Duration)>,
-    pub(super) forms: Forms,
-    pub(super) unreturned: Unreturned<(DeliveryId, ClaimToken)>,
-    pub(super) unanswered: Unreturned<Mark>,
-    /// The right to one connection for claims, and to one for recordings.
-    places: [Arc<Semaphore>; 2],
+    pub(super) claim_sql: ClaimSqlCache,
+    pub(super) leases_to_return: PendingReturns<(DeliveryId, ClaimToken)>,
+    pub(super) marks_to_return: PendingReturns<TokenMark>,
+    /// One permit for claims, and one for writing outcomes.
+    connection_permits: [Arc<Semaphore>; 2],
 }
 
 impl ChannelState {
-    fn new(policy: Policy) -> Arc<Self> {
+    fn new(policy: SchedulerPolicy) -> Arc<Self> {
         let scheduler = Mutex::new((Scheduler::new(policy), Duration::ZERO));
         Arc::new(Self {
             policy,
             scheduler,
-            forms: Forms::default(),
-            unreturned: Unreturned::new(),
-            unanswered: Unreturned::new(),
-            places: [(); 2].map(|()| Arc::new(Semaphore::new(1))),
+            claim_sql: ClaimSqlCache::default(),
+            leases_to_return: PendingReturns::new(),
+            marks_to_return: PendingReturns::new(),
+            connection_permits: [(); 2].map(|()| Arc::new(Semaphore::new(1))),
         })
     }
 
-    pub(super) fn scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {
+    pub(super) fn with_scheduler<T>(&self, with: impl FnOnce(&mut Scheduler, Instant) -> T) -> T {
         let (scheduler, skipped) = &mut *self.scheduler.locked();
         with(scheduler, Instant::now() + *skipped)
     }
 
-    pub(super) fn place(&self, of: Use) -> &Arc<Semaphore> {
-        &self.places[usize::from(of == Use::Recordings)]
+    pub(super) fn connection_permit(&self, usage: ConnectionUse) -> &Arc<Semaphore> {
+        &self.connection_permits[usize::from(usage == ConnectionUse::Outcomes)]
     }
 
-    pub(super) fn look_in(&self, wait: Duration) {
-        self.scheduler(|scheduler, now| scheduler.look_in(wait, now));
+    pub(super) fn poll_after(&self, wait: Duration) {
+        self.with_scheduler(|scheduler, now| scheduler.poll_after(wait, now));
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ChannelStates {
-    all: Mutex<HashMap<ChannelName, Arc<ChannelState>>>,
+    by_name: Mutex<HashMap<ChannelName, Arc<ChannelState>>>,
 }
 
 impl ChannelStates {
-    pub(super) fn new(policies: impl Iterator<Item = (ChannelName, Policy)>) -> Self {
+    pub(super) fn new(policies: impl Iterator<Item = (ChannelName, SchedulerPolicy)>) -> Self {
         let all: HashMap<_, _> = policies.map(|(name, policy)| (name, ChannelState::new(policy))).collect();
-        Self { all: Mutex::new(all) }
+        Self { by_name: Mutex::new(all) }
     }
 
-    pub(super) fn of(&self, channel: &ChannelName) -> Arc<ChannelState> {
-        let mut all = self.all.locked();
-        Arc::clone(all.entry(channel.clone()).or_insert_with(|| ChannelState::new(Policy::default())))
+    pub(super) fn get_or_create(&self, channel: &ChannelName) -> Arc<ChannelState> {
+        let mut all = self.by_name.locked();
+        Arc::clone(all.entry(channel.clone()).or_insert_with(|| ChannelState::new(SchedulerPolicy::default())))
     }
 
-    pub(super) fn skip(&self, time: Duration) {
-        for state in self.all.locked().values() {
+    pub(super) fn advance_clock(&self, time: Duration) {
+        for state in self.by_name.locked().values() {
             state.scheduler.locked().1 += time;
         }
     }

@@ -11,7 +11,7 @@ use sqlx::types::Json;
 use super::interval;
 
 /// Writes what `channels` declare.
-pub(super) async fn declare(
+pub(super) async fn store_declarations(
     connection: &mut PgConnection,
     channels: &[(ChannelPolicy, Vec<ErrorKind>)],
 ) -> Result<(), sqlx::Error> {

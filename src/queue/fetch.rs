@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::is_held;
-use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 
 /// A pending delivery that its owner can fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,9 +73,9 @@ pub async fn settle(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
-    said: &[(DeliveryId, Option<Reason>)],
+    results: &[(DeliveryId, Option<Reason>)],
 ) -> Result<(), sqlx::Error> {
-    settle_and_list_failed(connection, channel, owner, said).await.map(drop)
+    settle_and_list_failed(connection, channel, owner, results).await.map(drop)
 }
 
 /// Like [`settle`], and returns the deliveries that have failed by it.
@@ -83,13 +83,14 @@ pub(crate) async fn settle_and_list_failed(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
-    said: &[(DeliveryId, Option<Reason>)],
+    results: &[(DeliveryId, Option<Reason>)],
 ) -> Result<Vec<(DeliveryId, Reason)>, sqlx::Error> {
-    if said.is_empty() {
+    if results.is_empty() {
         return Ok(Vec::new());
     }
-    let ids: Vec<Uuid> = said.iter().map(|(id, _)| id.as_uuid()).collect();
-    let reasons: Vec<Option<String>> = said.iter().map(|(_, reason)| reason.map(|reason| reason.to_string())).collect();
+    let ids: Vec<Uuid> = results.iter().map(|(id, _)| id.as_uuid()).collect();
+    let reasons: Vec<Option<String>> =
+        results.iter().map(|(_, reason)| reason.map(|reason| reason.to_string())).collect();
     let settled: Vec<i64> = sqlx::query_scalar(
         "with settled as materialized (
              select d.id, said.reason, said.nth
@@ -111,7 +112,7 @@ pub(crate) async fn settle_and_list_failed(
     .bind(reasons)
     .fetch_all(connection)
     .await?;
-    let ended = settled.iter().filter_map(|nth| said.get(usize::try_from(*nth).ok()?));
+    let ended = settled.iter().filter_map(|nth| results.get(usize::try_from(*nth).ok()?));
     let failed: Vec<_> = ended.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
     crate::telemetry::metrics::count_fetched(channel, settled.len() - failed.len(), failed.len());
     Ok(failed)
@@ -129,12 +130,12 @@ pub async fn cancel_waiting(
     owner: &str,
     reason: Reason,
 ) -> Result<u64, sqlx::Error> {
-    let waiting = choose(
+    let waiting = select_ids(
         "select d.id from postrider.deliveries d
           where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.ordering_key is null
           order by d.id
             for update",
     );
     let waiting = waiting.bind(channel.as_str()).bind(owner);
-    Ok(cancel_and_unblock(connection, waiting, Some(reason), Ages::Continue).await?.len() as u64)
+    Ok(cancel_and_unblock(connection, waiting, Some(reason), SuccessorAges::Continue).await?.len() as u64)
 }

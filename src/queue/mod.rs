@@ -3,7 +3,7 @@
 //! concepts. Functions that serve only the admin page and the command line are hidden from this documentation.
 //!
 //! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. A host that
-//! records holds the key's row for as long as its transaction is open. So only [`Recorder::record`](crate::Recorder::record) simply
+//! records holds the key's row for as long as its transaction is open. So only [`Recorder::store_outcomes`](crate::Recorder::store_outcomes) simply
 //! waits for that row. [`relocate`], cleanup and the repair of keys wait half a second at a time, and all other code locks the row
 //! with SKIP LOCKED.
 //!
@@ -24,13 +24,13 @@ mod ordering;
 mod outcome;
 mod owners;
 pub mod pooler;
+mod problem_watch;
 pub(crate) mod record;
 mod replicas;
 mod rows;
 mod scheduler;
 pub(crate) mod sql;
 mod upkeep;
-mod watch;
 
 pub use self::upkeep::audit;
 
@@ -51,33 +51,33 @@ use uuid::Uuid;
 use crate::telemetry::observers::ObserverQueues;
 
 use self::channel_state::{ChannelState, ChannelStates};
-use self::claim::Claiming;
-use self::claim::give_back::Returned;
-use self::claim::standby::Standby;
+use self::claim::ClaimContext;
+use self::claim::give_back::RequeuedChannels;
+use self::claim::standby::StandbyConfirmer;
 #[allow(deprecated)]
 pub use self::compat::{attempts, held_owners};
-pub(crate) use self::connection::admission::SHARED_PLACES;
+pub(crate) use self::connection::admission::MIN_SHARED_PERMITS;
 #[cfg(any(feature = "embed", feature = "http"))]
-pub(crate) use self::connection::database_error::cause_in_words;
-use self::connection::database_error::{fault_of, queue_error};
+pub(crate) use self::connection::database_error::describe_sqlx_error;
+use self::connection::database_error::{classify_queue_error, queue_error};
 use self::connection::guard::ConnectionGuard;
-use self::connection::plans::Plans;
+#[doc(hidden)]
+pub use self::connection::idle_transaction::{LONGEST_SILENCE, was_cut_off};
+use self::connection::plans::PlanCacheMode;
 pub use self::connection::pool::Connections;
 use self::connection::pool::Pool;
-pub(crate) use self::connection::purpose::Hurry;
-use self::connection::purpose::{Purpose, Use};
+pub(crate) use self::connection::privileges::check_privileges;
+pub use self::connection::privileges::{MissingRights, check_function_privileges, check_rights};
+pub(crate) use self::connection::purpose::CallPriority;
+use self::connection::purpose::{CallPurpose, ConnectionUse};
+pub(crate) use self::connection::reads::{READ_RETRY_DELAY, defer_after_read_error};
 pub use self::connection::reads::{Reading, Reads};
-pub(crate) use self::connection::reads::{UNTIL_READABLE, unreadable};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
-pub(crate) use self::connection::rights::check_privileges;
-pub use self::connection::rights::{MissingRights, check_function_privileges, check_rights};
 pub(crate) use self::connection::row_security;
 #[cfg(feature = "embed")]
-pub(crate) use self::connection::session::set_up_command;
+pub(crate) use self::connection::session::set_up_command_session;
 pub use self::connection::session::{connect, connect_options, pool, pool_options};
-pub(crate) use self::connection::session::{locking_pool, now};
-#[doc(hidden)]
-pub use self::connection::silence::{LONGEST_SILENCE, was_cut_off};
+pub(crate) use self::connection::session::{database_now, pool_with_short_idle_transactions};
 use self::inspect::activity::add_activity;
 #[doc(hidden)]
 pub use self::inspect::activity::{Activity, activity};
@@ -88,30 +88,30 @@ pub use self::inspect::channels::channels_with_rows;
 pub use self::inspect::explain::explain;
 pub use self::inspect::filter::{Filter, Period};
 #[cfg(feature = "http")]
-pub(crate) use self::inspect::list::get_all;
+pub(crate) use self::inspect::list::get_by_ids;
 pub use self::inspect::list::{Cursor, DeliveryRow, Found, Listing, get, list, page, search, search_in};
 #[doc(hidden)]
 pub use self::inspect::log::Log;
 #[doc(hidden)]
 pub use self::inspect::messages;
+pub(crate) use self::inspect::operator_actions::{IS_OPERATOR_ACTION_SQL, merge_action_batches};
 #[doc(hidden)]
-pub use self::inspect::of_owner::{Backlog, activity_of_owner, backlogs};
-pub(crate) use self::inspect::operator_acts::{IS_ACT, add_batches};
-#[doc(hidden)]
-pub use self::inspect::operator_acts::{OperatorAct, operator_acts};
+pub use self::inspect::operator_actions::{OperatorAct, operator_acts};
 #[doc(hidden)]
 pub use self::inspect::overview::{ChannelOverview, overview};
 #[doc(hidden)]
+pub use self::inspect::owner_backlog::{Backlog, activity_of_owner, backlogs};
+pub use self::inspect::problems::problem::{Problem, ProblemState};
+pub(crate) use self::inspect::problems::{QueueSnapshot, TEST_SUBJECT};
+pub use self::inspect::problems::{problems, problems_of_owner};
+#[doc(hidden)]
 pub use self::inspect::search::{DeliverySearch, SearchPage};
-pub(crate) use self::inspect::search::{Index, Term};
+pub(crate) use self::inspect::search::{SearchIndex, SearchTerm};
 #[doc(hidden)]
 pub use self::inspect::short_id::{ShortId, find_by_ending};
-pub use self::inspect::trouble::problem::{Problem, ProblemState};
-pub(crate) use self::inspect::trouble::{Look, TEST_SUBJECT};
-pub use self::inspect::trouble::{problems, problems_of_owner};
-use self::inspect::unregistered::Unregistered;
+use self::inspect::unregistered::UnregisteredChannels;
 pub use self::inspect::why::Why;
-pub(crate) use self::operate::act::{Act, note_event};
+pub(crate) use self::operate::action_log::{BatchedAction, log_action};
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
 #[doc(hidden)]
 pub use self::operate::bulk_action::BulkAction;
@@ -121,24 +121,24 @@ pub use self::operate::make_due::make_due;
 pub use self::operate::make_due::{Waiting, make_all_due, send_now};
 pub(crate) use self::operate::make_due::{make_deferred_due, make_redirected_due};
 pub use self::operate::metadata::set_metadata;
-pub(crate) use self::operate::plan::Planner;
+pub(crate) use self::operate::plan::BulkPlanner;
 #[doc(hidden)]
 pub use self::operate::plan::{Plan, PlanPart, PlanResult, Remark, Rule};
 pub use self::operate::purge::{Deleted, delete_of_owner, delete_settled};
-pub(crate) use self::operate::redirect::{count_elsewhere, follow_receivers, redirect};
+pub(crate) use self::operate::redirect::{count_with_other_destination, redirect, refresh_destinations};
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};
 pub use self::operate::single::{OperateError, Operator, cancel, retry};
 #[cfg(feature = "http")]
 pub(crate) use self::operate::stored_plan::{PlanState, StoredPlan};
 pub use self::ordering::keys::{KeyState, cancel_through, key_state};
-pub(crate) use self::ordering::leave::leave_key;
+pub(crate) use self::ordering::leave::detach_from_ordering_key;
+pub(crate) use self::ordering::newer::has_unblocked_delivery;
 pub use self::ordering::newer::newer_waits;
-pub(crate) use self::ordering::newer::under_way;
-pub(crate) use self::ordering::of_owner::{InFlight, cancel_listed, unfinished_of_owner};
-pub use self::ordering::of_owner::{OwnerState, owner_state};
+pub(crate) use self::ordering::owner_state::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner};
+pub use self::ordering::owner_state::{OwnerState, owner_state};
 pub use self::ordering::supersede::supersede;
-use self::outcome::Recording;
+use self::outcome::OutcomeContext;
 pub use self::outcome::effect::{Effect, EffectFailed};
 #[allow(deprecated)]
 pub use self::outcome::history::AttemptRow;
@@ -151,22 +151,22 @@ pub use self::owners::channel_holds::{HeldChannel, held_channels};
 pub use self::owners::channel_holds::{hold_channel, is_held, release_channel};
 pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub use self::owners::holds::{HeldOwner, Hold, hold, holds, release};
-pub(crate) use self::owners::holds::{forget_owner, hold_all, let_test_pass, set_owner_rate};
+pub(crate) use self::owners::holds::{delete_owner_state, exempt_test_from_hold, hold_owners, set_owner_rate};
 #[cfg(feature = "http")]
-pub(crate) use self::owners::holds::{hold_as, lock_hold};
-pub(crate) use self::owners::probes::put_first;
+pub(crate) use self::owners::holds::{hold_with_kind, lock_hold};
+pub(crate) use self::owners::probes::make_next_probe;
+use self::problem_watch::ProblemWatch;
 use self::replicas::heartbeat::Membership;
-pub(crate) use self::replicas::heartbeat::{was_served, was_served_from};
+pub(crate) use self::replicas::heartbeat::{was_ever_served, was_ever_served_from};
 #[cfg(feature = "http")]
 pub(crate) use self::replicas::report::{
-    ActorReport, ChannelActors, MOST_SILENT, ReplicaReport, ReplicaState, replica_reports,
+    ActorReport, ChannelActorHealth, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState, replica_reports,
 };
 pub use self::replicas::report::{ReplicaTrouble, replicas_in_trouble};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
-use self::scheduler::Policy;
+use self::scheduler::SchedulerPolicy;
 pub(crate) use self::sql::was_cancelled_by_postrider;
-use self::watch::ProblemWatch;
 pub use crate::model::hold::HoldKind;
 use crate::model::limits::Limits;
 use crate::model::service::ChannelServingState;
@@ -178,48 +178,47 @@ use crate::telemetry::metrics::{Call, Meters};
 
 /// Applies to each statement of the actors' audit. One call runs several.
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a shutdown waits for outcomes whose rows are locked.
-const UNTIL_UNLOCKED: Duration = Duration::from_secs(1);
+const LOCKED_OUTCOMES_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The queue that the actors use, over a connection pool of Postrider's own.
 #[derive(Debug, Clone)]
 pub struct PgQueue {
     pool: Arc<Pool>,
     channels: Arc<ChannelStates>,
-    returned: Arc<Returned>,
-    locked: Arc<LockedOutcomes>,
+    requeued_channels: Arc<RequeuedChannels>,
+    locked_outcomes: Arc<LockedOutcomes>,
     locked_writer: SupervisedTask,
     membership: Arc<Membership>,
-    standby: Standby,
+    standby: StandbyConfirmer,
     observers: ObserverQueues,
-    unregistered: Arc<Unregistered>,
+    unregistered: Arc<UnregisteredChannels>,
     meters: Arc<Meters>,
     watch: Arc<ProblemWatch>,
     replica: Arc<str>,
     keep_events: Option<Duration>,
-    cleanup: Arc<tokio::sync::Mutex<upkeep::progress::Progress>>,
+    cleanup: Arc<tokio::sync::Mutex<upkeep::progress::CleanupProgress>>,
 }
 
 impl PgQueue {
     /// Creates a queue over `pool`. The database must be migrated, and nothing else may use the pool.
     pub fn new(pool: PgPool) -> Self {
-        Self::over(Pool::new(pool, None, usize::MAX, 0))
+        Self::from_pool(Pool::new(pool, None, usize::MAX, 0))
     }
 
     /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, and leaves one connection to the listener.
-    pub(crate) fn following(pool: PgPool, primary: Primary, channels: usize) -> Self {
-        let most = pool.options().get_max_connections() as usize - 1;
-        Self::over(Pool::new(pool, Some(primary), most, most.saturating_sub(2 * channels)))
+    pub(crate) fn with_failover(pool: PgPool, primary: Primary, channels: usize) -> Self {
+        let max_connections = pool.options().get_max_connections() as usize - 1;
+        Self::from_pool(Pool::new(pool, Some(primary), max_connections, max_connections.saturating_sub(2 * channels)))
     }
 
-    fn over(pool: Pool) -> Self {
+    fn from_pool(pool: Pool) -> Self {
         let pool = Arc::new(pool);
         Self {
-            standby: Standby::new(pool.clone()),
+            standby: StandbyConfirmer::new(pool.clone()),
             pool,
             channels: Arc::default(),
-            returned: Arc::default(),
-            locked: Arc::default(),
+            requeued_channels: Arc::default(),
+            locked_outcomes: Arc::default(),
             locked_writer: SupervisedTask::new("locked outcomes", RestartIntensity::default()),
             membership: Arc::default(),
             observers: ObserverQueues::default(),
@@ -234,7 +233,7 @@ impl PgQueue {
 
     /// Sets the limits of the registered channels.
     pub fn with_limits(self, channels: Vec<(ChannelPolicy, Limits)>) -> Self {
-        let policy = |max_age, limits| Policy { limits, max_age: Some(max_age), ..Policy::default() };
+        let policy = |max_age, limits| SchedulerPolicy { limits, max_age: Some(max_age), ..SchedulerPolicy::default() };
         let policies = channels.into_iter().map(|(channel, limits)| (channel.name, policy(channel.max_age, limits)));
         Self { channels: Arc::new(ChannelStates::new(policies)), ..self }
     }
@@ -247,13 +246,13 @@ impl PgQueue {
         are_slots_set: bool,
     ) -> Self {
         let policies = policies.map(|(policy, slots)| {
-            let scheduling = Policy {
+            let scheduling = SchedulerPolicy {
                 limits: policy.limits(),
                 max_age: Some(policy.max_age()),
                 slots: u32::try_from(slots).unwrap_or(u32::MAX),
                 are_slots_set,
-                adapts: policy.has_adaptive_limits(),
-                is_for_people: policy.is_mail(),
+                is_adaptive: policy.has_adaptive_limits(),
+                is_mail: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
             };
             (policy.name().clone(), scheduling)
@@ -262,17 +261,17 @@ impl PgQueue {
     }
 
     /// Moves the schedulers' clock, for a test that has moved the database's.
-    pub(crate) fn skip(&self, time: Duration) {
-        self.channels.skip(time);
+    pub(crate) fn advance_clock(&self, time: Duration) {
+        self.channels.advance_clock(time);
     }
 
     /// Lets cleanup delete events of this age.
-    pub(crate) fn keeping_events(self, keep_events: Option<Duration>) -> Self {
+    pub(crate) fn with_event_retention(self, keep_events: Option<Duration>) -> Self {
         Self { keep_events, ..self }
     }
 
     /// Sets how this process serves each channel, which decides whether it claims there.
-    pub(crate) fn serving(
+    pub(crate) fn with_services(
         self,
         services: BTreeMap<String, ChannelServingState>,
         declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
@@ -280,8 +279,8 @@ impl PgQueue {
         Self { membership: Arc::new(Membership::new(services, declarations)), ..self }
     }
 
-    /// Sets the observers of the outcomes that this queue records.
-    pub(crate) fn observed_by(self, observers: ObserverQueues) -> Self {
+    /// Sets the observers of the outcomes that this queue stores.
+    pub(crate) fn with_observers(self, observers: ObserverQueues) -> Self {
         Self { observers, ..self }
     }
 
@@ -296,42 +295,52 @@ impl PgQueue {
     }
 
     /// The tasks that the queue starts when it needs them.
-    pub(crate) fn tasks(&self) -> Vec<SupervisedTask> {
+    pub(crate) fn background_tasks(&self) -> Vec<SupervisedTask> {
         vec![self.standby.task.clone(), self.locked_writer.clone()]
     }
 
     /// Pending deliveries of channels that are not registered here, as of the last count.
-    pub(crate) fn pending_elsewhere(&self) -> Vec<PendingCount> {
-        self.unregistered.last()
+    pub(crate) fn pending_in_unregistered_channels(&self) -> Vec<PendingCount> {
+        self.unregistered.last_counts()
     }
 
-    /// Lends a connection for upkeep, which no message waits for.
-    async fn connection(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
-        self.pool.lend(None, Purpose::urgent(during).with(Hurry::Upkeep)).await
+    /// Acquires a connection for upkeep, which no message waits for.
+    async fn acquire_for_upkeep(&self, during: &'static str) -> Result<ConnectionGuard, QueueError> {
+        self.pool.acquire(None, CallPurpose::urgent(during).with_priority(CallPriority::Upkeep)).await
     }
 
-    async fn connection_of(&self, channel: &ChannelName, of: Use, plans: Plans) -> Result<ConnectionGuard, QueueError> {
-        self.pool.lend(Some(self.channel(channel).place(of)), Purpose::of_channel(of, plans)).await
+    async fn acquire_for_channel(
+        &self,
+        channel: &ChannelName,
+        usage: ConnectionUse,
+        plans: PlanCacheMode,
+    ) -> Result<ConnectionGuard, QueueError> {
+        self.pool
+            .acquire(Some(self.channel_state(channel).connection_permit(usage)), CallPurpose::for_channel(usage, plans))
+            .await
     }
 
     /// Sends a notification. The transaction writes no data, so its commit need not wait for a disk or a standby.
-    pub(crate) async fn notify(&self, name: &str, payload: &str, hurry: Hurry) -> Result<(), QueueError> {
-        let mut held = self.pool.lend(None, Purpose::urgent("notifying").tidy().with(hurry)).await?;
+    pub(crate) async fn notify(&self, name: &str, payload: &str, priority: CallPriority) -> Result<(), QueueError> {
+        let mut guard = self
+            .pool
+            .acquire(None, CallPurpose::urgent("notifying").skip_transaction_check().with_priority(priority))
+            .await?;
         let notify = "select pg_catalog.pg_notify($1, $2), pg_catalog.set_config('synchronous_commit', 'off', true)";
-        let answer = sqlx::query(notify).bind(name).bind(payload).execute(held.get()?).await;
-        held.end(answer).map(drop)
+        let result = sqlx::query(notify).bind(name).bind(payload).execute(guard.get()?).await;
+        guard.finish(result).map(drop)
     }
 
-    pub(crate) fn connections(&self) -> Connections {
-        self.pool.connections()
+    pub(crate) fn connection_counts(&self) -> Connections {
+        self.pool.connection_counts()
     }
 
     /// Closes all connections. Call it when nothing uses the queue any more.
     pub(crate) async fn close(&self) {
-        self.locked.finish(UNTIL_UNLOCKED).await;
-        if let Some(mut session) = self.pool.take_idle(Purpose::default()) {
-            self.note_activity(&mut session.connection).await;
-            self.pool.put(session);
+        self.locked_outcomes.drain(LOCKED_OUTCOMES_SHUTDOWN_TIMEOUT).await;
+        if let Some(mut session) = self.pool.take_idle(CallPurpose::default()) {
+            self.flush_activity(&mut session.connection).await;
+            self.pool.release(session);
         }
         self.pool.close().await;
     }
@@ -340,14 +349,14 @@ impl PgQueue {
         self.pool.drop_idle();
     }
 
-    fn channel(&self, channel: &ChannelName) -> Arc<ChannelState> {
-        self.channels.of(channel)
+    fn channel_state(&self, channel: &ChannelName) -> Arc<ChannelState> {
+        self.channels.get_or_create(channel)
     }
 }
 
 impl PgQueue {
     /// Adds this process's attempts to the charts. If that fails, they are added the next time.
-    pub(in crate::queue) async fn note_activity(&self, connection: &mut PgConnection) {
+    pub(in crate::queue) async fn flush_activity(&self, connection: &mut PgConnection) {
         let activity = self.meters.take_activity();
         if let Err(error) = add_activity(connection, &activity).await {
             tracing::debug!(%error, "cannot write the attempts for the charts yet");
@@ -360,9 +369,9 @@ impl PgQueue {
 impl PgQueue {
     async fn clean_up_once(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
         let mut progress = self.cleanup.lock().await;
-        let mut held = self.connection("cleaning up").await?;
-        let answer = upkeep::clean_up::clean_up(held.get()?, retention, self.keep_events, &mut progress).await;
-        held.end(answer)
+        let mut guard = self.acquire_for_upkeep("cleaning up").await?;
+        let result = upkeep::clean_up::clean_up(guard.get()?, retention, self.keep_events, &mut progress).await;
+        guard.finish(result)
     }
 }
 
@@ -380,17 +389,17 @@ impl Queue for PgQueue {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
-        if !self.membership.claims_in(channel) {
+        if !self.membership.can_claim_in(channel) {
             return Ok(Vec::new());
         }
-        let state = &*self.channel(channel);
-        if state.scheduler(|scheduler, now| scheduler.takes_promise(now))
-            && let Err(error) = claim::promise::promise(self, channel).await
+        let state = &*self.channel_state(channel);
+        if state.with_scheduler(|scheduler, now| scheduler.renew_promise_if_due(now))
+            && let Err(error) = claim::promise::write_polling_promise(self, channel).await
         {
             tracing::debug!(%error, %channel, "cannot tell hosts that they need not notify");
         }
-        let claiming = Claiming { queue: self, channel, state, lease, search, server: OnceLock::new() };
-        let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| claiming.claim(slots))).await?;
+        let context = ClaimContext { queue: self, channel, state, lease, search, server_started_at: OnceLock::new() };
+        let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| context.claim(slots))).await?;
         self.meters.of(channel).claimed(leases.len());
         Ok(leases)
     }
@@ -405,10 +414,11 @@ impl Queue for PgQueue {
         ended: &[Ended<Effect>],
         options: RecordOptions,
     ) -> Result<(Recorded, Vec<Successor>), QueueError> {
-        let over = if options.instead_of_claim { Use::SecondRecordings } else { Use::Recordings };
-        let recording = Recording { queue: self, channel, over, lease: options.hand_over };
+        let usage =
+            if options.instead_of_claim { ConnectionUse::OutcomesInsteadOfClaim } else { ConnectionUse::Outcomes };
+        let context = OutcomeContext { queue: self, channel, usage, handover_lease: options.hand_over };
         let channel = &channel.name;
-        let (recorded, successors) = self.meters.time(Call::Record, outcome::record(recording, ended)).await?;
+        let (recorded, successors) = self.meters.time(Call::Record, outcome::store_outcomes(context, ended)).await?;
         self.observers.tell_of(channel, ended, &recorded.settled, Effect::why_not_sent);
         if !successors.is_empty() {
             self.meters.of(channel).claimed(successors.len());
@@ -417,22 +427,22 @@ impl Queue for PgQueue {
     }
 
     fn next_look(&self, channel: &ChannelName) -> Option<Duration> {
-        self.channel(channel).scheduler(|scheduler, now| scheduler.next_look(now))
+        self.channel_state(channel).with_scheduler(|scheduler, now| scheduler.time_until_next_poll(now))
     }
 
     fn keeps(&self, token: ClaimToken) -> bool {
-        self.locked.keeps(token)
+        self.locked_outcomes.contains(token)
     }
 
     fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Effect>) -> bool {
         !ended.effect.as_ref().is_some_and(Effect::has_closure)
-            && self.channel(channel).scheduler(|scheduler, now| scheduler.lets_wait(ended, now))
+            && self.channel_state(channel).with_scheduler(|scheduler, now| scheduler.try_free_slot_early(ended, now))
     }
 
     fn aborted(&self, channel: &ChannelName, tokens: &[ClaimToken]) {
         // The attempts say nothing about their receivers, so the windows keep their sizes.
-        self.channel(channel)
-            .scheduler(|scheduler, now| tokens.iter().for_each(|token| scheduler.free_slot(*token, None, now)));
+        self.channel_state(channel)
+            .with_scheduler(|scheduler, now| tokens.iter().for_each(|token| scheduler.free_slot(*token, None, now)));
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {
@@ -448,29 +458,29 @@ impl Queue for PgQueue {
         let no_numbers = crate::telemetry::metrics::NoNumbers::unless_counted(channels);
         let no_problems = crate::telemetry::metrics::NoProblems;
         let counting = async {
-            let mut held = self.connection("counting").await?;
-            let connection = held.get()?;
-            let answer = async {
-                // The look is bounded and the count is not, so a huge backlog must not cost the critical alert its gauge.
-                match self.watch.look(connection, channels, no_problems).await {
+            let mut guard = self.acquire_for_upkeep("counting").await?;
+            let connection = guard.get()?;
+            let result = async {
+                // The snapshot is bounded and the count is not, so a huge backlog must not cost the critical alert its gauge.
+                match self.watch.refresh(connection, channels, no_problems).await {
                     Err(error @ sqlx::Error::Database(_)) => {
                         tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")
                     }
-                    looked => looked?,
+                    refreshed => refreshed?,
                 }
                 let counts = inspect::pending::count_pending(&mut *connection, channels).await?;
-                match self.unregistered.look(connection, channels).await {
+                match self.unregistered.refresh(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
                     Err(error @ sqlx::Error::Database(_)) => {
                         tracing::warn!(error = %error, "cannot count the deliveries of channels that are not registered here")
                     }
-                    looked => looked?,
+                    refreshed => refreshed?,
                 }
-                self.note_activity(&mut *connection).await;
+                self.flush_activity(&mut *connection).await;
                 Ok(counts)
             };
-            let answer = answer.await;
-            held.end(answer)
+            let result = result.await;
+            guard.finish(result)
         };
         let counts = self.meters.time(Call::Count, counting).await?;
         no_numbers.counted(&counts);
@@ -479,23 +489,23 @@ impl Queue for PgQueue {
 
     fn fault(&self, error: &QueueError) -> DatabaseFault {
         match error {
-            QueueError::TimedOut { deadline, .. } if self.pool.has_fresh_answer() => {
+            QueueError::TimedOut { deadline, .. } if self.pool.has_recent_response() => {
                 postrider_actors::internal::too_slow(*deadline)
             }
             // A call that has waited for its turn ends before the connect can say so.
             QueueError::TimedOut { .. } if self.pool.is_connecting() => {
                 DatabaseFault::unreachable("the server does not answer")
             }
-            _ => fault_of(error),
+            _ => classify_queue_error(error),
         }
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
         let no_findings = crate::telemetry::metrics::NoFindings;
         let auditing = async {
-            let mut held = self.connection("auditing").await?;
-            let answer = audit::audit_with_pauses(held.get()?, policy, AUDIT_STATEMENT_TIMEOUT).await;
-            held.end(answer)
+            let mut guard = self.acquire_for_upkeep("auditing").await?;
+            let result = audit::audit_with_long_idle_timeout(guard.get()?, policy, AUDIT_STATEMENT_TIMEOUT).await;
+            guard.finish(result)
         };
         let audit = self.meters.time(Call::Audit, auditing).await?;
         let counts = audit.counts();

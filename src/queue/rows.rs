@@ -6,11 +6,11 @@ use postrider_actors::ChannelName;
 use sqlx::postgres::types::PgInterval;
 
 /// Longer durations are cut to this. It is later than any MAX_AGE, and still within the range of a timestamp.
-const LONGEST: Duration = Duration::from_secs(100 * 365 * 86_400);
+const MAX_INTERVAL: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Converts a duration to PostgreSQL's interval, to the microsecond and up to 100 years.
 pub(crate) fn interval(duration: Duration) -> PgInterval {
-    let micros = duration.min(LONGEST).as_micros();
+    let micros = duration.min(MAX_INTERVAL).as_micros();
     PgInterval { months: 0, days: 0, microseconds: i64::try_from(micros).unwrap_or(i64::MAX) }
 }
 
@@ -26,11 +26,11 @@ pub(crate) fn from_micros(micros: i64) -> Duration {
 }
 
 /// Converts a count that the schema keeps at or above zero.
-pub(crate) fn unsigned(count: i32) -> u32 {
+pub(crate) fn to_unsigned(count: i32) -> u32 {
     u32::try_from(count).unwrap_or(0)
 }
 
 /// Parses the name of a row's channel.
-pub(crate) fn channel_name(text: &str) -> Result<ChannelName, sqlx::Error> {
+pub(crate) fn parse_channel_name(text: &str) -> Result<ChannelName, sqlx::Error> {
     text.parse().map_err(sqlx::Error::decode)
 }

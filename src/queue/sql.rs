@@ -57,9 +57,9 @@ macro_rules! channel_facts {
 }
 pub(super) use channel_facts;
 
-/// Counts an owner's attempts under way in all replicas. This needs a fixed limit for each owner, which marks them.
+/// Counts an owner's attempts in flight in all replicas. This needs a fixed limit for each owner, which marks them.
 /// Planner hint: `> false` and the `order by` choose the index `deliveries_in_lanes`.
-macro_rules! marked_attempts {
+macro_rules! count_in_flight {
     ($channel:literal, $owner:literal) => {
         concat! {
             "(select pg_catalog.count(*)
@@ -70,20 +70,20 @@ macro_rules! marked_attempts {
         }
     };
 }
-pub(super) use marked_attempts;
+pub(super) use count_in_flight;
 
 /// Estimates the same for any channel. Claims take the longest ready first, so it reads only the owner's first deliveries.
-macro_rules! owners_attempts {
+macro_rules! estimate_in_flight {
     ($channel:literal, $owner:literal, $most:literal) => {
         concat! {
-            "(select greatest(pg_catalog.count(*), ", marked_attempts!($channel, $owner), ")
+            "(select greatest(pg_catalog.count(*), ", count_in_flight!($channel, $owner), ")
                 from (select d.claim_token, d.due_at from postrider.deliveries d
                        where ", is_ready!($channel, $owner), " order by d.ready_at limit ", $most, ") first
                where first.claim_token is not null and first.due_at > pg_catalog.statement_timestamp())"
         }
     };
 }
-pub(super) use owners_attempts;
+pub(super) use estimate_in_flight;
 
 /// One row with the `held_until` and `ages_from` of a key `k`, including the ends that its row does not count yet.
 /// Planner hint: `> false` and the `order by` choose the index `delivery_releases_of_keys`.
@@ -101,21 +101,21 @@ macro_rules! key_times {
 pub(super) use key_times;
 
 /// The deliveries of a key `o` that have ended, but that the key's row still counts as unfinished.
-macro_rules! postponed_ends {
+macro_rules! count_postponed_ends {
     () => {
         "(select pg_catalog.count(*) from postrider.delivery_releases r
            where r.channel = o.channel and r.ordering_key = o.ordering_key and r.due_at = '-infinity')"
     };
 }
-pub(super) use postponed_ends;
+pub(super) use count_postponed_ends;
 
 /// The pending and failed deliveries of a key `o`. The key's row also counts postponed ends.
-macro_rules! unfinished {
+macro_rules! count_unfinished {
     () => {
-        concat!("(o.unfinished - ", $crate::queue::sql::postponed_ends!(), ")")
+        concat!("(o.unfinished - ", $crate::queue::sql::count_postponed_ends!(), ")")
     };
 }
-pub(super) use unfinished;
+pub(super) use count_unfinished;
 
 /// The position of each field in an entry of a delivery's `history`. `postrider.with_attempt` writes the fields with spaces between
 /// them, as in `2 1800000000000 12 retried ab12cd34 503`. The `detail` is the cause of the error if one is known, or else the code
@@ -162,12 +162,12 @@ macro_rules! last_attempt {
 pub(crate) use last_attempt;
 
 /// The cause of the error in the last attempt of the delivery `d`, or null. A detail of only digits is a code.
-macro_rules! cause {
+macro_rules! last_attempt_cause {
     () => {
         concat!("nullif(pg_catalog.rtrim(", $crate::queue::sql::last_attempt!(detail), ", '0123456789'), '')")
     };
 }
-pub(super) use cause;
+pub(super) use last_attempt_cause;
 
 /// Whether Postrider itself has cancelled the delivery `d`, for the reason in its `last_error`. After an operator's cancel,
 /// that column has the error of the last attempt. An attempt that cancels writes both times in one statement.

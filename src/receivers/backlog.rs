@@ -7,7 +7,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::Receiver;
 use super::third_party::{self, LockRetries, gave_way};
-use crate::queue::{self, InFlight};
+use crate::queue::{self, InFlightPolicy};
 
 /// The deliveries that one transaction cancels.
 const BATCH: usize = 500;
@@ -50,13 +50,13 @@ async fn shorten(
     cancelled: &mut u64,
 ) -> Result<(), sqlx::Error> {
     loop {
-        let unfinished = queue::unfinished_of_owner(connection, channel, id).await?;
+        let unfinished = queue::unfinished_ids_of_owner(connection, channel, id).await?;
         if unfinished.len() <= 2 * BATCH {
             return Ok(());
         }
         for batch in unfinished[BATCH..].rchunks(BATCH) {
             let mut transaction = connection.begin_with(third_party::BEGIN).await?;
-            let count = queue::cancel_listed(&mut transaction, channel, batch, InFlight::Cancel, reason).await?;
+            let count = queue::cancel_by_ids(&mut transaction, channel, batch, InFlightPolicy::Cancel, reason).await?;
             transaction.commit().await?;
             *cancelled += count;
         }

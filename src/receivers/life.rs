@@ -9,7 +9,7 @@ use sqlx::{Connection, PgConnection};
 use super::changes::Snapshot;
 use super::{Receiver, ReceiverError, ReceiverKind};
 use crate::outbound::{AddressPolicy, Destination};
-use crate::queue::{self, InFlight, Operator};
+use crate::queue::{self, InFlightPolicy, Operator};
 
 /// Adds a receiver and returns its id. It gets the events that are recorded from now on.
 ///
@@ -106,7 +106,7 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
         changed.redirected = queue::redirect(transaction, channel, id, url, by).await?;
         queue::make_redirected_due(transaction, channel, id, by).await?;
     } else if url.is_some() && url != receiver.url {
-        changed.left = queue::unfinished_of_owner(transaction, channel, id).await?.len();
+        changed.left = queue::unfinished_ids_of_owner(transaction, channel, id).await?.len();
         if K::READS_URL_AT_SEND && changed.left > 0 {
             return Err(ReceiverError::WouldRedirect(changed.left));
         }
@@ -124,7 +124,7 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
 #[doc(hidden)]
 pub async fn at_old_url(connection: &mut PgConnection, receiver: &Receiver) -> Result<u64, sqlx::Error> {
     let Some(url) = &receiver.url else { return Ok(0) };
-    queue::count_elsewhere(connection, &receiver.channel, &receiver.id, url).await
+    queue::count_with_other_destination(connection, &receiver.channel, &receiver.id, url).await
 }
 
 /// Stops sending to a receiver, as [`queue::hold`] describes. Returns false if an operator already holds it.
@@ -168,10 +168,10 @@ pub async fn remove<K: ReceiverKind>(
         cancel_unfinished(&mut transaction, &receiver.channel, &receiver.id, Reason::ReceiverRemoved).await?;
     kind.delete(&mut transaction, &receiver.id).await?;
     // No sooner, because an automatic hold can begin until the receiver's row is locked.
-    queue::forget_owner(&mut transaction, &receiver.channel, &receiver.id).await?;
+    queue::delete_owner_state(&mut transaction, &receiver.channel, &receiver.id).await?;
     // From now on, only the act knows the name.
     let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "name": receiver.name, "by": by.name() });
-    queue::note_event(&mut transaction, "receiver_removed", &act).await?;
+    queue::log_action(&mut transaction, "receiver_removed", &act).await?;
     transaction.commit().await?;
     Ok(cancelled)
 }
@@ -183,8 +183,8 @@ pub(crate) async fn cancel_unfinished(
     id: &str,
     reason: Reason,
 ) -> Result<u64, sqlx::Error> {
-    let unfinished = queue::unfinished_of_owner(connection, channel, id).await?;
-    queue::cancel_listed(connection, channel, &unfinished, InFlight::Cancel, reason).await
+    let unfinished = queue::unfinished_ids_of_owner(connection, channel, id).await?;
+    queue::cancel_by_ids(connection, channel, &unfinished, InFlightPolicy::Cancel, reason).await
 }
 
 /// The URL in normal form.
@@ -211,6 +211,6 @@ impl OpenAct {
     ) -> Result<(), sqlx::Error> {
         let changes = self.before.changes(&Snapshot::take::<K>(transaction, id).await?);
         let what = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
-        queue::note_event(transaction, self.kind, &what).await
+        queue::log_action(transaction, self.kind, &what).await
     }
 }

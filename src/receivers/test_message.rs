@@ -36,9 +36,9 @@ pub async fn test(
     let mut transaction = connection.begin().await?;
     let delivery = receivers.record_test(&mut transaction, id).await?;
     if is_held {
-        queue::let_test_pass(&mut transaction, channel, id, delivery).await?;
+        queue::exempt_test_from_hold(&mut transaction, channel, id, delivery).await?;
     } else {
-        queue::put_first(&mut transaction, delivery).await?;
+        queue::make_next_probe(&mut transaction, delivery).await?;
     }
     transaction.commit().await?;
     Ok(delivery)
@@ -83,7 +83,7 @@ pub async fn first_attempt(
     };
     // It must not arrive hours later.
     if let Err(OperateError::Database(error)) =
-        queue::cancel(connection, delivery, &Operator::named("postrider test")).await
+        queue::cancel(connection, delivery, &Operator::from_static("postrider test")).await
     {
         return Err(error);
     }

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use crate::model::diagnosis::{ChannelOutcomes, DeliveryHealth, Severity, to_sentence};
 use crate::model::names;
-use crate::queue::Look;
-use crate::queue::messages::{ago, length};
+use crate::queue::QueueSnapshot;
+use crate::queue::messages::{ago, format_duration};
 
 /// The channels that logins depend on, each with the words for one of its messages and for all.
 const URGENT: [(&str, &str, &str); 2] =
@@ -24,13 +24,13 @@ pub struct Headline {
 }
 
 impl Headline {
-    pub(crate) fn of(Look { scene, verdicts, .. }: &Look) -> Self {
+    pub(crate) fn of(QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot) -> Self {
         let mut clauses = Vec::new();
         for (channel, one, all) in URGENT {
             let Some(verdict) = verdicts.get(channel) else { continue };
             let (outcomes, share) = (&verdict.outcomes, share(&verdict.outcomes, scene.now));
             let last = ago(outcomes.delivered.last_at.min(scene.now), scene.now);
-            clauses.push(match verdict.flow {
+            clauses.push(match verdict.health {
                 DeliveryHealth::Sending => (Severity::Notice, format!("the last {one} was delivered {last}; {share}")),
                 DeliveryHealth::Quiet if outcomes.due_count() == 0 => {
                     (Severity::Notice, format!("no {one} was due in the last hour"))
@@ -60,7 +60,7 @@ impl Headline {
                 let clause = format!("the mail relay has not answered {count} {mails} yet; check its log and its load");
                 clauses.push((Severity::Warning, clause));
             }
-            if let (DeliveryHealth::Down, Some(fault)) = (verdict.flow, &outcomes.ended_link_error) {
+            if let (DeliveryHealth::Down, Some(fault)) = (verdict.health, &outcomes.ended_link_error) {
                 clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
             }
         }
@@ -70,10 +70,10 @@ impl Headline {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }
         for (channel, verdict) in verdicts {
-            if verdict.flow == DeliveryHealth::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
+            if verdict.health == DeliveryHealth::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
                 clauses.push((Severity::Warning, format!("nothing is being delivered in the channel {channel}")));
-            } else if verdict.flow == DeliveryHealth::Degraded
-                && verdict.has_troubled_accounts
+            } else if verdict.health == DeliveryHealth::Degraded
+                && verdict.has_account_problems
                 && verdict.outcomes.is_widely_affected()
             {
                 // Simple channels carry sign-in codes. Elsewhere, one receiver's trouble is ordinary.
@@ -92,6 +92,6 @@ impl Headline {
 /// Such as "212 of 214 in the last hour".
 pub(crate) fn share(outcomes: &ChannelOutcomes, now: DateTime<Utc>) -> String {
     let period = now - outcomes.delivered.counted_since;
-    let period = if period < TimeDelta::hours(1) { length(period) } else { "hour".to_owned() };
+    let period = if period < TimeDelta::hours(1) { format_duration(period) } else { "hour".to_owned() };
     format!("{} of {} in the last {period}", outcomes.delivered.count, outcomes.due_count())
 }

@@ -22,7 +22,7 @@ use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
-use crate::queue::{Counted, Look, Problem, ProblemState, ReplicaTrouble};
+use crate::queue::{Counted, Problem, ProblemState, QueueSnapshot, ReplicaTrouble};
 
 /// If more owners than this share an error, they are not told apart.
 const NAMED_OWNERS: usize = 25;
@@ -47,7 +47,7 @@ pub struct Status {
     /// The replicas in trouble, each with a sentence that sums its trouble up.
     pub replicas: Vec<(&'static str, ReplicaTrouble)>,
     #[cfg_attr(not(feature = "http"), expect(dead_code))]
-    pub(crate) look: Look,
+    pub(crate) look: QueueSnapshot,
 }
 
 /// The trouble of one receiver, or one trouble that several share.
@@ -89,15 +89,20 @@ pub fn status<'a>(
     owner: Option<&'a str>,
 ) -> BoxFuture<'a, Result<Status, sqlx::Error>> {
     Box::pin(async move {
-        let look = Look::take(connection, channel, owner).await?;
-        let (now, recent, mut problems) = (look.scene.now, look.scene.recent, look.merged(NAMED_OWNERS, true));
+        let look = QueueSnapshot::take(connection, channel, owner).await?;
+        let (now, recent, mut problems) =
+            (look.context.now, look.context.recent_since, look.merge_problems(NAMED_OWNERS, true));
         // A role that may only use the queue sees ids instead.
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
         }
-        let (old, current) = problems.into_iter().partition(Problem::is_past);
-        let replicas =
-            look.scene.reports.iter().filter_map(|report| Some((report.in_short(), report.trouble()?))).collect();
+        let (old, current) = problems.into_iter().partition(Problem::is_stale);
+        let replicas = look
+            .context
+            .reports
+            .iter()
+            .filter_map(|report| Some((report.problem_summary(), report.problem_report()?)))
+            .collect();
         let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
         Ok(Status { now, recent, headline: Headline::of(&look), incidents, old, replicas, look })
     })
@@ -153,7 +158,7 @@ fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) 
 
 impl Reason {
     fn of(parts: &[Problem], is_of_one_owner: bool) -> Option<Self> {
-        let mut problem = Problem::sum(parts)?;
+        let mut problem = Problem::merge(parts)?;
         problem.error = problem.error.filter(|error| parts.iter().all(|part| part.error.as_ref() == Some(error)));
         if problem.diagnosis.party == Party::Relay && !is_of_one_owner {
             problem.owner = None;
@@ -162,7 +167,7 @@ impl Reason {
         Some(Self { diagnosis: problem.diagnosis.clone(), problem, tally })
     }
 
-    /// Whether the deliveries failed before [`Status::recent`].
+    /// Whether the deliveries failed before [`Status::recent_since`].
     pub fn is_old(&self) -> bool {
         self.problem.is_old
     }

@@ -41,7 +41,7 @@ impl Nouns {
             (None, Some(owner), _) => return (owner.clone(), Some(one)),
             _ if is_of_the_channel => "The whole channel".to_owned(),
             _ if problem.diagnosis.party == Party::Relay => "The mail relay".to_owned(),
-            (.., least) => format!("{} {many}", Counted { least: least as u64, more: problem.is_cut }),
+            (.., least) => format!("{} {many}", Counted { least: least as u64, more: problem.is_truncated }),
         };
         (words, None)
     }

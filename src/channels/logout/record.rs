@@ -88,7 +88,7 @@ impl Logout {
         }
         if arguments.algorithm.is_some() {
             let rule = "a registered client has its own algorithm: leave out signed_with, or use Logout::client";
-            return Err(Refusal::new(Refusal::INVALID, rule));
+            return Err(Refusal::new(Refusal::INVALID_SQLSTATE, rule));
         }
         Statement::new(TO_REGISTERED, &arguments)
     }

@@ -18,7 +18,7 @@ pub(super) async fn may_have_arrived(reads: &Reads, lease: &Lease) -> bool {
     if lease.attempt < 2 {
         return false;
     }
-    match reads.run(async |connection| attempt_log(connection, lease.delivery.id).await).await {
+    match reads.with_connection(async |connection| attempt_log(connection, lease.delivery.id).await).await {
         Ok(attempts) => attempts.iter().filter(|attempt| attempt.number < lease.attempt).any(lost_its_answer),
         Err(error) => {
             let delivery = lease.delivery.id;

@@ -163,7 +163,7 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     let Some(Linking { directory, links }) = &transport.linking else {
         return Ok(Prepared::without_links());
     };
-    let found = transport.reads.run(async |connection| {
+    let found = transport.reads.with_connection(async |connection| {
         let mail = directory.announcement(&mut *connection, announcement, account).await?;
         let language = match transport.mailer.renderer.has_languages() {
             true => directory.language(connection, account).await?,

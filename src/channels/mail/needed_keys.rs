@@ -66,7 +66,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     .await?;
     let replicas = replicas(connection).await?;
     let needed = |(id, channel, deliveries): (String, String, i64)| {
-        let is_at_hand = replicas.any_has(&channel, "--seal-key", &id);
+        let is_at_hand = replicas.any_has_setting(&channel, "--seal-key", &id);
         NeededKey { id, channel, deliveries, is_at_hand }
     };
     Ok(found.into_iter().map(needed).collect())

@@ -68,7 +68,7 @@ pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str)
                    address => m.address, template => ''alert'', fields => m.fields, account => m.account))
           from json_to_record($1[1]::json) as m (address text, fields jsonb, account text)')::pg_catalog.text as result";
     let arguments = json!({ "address": address, "fields": fields, "account": SUBJECT });
-    let statement = Refusal::check_texts([address]).and_then(|()| Statement::new(sql, &arguments));
+    let statement = Refusal::check_no_nul([address]).and_then(|()| Statement::new(sql, &arguments));
     run_or_raise(connection, statement).await?.pop().ok_or(sqlx::Error::RowNotFound)
 }
 

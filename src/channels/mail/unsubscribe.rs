@@ -36,7 +36,7 @@ use sqlx::PgPool;
 
 use crate::channels::mail::links::LinkKeys;
 use crate::identity::directory::Directory;
-use crate::queue::cause_in_words;
+use crate::queue::describe_sqlx_error;
 
 /// The form field that asks to unsubscribe (RFC 8058 3.2).
 const FIELD: &str = "List-Unsubscribe";
@@ -110,7 +110,7 @@ async fn opt_out(
         match tokio::time::timeout(DATABASE_TIMEOUT, acting).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(error = %cause_in_words(&error), "cannot unsubscribe an account");
+                tracing::warn!(error = %describe_sqlx_error(&error), "cannot unsubscribe an account");
                 tracing::debug!(%error, "the whole error of the unsubscribe");
                 return try_again();
             }

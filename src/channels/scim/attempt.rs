@@ -64,8 +64,9 @@ impl Sending {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let looked = reads.run(async |connection| watched(look(connection, directory, reads, lease, subject)).await);
-        let (destination, method, compared) = match reads.while_visible(super::TABLES, looked).await {
+        let looked =
+            reads.with_connection(async |connection| watched(look(connection, directory, reads, lease, subject)).await);
+        let (destination, method, compared) = match reads.with_visibility_checks(super::TABLES, looked).await {
             Ok(Look::Send(destination, method, compared)) => (destination, method, compared),
             Ok(Look::Foreign) => return leave_to_others(reads, lease, directory.tables()).into(),
             Ok(Look::End(outcome)) => return outcome.into(),
@@ -161,7 +162,7 @@ impl Sending {
         if learnt.is_empty() && !concerns_groups {
             return ended(None);
         }
-        let written = reads.run(async |connection| {
+        let written = reads.with_connection(async |connection| {
             // This comes first, because her link no longer tells afterwards that she was lost or disabled.
             for remote_id in &doubted {
                 doubt_memberships(&mut *connection, id, remote_id).await?;
@@ -182,7 +183,7 @@ impl Sending {
     /// Sends a test message, which shows whether the URL and the authorization work.
     pub(crate) async fn test(&self, reads: &Reads, lease: &Lease) -> Result<Outcome, Outcome> {
         reads.require_visible(&["scim_destinations"]).await.map_err(unreadable)?;
-        let found = reads.run(async |connection| with_method(connection, owner(lease)).await);
+        let found = reads.with_connection(async |connection| with_method(connection, owner(lease)).await);
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(unreadable)?.ok_or(removed)?;
         // Unlike the service's configuration, a list of users needs authorization everywhere.

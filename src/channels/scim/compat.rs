@@ -19,7 +19,7 @@ pub async fn pause_destination(
     pause: bool,
 ) -> Result<Option<bool>, sqlx::Error> {
     let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(None) };
-    let by = Operator::named("host");
+    let by = Operator::from_static("host");
     match pause {
         true => receivers::hold(connection, &found, &by).await.map(Some),
         false => receivers::release(&Destinations, connection, &found, &by).await.map(Some),
@@ -34,5 +34,5 @@ pub async fn pause_destination(
 #[doc(hidden)]
 pub async fn remove_destination(connection: &mut PgConnection, id: DestinationId) -> Result<bool, sqlx::Error> {
     let Some(found) = receivers::get(&Destinations, connection, &id.to_string()).await? else { return Ok(false) };
-    receivers::remove(&Destinations, connection, &found, &Operator::named("host")).await.map(|_| true)
+    receivers::remove(&Destinations, connection, &found, &Operator::from_static("host")).await.map(|_| true)
 }

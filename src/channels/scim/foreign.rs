@@ -27,7 +27,7 @@ pub(super) async fn needs_other_tables(
 ) -> Result<bool, sqlx::Error> {
     if directory.reads_reference_tables() {
         // `scim sync` records deliveries without the mark for the host's accounts. Only the host can look into both tables.
-        if !is_wanted && reads.host_sends_in(&lease.delivery.channel) {
+        if !is_wanted && reads.is_served_by_host(&lease.delivery.channel) {
             return Ok(true);
         }
         // Even if these tables have the account, an old copy must not overwrite the host's data.

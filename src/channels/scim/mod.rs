@@ -64,6 +64,6 @@ pub(crate) use self::synchronise::SynchronisationRequested;
 const TABLES: &[&str] = &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
 
 async fn require_visible(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
-    use crate::queue::row_security::{Access, hidden};
-    hidden(connection, TABLES, Access::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
+    use crate::queue::row_security::{RowAccess, check_hidden_rows};
+    check_hidden_rows(connection, TABLES, RowAccess::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
 }

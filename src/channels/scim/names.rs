@@ -129,15 +129,16 @@ impl Provisioner<'_> {
     /// Finds out whose resource `found` is, which has a value that `content` needs.
     async fn holder_of(&mut self, unique: Unique, content: &Content, found: Found) -> Step<Holder> {
         let subject = content.subject;
-        let linked = self.reads.run(async |connection| {
+        let linked = self.reads.with_connection(async |connection| {
             owners_of(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
         });
         let linked = linked.await.map_err(unreadable)?.remove(&found.id);
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
             Some(external_id) if linked.is_none() => {
-                let named =
-                    self.reads.run(async |connection| named_by(connection, self.directory, content, external_id).await);
+                let named = self.reads.with_connection(async |connection| {
+                    named_by(connection, self.directory, content, external_id).await
+                });
                 named.await.map_err(unreadable)?
             }
             _ => None,

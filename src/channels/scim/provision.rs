@@ -24,7 +24,7 @@ use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::names;
 use crate::outbound::Method;
-use crate::queue::{Reads, under_way};
+use crate::queue::{Reads, has_unblocked_delivery};
 
 /// A step's result, or the outcome that ends the attempt early.
 pub(super) type Step<T> = Result<T, Outcome>;
@@ -175,7 +175,10 @@ impl Provisioner<'_> {
 
     async fn has_links(&self) -> Step<bool> {
         let destination = self.destination.id;
-        self.reads.run(async |connection| has_links(connection, destination).await).await.map_err(unreadable)
+        self.reads
+            .with_connection(async |connection| has_links(connection, destination).await)
+            .await
+            .map_err(unreadable)
     }
 
     /// Finds a resource that is the subject's own, by its `externalId` or else by its name.
@@ -451,16 +454,17 @@ impl Provisioner<'_> {
         let subjects: Vec<String> = subjects.iter().map(Uuid::to_string).collect();
         let (channel, owner) = (names::parse_channel_name(names::SCIM), self.destination.id.to_string());
         self.reads
-            .run(async |connection| under_way(connection, &channel, &owner, &subjects).await)
+            .with_connection(async |connection| has_unblocked_delivery(connection, &channel, &owner, &subjects).await)
             .await
             .map_err(unreadable)
     }
 
     /// Reads the wanted state and the link. No connection is held when it returns.
     pub(super) async fn read(&self, subject: Subject) -> Step<Compared> {
-        let read =
-            self.reads.run(async |connection| compare(connection, self.directory, self.destination.id, subject).await);
-        self.reads.while_visible(super::TABLES, read).await.map_err(unreadable)
+        let read = self.reads.with_connection(async |connection| {
+            compare(connection, self.directory, self.destination.id, subject).await
+        });
+        self.reads.with_visibility_checks(super::TABLES, read).await.map_err(unreadable)
     }
 }
 
@@ -498,7 +502,7 @@ pub(super) async fn compare(
 }
 
 pub(super) fn unreadable(error: QueueError) -> Outcome {
-    crate::queue::unreadable("the account or group", None, &error)
+    crate::queue::defer_after_read_error("the account or group", None, &error)
 }
 
 pub(super) fn succeeded(answer: &Answer) -> Step<()> {

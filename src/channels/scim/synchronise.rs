@@ -17,7 +17,7 @@ use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::event::Event;
 use crate::model::names;
-use crate::queue::{InFlight, cancel_listed, unfinished_of_owner};
+use crate::queue::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner};
 
 /// The number of subjects that are read and recorded at a time.
 const PAGE: u32 = 500;
@@ -109,7 +109,7 @@ pub(super) async fn synchronise_others(
 ) -> Result<Synchronised, SynchroniseError> {
     super::require_visible(connection).await?;
     let channel = names::parse_channel_name(names::SCIM);
-    let mut before = unfinished_of_owner(connection, &channel, &destination.to_string()).await?;
+    let mut before = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {
         // These may have changed since, and their deliveries will be cancelled.
         for subject in subjects_of(connection, &before).await? {
@@ -149,7 +149,7 @@ pub(super) async fn synchronise_others(
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
     let foreign = unknown_to(connection, directory, &before).await?;
     before.retain(|id| !kept.contains(id) && !foreign.contains(id));
-    done.superseded = cancel_listed(connection, &channel, &before, InFlight::Leave, Reason::Superseded).await?;
+    done.superseded = cancel_by_ids(connection, &channel, &before, InFlightPolicy::Leave, Reason::Superseded).await?;
     Ok(done)
 }
 

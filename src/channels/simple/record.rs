@@ -41,7 +41,7 @@ struct Arguments {
 }
 
 pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) -> Result<Statement, Refusal> {
-    channel_of::<M>().map_err(|rule| Refusal::new(Refusal::INVALID, &rule))?;
+    channel_of::<M>().map_err(|rule| Refusal::new(Refusal::INVALID_SQLSTATE, &rule))?;
     let payload = Payload::new(M::CHANNEL, readable_json(message)?, key).map_err(|_| {
         Refusal::new(SYSTEM_ERROR, "cannot seal the message, because the operating system provides no randomness")
     })?;
@@ -53,7 +53,7 @@ pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) ->
         dedup_key: dedup_key(message)?,
         max_age: message.max_age().map(interval_text),
     };
-    Refusal::check_texts(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
+    Refusal::check_no_nul(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
     Statement::new(if arguments.dedup_key.is_some() { ENQUEUE_REPLACING } else { ENQUEUE }, &arguments)
 }
 
@@ -63,7 +63,7 @@ fn dedup_key<M: SimpleMessage>(message: &M) -> Result<Option<String>, Refusal> {
     let (Some(account), None) = (message.account(), message.ordering_key()) else {
         let rule =
             format!("this {} has a replacement key, so give it an account and no ordering key", type_name::<M>());
-        return Err(Refusal::new(Refusal::INVALID, &rule));
+        return Err(Refusal::new(Refusal::INVALID_SQLSTATE, &rule));
     };
     Ok(Some(serde_json::json!([account, key]).to_string()))
 }
@@ -72,7 +72,7 @@ fn dedup_key<M: SimpleMessage>(message: &M) -> Result<Option<String>, Refusal> {
 fn readable_json<M: SimpleMessage>(message: &M) -> Result<String, Refusal> {
     let refusal = |fault: &str| {
         let rule = format!("this {} {fault}: check its values and its serde attributes", type_name::<M>());
-        Refusal::new(Refusal::INVALID, &rule)
+        Refusal::new(Refusal::INVALID_SQLSTATE, &rule)
     };
     let json = serde_json::to_string(message).map_err(|_| refusal("cannot be written as JSON"))?;
     match serde_json::from_str::<M>(&json) {

@@ -13,7 +13,7 @@ use crate::identity::directory::signals::StreamStatus;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::RecordError;
 use crate::queue::pooler::statement;
-use crate::queue::{Effect, leave_key};
+use crate::queue::{Effect, detach_from_ordering_key};
 
 /// A delivery whose turn has not come waits with this error.
 pub(crate) const EARLIER_EVENT: ErrorKind =
@@ -98,9 +98,9 @@ pub(crate) fn sent(lease: &Lease, set: &StoredSet, outcome: Outcome) -> Attempte
         _ if set.is_about_stream() => Some(waking(&lease.delivery.owner, PAUSED_OR_EARLY)),
         // The receiver was not asked, and later events have the same destination.
         Outcome::Failed { reason: Reason::RefusedDestination } => None,
-        Outcome::Failed { .. } => {
-            Some(Effect::built_in(move |connection| Box::pin(async move { Ok(leave_key(connection, id).await?) })))
-        }
+        Outcome::Failed { .. } => Some(Effect::built_in(move |connection| {
+            Box::pin(async move { Ok(detach_from_ordering_key(connection, id).await?) })
+        })),
         _ => None,
     };
     Attempted { outcome, effect }

@@ -48,7 +48,7 @@ use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
 use crate::model::mutex::IgnorePoison;
 use crate::model::names;
-use crate::queue::cause_in_words;
+use crate::queue::describe_sqlx_error;
 use crate::queue::fetch::{self, Which};
 use crate::telemetry::failures::StandaloneFailureLog;
 
@@ -324,7 +324,7 @@ async fn in_time<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Resul
     match tokio::time::timeout(DATABASE_TIMEOUT, work).await {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(error)) => {
-            tracing::warn!(error = %cause_in_words(&error), "cannot read a stream's events; the receiver is told to try again");
+            tracing::warn!(error = %describe_sqlx_error(&error), "cannot read a stream's events; the receiver is told to try again");
             tracing::debug!(%error, "the whole error of the read");
         }
         Err(_) => tracing::warn!("the database did not answer in time; the receiver is told to try again"),

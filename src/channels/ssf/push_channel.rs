@@ -30,7 +30,7 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
-use crate::queue::{Effect, Reads, unreadable};
+use crate::queue::{Effect, Reads, defer_after_read_error};
 
 /// Each attempt reads the database first, so more would only wait for a connection.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
@@ -195,7 +195,7 @@ impl PushTransport {
                 sent(lease, &payload, sending.push(lease, running, &payload, &stream, header).await)
             }
             Ok(Turn::Not(attempted)) => attempted,
-            Err(error) => unreadable("the event stream", Some(lease), &error).into(),
+            Err(error) => defer_after_read_error("the event stream", Some(lease), &error).into(),
         }
     }
 
@@ -204,7 +204,7 @@ impl PushTransport {
     async fn turn(&self, lease: &Lease, payload: &StoredSet) -> Result<Turn, QueueError> {
         let removed = || Turn::Not(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
-        let turn = self.reads.run(async |connection| {
+        let turn = self.reads.with_connection(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
                 let own = self.directory.tables();
                 let needs_other_tables = is_foreign(connection, lease, own, move |connection| {

@@ -20,7 +20,7 @@ use crate::model::names;
 use crate::model::receiver_signal::WEBHOOK_KEY_ERROR;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
-use crate::queue::{Effect, Reads, unreadable};
+use crate::queue::{Effect, Reads, defer_after_read_error};
 
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
@@ -154,7 +154,7 @@ impl WebhookTransport {
                 Attempted { outcome, effect }
             }
             Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
-            Err(error) => unreadable("the endpoint", Some(lease), &error).into(),
+            Err(error) => defer_after_read_error("the endpoint", Some(lease), &error).into(),
         }
     }
 }

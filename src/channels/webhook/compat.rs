@@ -14,7 +14,7 @@ use crate::receivers::{self, ReceiverError};
 #[doc(hidden)]
 pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<bool, sqlx::Error> {
     let Some(found) = receivers::get(&Endpoints, connection, &id.to_string()).await? else { return Ok(false) };
-    receivers::remove(&Endpoints, connection, &found, &Operator::named("host")).await.map(|_| true)
+    receivers::remove(&Endpoints, connection, &found, &Operator::from_static("host")).await.map(|_| true)
 }
 
 /// Like [`rotate_endpoint_secret`](super::rotate_endpoint_secret), for a caller without the key. Returns the new generation, and records no act.

@@ -11,7 +11,7 @@ use super::shared_effect::SharedEffect;
 use super::{EndpointId, Target, Targets};
 use crate::model::names;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::queue::{Effect, HoldKind, Operator, hold_all};
+use crate::queue::{Effect, HoldKind, Operator, hold_owners};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
 const TRIED_FOR: Duration = Duration::from_secs(3600);
@@ -101,7 +101,8 @@ impl Failures {
 
 /// Whether a failed attempt may be the last of its delivery. [`endpoints_to_hold`] finds out.
 fn may_be_last(targets: &Targets, lease: &Lease, outcome: &Outcome, longest_backoff: Duration) -> bool {
-    let (Outcome::Retry { not_before, .. }, (Some(expires), _)) = (outcome, targets.reads.prospects(lease, None))
+    let (Outcome::Retry { not_before, .. }, (Some(expires), _)) =
+        (outcome, targets.reads.expiry_and_facts(lease, None))
     else {
         return true;
     };
@@ -195,7 +196,8 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
         return Ok(());
     }
     let channel = names::parse_channel_name(names::WEBHOOK);
-    let held = hold_all(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::named(POSTRIDER)).await?;
+    let held =
+        hold_owners(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::from_static(POSTRIDER)).await?;
     if held.is_empty() {
         return Ok(());
     }

@@ -57,7 +57,7 @@ impl WebhookKey {
 
     /// Whether all processes that send webhooks now have the first key. `None` if none is running.
     pub fn is_used_by(&self, replicas: &Replicas) -> Option<bool> {
-        replicas.all_have(names::WEBHOOK, FLAG, &name(&self.first))
+        replicas.all_have_setting(names::WEBHOOK, FLAG, &name(&self.first))
     }
 
     pub(super) fn setting(&self) -> SharedSetting {

@@ -7,7 +7,9 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::{EndpointId, Webhook};
-use crate::queue::{Act, InFlight, Operator, Period, cancel_listed, follow_receivers, note_event, retry_all};
+use crate::queue::{
+    BatchedAction, InFlightPolicy, Operator, Period, cancel_by_ids, log_action, refresh_destinations, retry_all,
+};
 
 /// How many messages one statement sends again.
 const BATCH: i64 = 1_000;
@@ -52,14 +54,14 @@ impl Replay {
         customer: Option<&str>,
         by: &Operator,
     ) -> Result<usize, sqlx::Error> {
-        let by = &by.doing(act(self.period));
+        let by = &by.with_action(act(self.period));
         let mut sent = 0;
         // The copies come first, so that no retried message overtakes them.
         if self.accepted {
             let mut transaction = connection.begin().await?;
             sent += replay_accepted(&mut transaction, endpoint, self.period).await?;
             let act = json!({ "receiver": "endpoint", "owner": endpoint, "count": sent, "by": by.name() });
-            note_event(&mut transaction, "receiver_replayed", &act).await?;
+            log_action(&mut transaction, "receiver_replayed", &act).await?;
             transaction.commit().await?;
         }
         sent += retry(connection, endpoint, customer, self.period, Status::Failed, by).await?;
@@ -71,8 +73,9 @@ impl Replay {
     }
 }
 
-fn act(period: Period) -> Act {
-    Act::new().with(json!({ "filter": { "recorded_since": period.since, "recorded_until": period.until } }))
+fn act(period: Period) -> BatchedAction {
+    BatchedAction::new()
+        .with_fields(json!({ "filter": { "recorded_since": period.since, "recorded_until": period.until } }))
 }
 
 /// A wrong URL is retried for a day, so its latest messages have not failed yet.
@@ -98,7 +101,7 @@ async fn redirect_pending(
     .await?;
     for batch in ids.chunks(BATCH as usize) {
         let mut transaction = connection.begin().await?;
-        follow_receivers(&mut transaction, batch, by).await?;
+        refresh_destinations(&mut transaction, batch, by).await?;
         transaction.commit().await?;
     }
     Ok(())
@@ -139,7 +142,7 @@ async fn retry(
     status: Status,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
-    let by = &by.doing(act(period));
+    let by = &by.with_action(act(period));
     let (mut after, mut sent) = (Uuid::nil(), 0);
     loop {
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
@@ -236,7 +239,8 @@ pub async fn replay_accepted(
     .fetch_all(&mut *transaction)
     .await?;
     let replaced: Vec<Uuid> = messages.iter().filter(|(_, is_replaced, _)| *is_replaced).map(|(id, ..)| *id).collect();
-    cancel_listed(&mut transaction, &Webhook::channel_name(), &replaced, InFlight::Cancel, Reason::Superseded).await?;
+    cancel_by_ids(&mut transaction, &Webhook::channel_name(), &replaced, InFlightPolicy::Cancel, Reason::Superseded)
+        .await?;
     transaction.commit().await?;
     Ok(messages.iter().filter(|(.., is_recorded)| *is_recorded).count())
 }

@@ -9,7 +9,7 @@ use sqlx::{Connection, PgConnection};
 use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
 use super::headers::Headers;
 use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, WebhookKey};
-use crate::queue::{Operator, note_event, replicas};
+use crate::queue::{Operator, log_action, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
 
 /// Each rotation adds a signature to every message for a day, and servers limit the length of a header.
@@ -48,7 +48,7 @@ pub async fn rotate_endpoint_secret(
     let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
     rotate(&mut transaction, &mut credentials).await?;
     let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
-    note_event(&mut transaction, "receiver_changed", &act).await?;
+    log_action(&mut transaction, "receiver_changed", &act).await?;
     transaction.commit().await?;
     Ok(Some(key.secret(id, credentials.generation)))
 }
@@ -69,7 +69,7 @@ pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operat
             error => error,
         })?;
     }
-    note_event(connection, "endpoints_resealed", &json!({ "count": ids.len(), "by": by.name() })).await?;
+    log_action(connection, "endpoints_resealed", &json!({ "count": ids.len(), "by": by.name() })).await?;
     Ok(ids.len())
 }
 

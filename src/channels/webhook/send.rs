@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::Endpoint;
 use crate::model::names;
 use crate::queue::record::{Refusal, Statement, run_or_raise};
-use crate::queue::{interval_text, now};
+use crate::queue::{database_now, interval_text};
 
 /// The type of test messages.
 const TEST: &str = "postrider.test";
@@ -102,7 +102,7 @@ impl<'a> WebhookEvent<'a> {
     }
 
     pub(crate) fn into_statement(self) -> Result<Statement, Refusal> {
-        Refusal::check_texts([self.owner, self.event_type].into_iter().chain(self.reference))?;
+        Refusal::check_no_nul([self.owner, self.event_type].into_iter().chain(self.reference))?;
         let arguments = json!({
             "owner": self.owner,
             "type": self.event_type,
@@ -121,7 +121,7 @@ impl<'a> WebhookEvent<'a> {
 /// # Errors
 /// The database failed.
 pub async fn send_test(connection: &mut PgConnection, endpoint: &Endpoint) -> Result<DeliveryId, sqlx::Error> {
-    let at = now(connection).await?.to_rfc3339_opts(SecondsFormat::Millis, true);
+    let at = database_now(connection).await?.to_rfc3339_opts(SecondsFormat::Millis, true);
     let message = json!({ "type": TEST, "timestamp": at, "data": {} });
     let id: Uuid = sqlx::query_scalar(
         "select postrider.enqueue(channel => $1, owner => $2, destination => $3, payload => $4, subject => $5)",

@@ -85,7 +85,7 @@ impl Targets {
         }
         // The other attempts of the same claim are about to start, and can share this read.
         tokio::task::yield_now().await;
-        let mut reading = self.reads.for_one_statement().await?;
+        let mut reading = self.reads.acquire_for_one_statement().await?;
         let (wanted, now): (Vec<_>, _) = (self.known.locked().wanted.drain().map(|id| id.0).collect(), Instant::now());
         let targets = read(reading.get()?, &wanted).await;
         let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();

@@ -31,7 +31,7 @@ pub(crate) struct GaugePublisher {
 
 impl GaugePublisher {
     pub(crate) fn new(engine: Engine, queue: Arc<PgQueue>) -> Self {
-        gauge!(MOST_CONNECTIONS).set(queue.connections().most);
+        gauge!(MOST_CONNECTIONS).set(queue.connection_counts().most);
         let kinds = ChildId::KINDS.map(|name| ActorKindMetrics {
             name,
             states: ActorState::ALL.map(|state| gauge!(ACTORS, "actor" => name, "state" => state.as_str())),
@@ -64,7 +64,7 @@ impl GaugePublisher {
             kind.restarts.increment(restarts - kind.counted);
             kind.counted = restarts;
         }
-        let connections = self.queue.connections();
+        let connections = self.queue.connection_counts();
         self.idle.set(connections.idle);
         self.in_use.set(connections.in_use);
     }

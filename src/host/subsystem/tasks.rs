@@ -43,9 +43,10 @@ impl Tasks {
         failures: Arc<FailureLog>,
     ) -> Self {
         let shared = Shared { engine: engine.clone(), queue: Arc::clone(queue), end: CancellationToken::new() };
-        let mut tasks = Self { shared: Arc::new(shared), intensity, running: TaskTracker::new(), all: queue.tasks() };
+        let mut tasks =
+            Self { shared: Arc::new(shared), intensity, running: TaskTracker::new(), all: queue.background_tasks() };
         tasks.spawn("heartbeat", (), |(), Shared { engine, queue, end }| {
-            Box::pin(queue.stay_registered(|| faults_by_channel(engine), || engine.health(), end.clone()))
+            Box::pin(queue.run_heartbeats(|| faults_by_channel(engine), || engine.health(), end.clone()))
         });
         let gauges = Mutex::new(GaugePublisher::new(engine.clone(), Arc::clone(queue)));
         tasks.spawn("metrics", gauges, |gauges, Shared { end, .. }| {

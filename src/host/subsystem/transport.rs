@@ -43,7 +43,7 @@ impl Drop for LeastWait<'_> {
     fn drop(&mut self) {
         let wait = postrider_actors::internal::least_wait(self.running);
         if !wait.is_zero() {
-            self.reads.note_least_wait(self.lease, wait);
+            self.reads.set_min_retry_delay(self.lease, wait);
         }
     }
 }

@@ -118,7 +118,7 @@ async fn run(
                 // A delivery that is due already may wait for a probe, which comes each second.
                 let wait = if due_in.is_zero() { Duration::from_secs(1) } else { due_in };
                 let_pass(&mut *pool.acquire().await?, wait).await?;
-                queue.skip(wait);
+                queue.advance_clock(wait);
             }
             None => return Ok(attempts),
         }

@@ -38,10 +38,10 @@ found as (
               and d.ready_at >= coalesce(s.ready_from, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
               -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
               and case when d.due_at > statement_timestamp() then false
-                       when {for_people} and not $14 and (
+                       when {for_mail} and not $14 and (
                             select octet_length(b.content) > $13 from postrider.bodies b where b.id = d.event_id) then false
                        -- A mail waits if an earlier mail to the same person must go first. An expired mail does not, because it will only fail.
-                       when {for_people} and postrider.earlier_mail(
+                       when {for_mail} and postrider.earlier_mail(
                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $13,
                             is_claim => true) is not null
                             and (least(d.expires_at, (
@@ -55,7 +55,7 @@ found as (
             order by d.ready_at
             limit s.most
               for update skip locked) first
-     -- An owner may have been held or paced since the shares were dealt.
+     -- An owner may have been held or paced since the shares were allocated.
      where case when (select not channel.has_lanes from channel) then true
                 when not {by_owner} then false
                 when s.is_allowed
@@ -85,7 +85,7 @@ found as (
 -- 4. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them.
 due as materialized (
     select f.ctid, f.ready_at,
-           f.is_suspect or ({for_people} and (
+           f.is_suspect or ({for_mail} and (
                select octet_length(b.content) > $13 from postrider.bodies b where b.id = f.event_id) is true) as is_single
       from found f),
 
@@ -123,10 +123,10 @@ claimed as (
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
            d.expires_at,
-           case when {for_people}
+           case when {for_mail}
                 then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes,
            -- An earlier attempt may have reached the receiver.
-           {for_people} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
+           {for_mail} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered,
            d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds)
 
@@ -162,4 +162,4 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.
 -- by_owner    each share is one owner's. Otherwise there is one share, of the whole channel
 -- listed      $12 is not empty
--- for_people  this is a mail channel. Otherwise $13 and $14 are null
+-- for_mail    this is a mail channel. Otherwise $13 and $14 are null

@@ -4,11 +4,15 @@ use postrider_actors::{ChannelName, ClaimToken, Delivery, DeliveryId, Lease};
 use sqlx::Row;
 use sqlx::postgres::PgRow;
 
-use crate::queue::rows::{from_micros, unsigned};
-use crate::queue::scheduler::{Claimed, RowFacts};
+use crate::queue::rows::{from_micros, to_unsigned};
+use crate::queue::scheduler::{ClaimedDelivery, ClaimedRowFacts};
 
 /// Reads the columns from the position `first` on, which is much faster than by name. `None` if they hold no claim.
-pub(in crate::queue) fn read(row: &PgRow, first: usize, channel: &ChannelName) -> Result<Option<Claimed>, sqlx::Error> {
+pub(in crate::queue) fn read_claimed_delivery(
+    row: &PgRow,
+    first: usize,
+    channel: &ChannelName,
+) -> Result<Option<ClaimedDelivery>, sqlx::Error> {
     let Some(token) = row.try_get(first)? else { return Ok(None) };
     let delivery = Delivery {
         id: DeliveryId::from_uuid(row.try_get(first + 1)?),
@@ -20,15 +24,15 @@ pub(in crate::queue) fn read(row: &PgRow, first: usize, channel: &ChannelName) -
         payload: row.try_get(first + 6)?,
         traceparent: row.try_get::<Option<&str>, _>(first + 7)?.and_then(|text| text.parse().ok()),
     };
-    let attempt = unsigned(row.try_get(first + 8)?);
-    let attempts_at_retry = unsigned(row.try_get(first + 9)?);
-    let facts = RowFacts {
+    let attempt = to_unsigned(row.try_get(first + 8)?);
+    let attempts_at_retry = to_unsigned(row.try_get(first + 9)?);
+    let facts = ClaimedRowFacts {
         ready_at: row.try_get(first + 10)?,
         claimed_at: row.try_get(first + 11)?,
         is_suspect: row.try_get(first + 12)?,
         age: from_micros(row.try_get(first + 13)?),
         expires_at: row.try_get(first + 14)?,
-        ..RowFacts::default()
+        ..ClaimedRowFacts::default()
     };
     // The age starts over when a hold ends, so the delivery may have been ready for longer than that.
     let waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(facts.age);
@@ -40,5 +44,5 @@ pub(in crate::queue) fn read(row: &PgRow, first: usize, channel: &ChannelName) -
         waited,
         delivery,
     };
-    Ok(Some(Claimed { lease, facts }))
+    Ok(Some(ClaimedDelivery { lease, facts }))
 }

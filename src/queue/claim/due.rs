@@ -13,8 +13,8 @@
 //! deliveries while the process has no room for another.
 //!
 //! If no claimed delivery has an ordering key, the commit does not wait for the disk. A server that crashes at that moment may
-//! forget the claim. The delivery is then claimed again while its attempt is under way, and its receiver gets it twice, as after
-//! any crash between a send and its recording. With an ordering key, a forgotten claim could also let the key's next delivery be
+//! forget the claim. The delivery is then claimed again while its attempt is in flight, and its receiver gets it twice, as after
+//! any crash between a send and its outcome. With an ordering key, a forgotten claim could also let the key's next delivery be
 //! sent before the first attempt ends, so the commit waits for the disk. If commits must wait for a standby, the caller waits for
 //! the standby after every claim: see [`standby`](super::standby).
 
@@ -24,46 +24,46 @@ use chrono::{DateTime, Utc};
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
-use crate::queue::claim::give_back::Mark;
-use crate::queue::claim::{Claiming, claimed_row};
+use crate::queue::claim::give_back::TokenMark;
+use crate::queue::claim::{ClaimContext, claimed_row};
 use crate::queue::rows::interval;
-use crate::queue::scheduler::{ChannelFacts, LARGE, RowFacts, Take, Taken};
+use crate::queue::scheduler::{ChannelFacts, ClaimedRowFacts, LARGE_BODY_BYTES, LeaseRequest, LeaseResult};
 
 /// The positions of the first columns of the result. Reading by position is much faster than by name.
 mod column {
     pub(super) const HAS_LANES: usize = 0;
     pub(super) const HAS_POSTPONED: usize = 1;
     pub(super) const SINGLES_LEFT: usize = 2;
-    pub(super) const SERVER: usize = 3;
-    pub(super) const FIRST_OF_DELIVERY: usize = 4;
+    pub(super) const SERVER_STARTED_AT: usize = 3;
+    pub(super) const DELIVERY_START: usize = 4;
 }
 
-/// Leases the deliveries that `take` asks for, under claim tokens that begin with `mark`.
-pub(super) async fn take(
+/// Leases the deliveries that `request` asks for, under claim tokens that begin with `mark`.
+pub(super) async fn lease_due_deliveries(
     connection: &mut PgConnection,
-    claiming: &Claiming<'_>,
-    take: &Take,
-    mark: Mark,
-) -> Result<Taken, sqlx::Error> {
-    let owners: Vec<_> = take.shares.iter().map(|share| &*share.owner).collect();
-    let most: Vec<_> = take.shares.iter().map(|share| i64::from(share.most)).collect();
-    let ready_from: Vec<_> = take.shares.iter().map(|share| share.from).collect();
-    let are_allowed: Vec<_> = take.shares.iter().map(|share| share.is_allowed).collect();
-    let rows = sqlx::query(AssertSqlSafe(claiming.state.forms.of(take)))
-        .bind(claiming.channel.as_str()) // $1
-        .bind(interval(claiming.lease)) // $2
-        .bind(take.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
-        .bind(take.suspect.map(|(_, token)| token.as_uuid())) // $4
-        .bind(take.is_counted) // $5
+    context: &ClaimContext<'_>,
+    request: &LeaseRequest,
+    mark: TokenMark,
+) -> Result<LeaseResult, sqlx::Error> {
+    let owners: Vec<_> = request.shares.iter().map(|share| &*share.owner).collect();
+    let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
+    let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
+    let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
+    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request)))
+        .bind(context.channel.as_str()) // $1
+        .bind(interval(context.lease)) // $2
+        .bind(request.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
+        .bind(request.suspect.map(|(_, token)| token.as_uuid())) // $4
+        .bind(request.is_counted) // $5
         .bind(mark) // $6
-        .bind(i64::try_from(take.slots).unwrap_or(i64::MAX)) // $7
+        .bind(i64::try_from(request.slots).unwrap_or(i64::MAX)) // $7
         .bind(owners) // $8
-        .bind(most) // $9
+        .bind(slots) // $9
         .bind(ready_from) // $10
         .bind(are_allowed) // $11
-        .bind(&take.listed) // $12
-        .bind(take.is_for_people.then_some(LARGE)) // $13
-        .bind(take.is_for_people.then_some(take.has_room_for_large)) // $14
+        .bind(&request.exempt) // $12
+        .bind(request.is_mail.then_some(LARGE_BODY_BYTES)) // $13
+        .bind(request.is_mail.then_some(request.has_room_for_large)) // $14
         .fetch_all(connection)
         .await?;
 
@@ -74,24 +74,27 @@ pub(super) async fn take(
         has_postponed: first.try_get(column::HAS_POSTPONED)?,
     };
     let singles_left = first.try_get(column::SINGLES_LEFT)?;
-    let server: Option<DateTime<Utc>> = first.try_get(column::SERVER)?;
+    let server: Option<DateTime<Utc>> = first.try_get(column::SERVER_STARTED_AT)?;
     if let Some(server) = server {
         // The first round's server stays, so that the confirmation notices a failover between two rounds.
-        let _ = claiming.server.set(server);
+        let _ = context.server_started_at.set(server);
     }
 
     let mut claimed = Vec::with_capacity(rows.len());
     for row in &rows {
-        let Some(mut one) = claimed_row::read(row, column::FIRST_OF_DELIVERY, claiming.channel)? else { continue };
-        if take.is_for_people {
-            read_facts_of_mail(row, &mut one.facts)?;
+        let Some(mut delivery) = claimed_row::read_claimed_delivery(row, column::DELIVERY_START, context.channel)?
+        else {
+            continue;
+        };
+        if request.is_mail {
+            read_mail_facts(row, &mut delivery.facts)?;
         }
-        claimed.push(one);
+        claimed.push(delivery);
     }
-    Ok(Taken { claimed, facts, singles_left, searched_at: first.try_get("searched_at")? })
+    Ok(LeaseResult { claimed, facts, singles_left, searched_at: first.try_get("searched_at")? })
 }
 
-fn read_facts_of_mail(row: &PgRow, facts: &mut RowFacts) -> Result<(), sqlx::Error> {
+fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx::Error> {
     let body_bytes: Option<i32> = row.try_get("body_bytes")?;
     facts.body_bytes = body_bytes.unwrap_or(0);
     facts.was_unanswered = row.try_get("was_unanswered")?;
@@ -102,20 +105,20 @@ fn read_facts_of_mail(row: &PgRow, facts: &mut RowFacts) -> Result<(), sqlx::Err
     Ok(())
 }
 
-/// The forms of `claim.sql` that one channel has used. Three switches give eight forms, and each is built only once.
+/// The variants of `claim.sql` that one channel has used. Three switches give eight variants, and each is built only once.
 #[derive(Debug, Default)]
-pub(in crate::queue) struct Forms {
-    texts: [OnceLock<Arc<str>>; 8],
+pub(in crate::queue) struct ClaimSqlCache {
+    variants: [OnceLock<Arc<str>>; 8],
 }
 
-impl Forms {
-    fn of(&self, take: &Take) -> Arc<str> {
-        let by_owner = take.is_by_owner;
-        let listed = !take.listed.is_empty();
-        let for_people = take.is_for_people;
-        let form = 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_people);
-        let text = self.texts[form].get_or_init(|| {
-            format!(include_str!("claim.sql"), by_owner = by_owner, listed = listed, for_people = for_people).into()
+impl ClaimSqlCache {
+    fn get_or_build(&self, request: &LeaseRequest) -> Arc<str> {
+        let by_owner = request.is_by_owner;
+        let listed = !request.exempt.is_empty();
+        let for_mail = request.is_mail;
+        let variant = 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
+        let text = self.variants[variant].get_or_init(|| {
+            format!(include_str!("claim.sql"), by_owner = by_owner, listed = listed, for_mail = for_mail).into()
         });
         Arc::clone(text)
     }

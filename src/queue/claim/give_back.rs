@@ -1,9 +1,9 @@
 //! Gives back leases whose attempt never began. Otherwise the delivery's ordering key would wait until the lease runs out. If
 //! giving back fails, the channel's next claim tries again before it claims anything.
 //!
-//! A claim or a handover may also commit while its answer is lost, as in a switchover. The process then holds leases whose claim
+//! A claim or a handover may also commit while its response is lost, as in a switchover. The process then holds leases whose claim
 //! tokens it does not know. So before each such statement it chooses a *mark*: random bytes that begin every token of that
-//! statement. If the answer is lost, the next claim gives back the leases with that mark.
+//! statement. If the response is lost, the next claim gives back the leases with that mark.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -16,108 +16,108 @@ use uuid::Uuid;
 
 use crate::model::mutex::IgnorePoison;
 use crate::queue::PgQueue;
-use crate::queue::connection::database_error::fault;
-use crate::queue::connection::purpose::Purpose;
+use crate::queue::connection::database_error::classify_sqlx_error;
+use crate::queue::connection::purpose::CallPurpose;
 
 /// Ten random bytes. The other six of a token are its row's position.
-pub(in crate::queue) type Mark = [u8; 10];
+pub(in crate::queue) type TokenMark = [u8; 10];
 
-pub(in crate::queue) fn new_mark() -> Mark {
+pub(in crate::queue) fn new_token_mark() -> TokenMark {
     let random = Uuid::new_v4().into_bytes();
     std::array::from_fn(|nth| random[nth])
 }
 
 /// No index finds a token, so only this many of the longest ready deliveries are searched for a mark. Other leases run out.
-const SEARCHED: i64 = 20_000;
+const MARK_SCAN_LIMIT: i64 = 20_000;
 
 /// The leases or marks that are still to be given back. A channel claims no more while it has some, so they do not pile up.
 #[derive(Debug)]
-pub(in crate::queue) struct Unreturned<T> {
+pub(in crate::queue) struct PendingReturns<T> {
     items: Mutex<Vec<T>>,
 }
 
-impl<T> Unreturned<T> {
+impl<T> PendingReturns<T> {
     pub(in crate::queue) const fn new() -> Self {
         Self { items: Mutex::new(Vec::new()) }
     }
 
-    /// Keeps `items` for the next claim if the result is dropped unsettled, by an error or at the call's deadline.
-    pub(in crate::queue) fn owe(&self, items: Vec<T>) -> Owed<'_, T> {
-        Owed { unreturned: self, items }
+    /// Keeps `items` for the next claim if the result is dropped while armed, by an error or at the call's deadline.
+    pub(in crate::queue) fn guard(&self, items: Vec<T>) -> ReturnGuard<'_, T> {
+        ReturnGuard { pending: self, items }
     }
 
-    fn take(&self) -> Owed<'_, T> {
-        self.owe(std::mem::take(&mut self.items.locked()))
+    fn take_all(&self) -> ReturnGuard<'_, T> {
+        self.guard(std::mem::take(&mut self.items.locked()))
     }
 }
 
-impl Unreturned<Mark> {
-    /// Runs a statement that leases under a [`new_mark`]. The mark is owed unless the statement is answered.
-    pub(in crate::queue) async fn marked<T>(
+impl PendingReturns<TokenMark> {
+    /// Runs a statement that leases under a [`new_token_mark`]. The mark stays pending unless the server responds.
+    pub(in crate::queue) async fn run_marked<T>(
         &self,
-        mark: Mark,
+        mark: TokenMark,
         leasing: impl Future<Output = Result<T, sqlx::Error>>,
     ) -> Result<T, sqlx::Error> {
-        let owed = self.owe(vec![mark]);
-        let answer = leasing.await;
-        let is_answered = match &answer {
+        let owed = self.guard(vec![mark]);
+        let result = leasing.await;
+        let is_answered = match &result {
             Ok(_) => true,
             // Only a refusal counts. A server that shuts down says so even if the statement has just committed.
-            Err(error) => fault(error).refuses(),
+            Err(error) => classify_sqlx_error(error).refuses(),
         };
         if is_answered {
-            owed.settle();
+            owed.disarm();
         }
-        answer
+        result
     }
 }
 
-/// Leases or marks that a call is responsible for. Dropping this adds them to [`Unreturned`], unless they were settled.
-pub(in crate::queue) struct Owed<'a, T> {
-    unreturned: &'a Unreturned<T>,
+/// Leases or marks that a call is responsible for. Dropping this adds them to [`PendingReturns`], unless it was disarmed.
+pub(in crate::queue) struct ReturnGuard<'a, T> {
+    pending: &'a PendingReturns<T>,
     items: Vec<T>,
 }
 
-impl<T> Owed<'_, T> {
+impl<T> ReturnGuard<'_, T> {
     /// The leases were given back or handed out.
-    pub(in crate::queue) fn settle(mut self) {
+    pub(in crate::queue) fn disarm(mut self) {
         self.items.clear();
     }
 }
 
-impl<T> Drop for Owed<'_, T> {
+impl<T> Drop for ReturnGuard<'_, T> {
     fn drop(&mut self) {
-        self.unreturned.items.locked().append(&mut self.items);
+        self.pending.items.locked().append(&mut self.items);
     }
 }
 
 /// The channels whose deliveries have come back to their old place: those of a dead sender, and those given back. That place
-/// lies behind the cursors of all replicas. The others are told, because this one may be shutting down or have no sender left.
+/// lies behind the cursors of all replicas. The others are notified, because this one may be shutting down or have no sender left.
 #[derive(Debug, Default)]
-pub(crate) struct Returned {
-    untold: Mutex<BTreeSet<ChannelName>>,
-    pub(crate) news: Notify,
+pub(crate) struct RequeuedChannels {
+    unannounced: Mutex<BTreeSet<ChannelName>>,
+    pub(crate) changed: Notify,
 }
 
-impl Returned {
-    pub(in crate::queue) fn tell_others(&self, channel: &ChannelName) {
-        self.untold.locked().insert(channel.clone());
-        self.news.notify_one();
+impl RequeuedChannels {
+    pub(in crate::queue) fn notify_replicas(&self, channel: &ChannelName) {
+        self.unannounced.locked().insert(channel.clone());
+        self.changed.notify_one();
     }
 
-    pub(crate) fn take_untold(&self) -> BTreeSet<ChannelName> {
-        std::mem::take(&mut self.untold.locked())
+    pub(crate) fn take_unannounced(&self) -> BTreeSet<ChannelName> {
+        std::mem::take(&mut self.unannounced.locked())
     }
 }
 
 impl PgQueue {
-    pub(crate) fn returned(&self) -> &Returned {
-        &self.returned
+    pub(crate) fn requeued_channels(&self) -> &RequeuedChannels {
+        &self.requeued_channels
     }
 
     /// Makes the channel's next claim begin no later than `to`, or at the front.
-    pub(crate) fn look_back(&self, channel: &ChannelName, to: Option<DateTime<Utc>>) {
-        self.channel(channel).scheduler(|scheduler, _| scheduler.go_back(to));
+    pub(crate) fn rewind_cursors(&self, channel: &ChannelName, to: Option<DateTime<Utc>>) {
+        self.channel_state(channel).with_scheduler(|scheduler, _| scheduler.rewind_cursors(to));
     }
 
     /// Gives back the leases of statements that were not answered.
@@ -126,8 +126,8 @@ impl PgQueue {
         connection: &mut PgConnection,
         channel: &ChannelName,
     ) -> Result<(), sqlx::Error> {
-        let state = self.channel(channel);
-        let owed = state.unanswered.take();
+        let state = self.channel_state(channel);
+        let owed = state.marks_to_return.take_all();
         if owed.items.is_empty() {
             return Ok(());
         }
@@ -142,13 +142,13 @@ impl PgQueue {
         )
         .bind(channel.as_str())
         .bind(&owed.items)
-        .bind(SEARCHED)
+        .bind(MARK_SCAN_LIMIT)
         .fetch_all(&mut *connection)
         .await?;
         let lease = |(id, token)| (DeliveryId::from_uuid(id), ClaimToken::from_uuid(token));
         let leases = Vec::from_iter(leases.into_iter().map(lease));
-        self.give_back_over(connection, channel, &leases).await?;
-        owed.settle();
+        self.give_back_on_connection(connection, channel, &leases).await?;
+        owed.disarm();
         Ok(())
     }
 
@@ -158,27 +158,27 @@ impl PgQueue {
         channel: &ChannelName,
         leases: &[(DeliveryId, ClaimToken)],
     ) -> Result<(), QueueError> {
-        let state = self.channel(channel);
-        let mut owed = state.unreturned.take();
+        let state = self.channel_state(channel);
+        let mut owed = state.leases_to_return.take_all();
         owed.items.extend(leases);
         if owed.items.is_empty() {
             return Ok(());
         }
-        state.scheduler(|scheduler, now| {
+        state.with_scheduler(|scheduler, now| {
             for (_, token) in &owed.items {
-                scheduler.forget(*token, now);
+                scheduler.remove_attempt(*token, now);
             }
         });
-        let mut held = self.pool.lend(None, Purpose::urgent("giving leases back")).await?;
-        let answer = self.give_back_over(held.get()?, channel, &owed.items).await;
-        held.end(answer)?;
-        owed.settle();
+        let mut guard = self.pool.acquire(None, CallPurpose::urgent("giving leases back")).await?;
+        let result = self.give_back_on_connection(guard.get()?, channel, &owed.items).await;
+        guard.finish(result)?;
+        owed.disarm();
         Ok(())
     }
 
     /// Makes the deliveries due at once, in their old places, and does not count the attempt. Skips deliveries that the
     /// token no longer holds, and those that another session has locked, whose leases run out instead.
-    async fn give_back_over(
+    async fn give_back_on_connection(
         &self,
         connection: &mut PgConnection,
         channel: &ChannelName,
@@ -186,7 +186,7 @@ impl PgQueue {
     ) -> Result<(), sqlx::Error> {
         let (ids, tokens): (Vec<Uuid>, Vec<Uuid>) =
             leases.iter().map(|(delivery, token)| (delivery.as_uuid(), token.as_uuid())).unzip();
-        let places: Vec<DateTime<Utc>> = sqlx::query_scalar(
+        let positions: Vec<DateTime<Utc>> = sqlx::query_scalar(
             "with free as materialized (
                  select d.id
                    from postrider.deliveries d
@@ -204,9 +204,9 @@ impl PgQueue {
         .bind(tokens)
         .fetch_all(connection)
         .await?;
-        if let Some(first) = places.into_iter().min() {
-            self.look_back(channel, Some(first));
-            self.returned().tell_others(channel);
+        if let Some(first) = positions.into_iter().min() {
+            self.rewind_cursors(channel, Some(first));
+            self.requeued_channels().notify_replicas(channel);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use postrider_actors::Reason;
 use sqlx::PgConnection;
 
 /// Cancels those that are free now. They have dedup keys, so there is no ordering key to unblock.
-pub(super) async fn complete(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+pub(super) async fn cancel_unlocked(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     sqlx::query(
         "with completed as (
              delete from postrider.postponed_cancels

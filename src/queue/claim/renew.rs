@@ -8,28 +8,28 @@ use tokio::time::Instant;
 
 use crate::queue::connection::reads::Reads;
 use crate::queue::rows::interval;
-use crate::queue::scheduler::RowFacts;
+use crate::queue::scheduler::ClaimedRowFacts;
 
 impl Reads {
     /// When a delivery expires, or `ends` if that is sooner, and the other facts of its claim.
-    pub(crate) fn prospects(
+    pub(crate) fn expiry_and_facts(
         &self,
         lease: &Lease,
         ends: Option<DateTime<Utc>>,
-    ) -> (Option<std::time::Instant>, RowFacts) {
-        let state = self.queue().channel(&lease.delivery.channel);
-        let Some((facts, claimed_at)) = state.scheduler(|scheduler, _| scheduler.facts_of(lease.token)) else {
-            return (None, RowFacts::default());
+    ) -> (Option<std::time::Instant>, ClaimedRowFacts) {
+        let state = self.queue().channel_state(&lease.delivery.channel);
+        let Some((facts, claimed_at)) = state.with_scheduler(|scheduler, _| scheduler.claim_facts(lease.token)) else {
+            return (None, ClaimedRowFacts::default());
         };
         let expires_at = ends.filter(|ends| *ends >= facts.claimed_at).into_iter().chain(facts.expires_at).min();
-        let left = RowFacts { expires_at, ..facts }.time_left(state.policy.max_age.unwrap_or(Duration::MAX));
+        let left = ClaimedRowFacts { expires_at, ..facts }.time_left(state.policy.max_age.unwrap_or(Duration::MAX));
         (claimed_at.checked_add(left), facts)
     }
 
     /// Keeps the queue from shortening the wait after this attempt below `wait`.
-    pub(crate) fn note_least_wait(&self, lease: &Lease, wait: Duration) {
-        let state = self.queue().channel(&lease.delivery.channel);
-        state.scheduler(|scheduler, _| scheduler.note_least_wait(lease.token, wait));
+    pub(crate) fn set_min_retry_delay(&self, lease: &Lease, wait: Duration) {
+        let state = self.queue().channel_state(&lease.delivery.channel);
+        state.with_scheduler(|scheduler, _| scheduler.set_min_retry_delay(lease.token, wait));
     }
 
     /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,
@@ -56,8 +56,8 @@ impl Reads {
         preparing.end(updated).await?;
         running.extend(asked_at, renewed);
         self.queue()
-            .channel(&lease.delivery.channel)
-            .scheduler(|scheduler, now| scheduler.renew(lease.token, renewed, now));
+            .channel_state(&lease.delivery.channel)
+            .with_scheduler(|scheduler, now| scheduler.renew_lease(lease.token, renewed, now));
         Ok(true)
     }
 }

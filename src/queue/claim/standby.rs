@@ -20,20 +20,20 @@ use tokio::time::timeout;
 
 use crate::model::mutex::IgnorePoison;
 use crate::queue::connection::pool::Pool;
-use crate::queue::connection::purpose::Purpose;
+use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::queue_error;
 
 /// The session's `synchronous_commit` does not wait for a standby. This commit uses the role's own setting.
-const COMMIT: &str =
+const CONFIRMING_COMMIT_SQL: &str =
     "begin; set local synchronous_commit to default; select pg_logical_emit_message(true, 'postrider', ''); commit";
 /// A commit is made again on another connection after this time, because a server that has vanished looks like one that
 /// waits for its standby.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-const DURING: &str = "waiting for the standby";
+const ERROR_CONTEXT: &str = "waiting for the standby";
 
 /// Why a claim was not confirmed.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::queue) enum Unconfirmed {
+pub(in crate::queue) enum ConfirmationError {
     #[error(
         "no standby in synchronous_standby_names confirmed a commit in time: look at pg_stat_replication as a role with pg_monitor, and start the standby if it is missing"
     )]
@@ -44,47 +44,45 @@ pub(in crate::queue) enum Unconfirmed {
 
 /// Clones share one commit.
 #[derive(Debug, Clone)]
-pub(in crate::queue) struct Standby {
+pub(in crate::queue) struct StandbyConfirmer {
     pool: Arc<Pool>,
     pub(in crate::queue) task: SupervisedTask,
-    state: Arc<Mutex<State>>,
-    last: watch::Sender<Commit>,
+    state: Arc<Mutex<ConfirmerState>>,
+    last_commit: watch::Sender<ConfirmingCommit>,
 }
 
-/// The last commit that ended.
 #[derive(Debug, Clone, Copy, Default)]
-struct Commit {
+struct ConfirmingCommit {
     /// The number of the latest request that it covers.
-    covers: u64,
-    /// The server that made it; `None` if it failed.
-    server: Option<DateTime<Utc>>,
+    last_request: u64,
+    /// Identifies the server that made it; `None` if it failed.
+    server_started_at: Option<DateTime<Utc>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ConfirmerState {
     requests: u64,
-    /// A task commits.
     is_committing: bool,
     /// When the first of the commits that have not ended was sent.
     waits_since: Option<Instant>,
 }
 
-impl Standby {
+impl StandbyConfirmer {
     pub(in crate::queue) fn new(pool: Arc<Pool>) -> Self {
         let task = SupervisedTask::new("standby", RestartIntensity::default());
-        Self { pool, task, state: Arc::default(), last: watch::Sender::default() }
+        Self { pool, task, state: Arc::default(), last_commit: watch::Sender::default() }
     }
 
     /// The longest time that a call waits: half of the time that it has, so that it can still undo what it did.
-    fn longest(&self) -> Duration {
-        self.pool.deadline() / 2
+    fn confirm_timeout(&self) -> Duration {
+        self.pool.call_timeout() / 2
     }
 
     /// Fails at once if a commit has already been waiting for longer than a call would.
     pub(in crate::queue) fn fail_if_away(&self, during: &'static str) -> Result<(), QueueError> {
-        let longest = self.longest();
-        let away = self.state.locked().waits_since.is_some_and(|since| since.elapsed() > longest);
-        if away { Err(Unconfirmed::StandbyAway.during(during)) } else { Ok(()) }
+        let max_wait = self.confirm_timeout();
+        let away = self.state.locked().waits_since.is_some_and(|since| since.elapsed() > max_wait);
+        if away { Err(ConfirmationError::StandbyAway.into_queue_error(during)) } else { Ok(()) }
     }
 
     /// Waits until the standby has everything that was committed on `server` before this call.
@@ -93,7 +91,7 @@ impl Standby {
         during: &'static str,
         server: DateTime<Utc>,
     ) -> Result<(), QueueError> {
-        let mut last = self.last.subscribe();
+        let mut last = self.last_commit.subscribe();
         let request = {
             let mut state = self.state.locked();
             state.requests += 1;
@@ -102,24 +100,28 @@ impl Standby {
                 tokio::spawn(async move {
                     standby
                         .task
-                        .keep_running(Box::pin(standby.pool.opener.close_event()), &|| Box::pin(standby.commit()))
+                        .keep_running(Box::pin(standby.pool.opener.close_event()), &|| {
+                            Box::pin(standby.commit_until_caught_up())
+                        })
                         .await;
                 });
             }
             state.requests
         };
-        let covered = last.wait_for(|commit| commit.covers >= request);
-        match timeout(self.longest(), covered).await {
-            Ok(Ok(commit)) if commit.server == Some(server) => Ok(()),
-            Err(_) if self.state.locked().waits_since.is_some() => Err(Unconfirmed::StandbyAway.during(during)),
-            _ => Err(Unconfirmed::PrimaryLost.during(during)),
+        let covered = last.wait_for(|commit| commit.last_request >= request);
+        match timeout(self.confirm_timeout(), covered).await {
+            Ok(Ok(commit)) if commit.server_started_at == Some(server) => Ok(()),
+            Err(_) if self.state.locked().waits_since.is_some() => {
+                Err(ConfirmationError::StandbyAway.into_queue_error(during))
+            }
+            _ => Err(ConfirmationError::PrimaryLost.into_queue_error(during)),
         }
     }
 
     /// Commits until every request is covered. A request that arrives during a commit needs the next one.
-    async fn commit(&self) {
+    async fn commit_until_caught_up(&self) {
         loop {
-            let covers = self.state.locked().requests;
+            let last_request = self.state.locked().requests;
             let server = match timeout(COMMIT_TIMEOUT, self.commit_once()).await {
                 Err(_) if !self.pool.opener.is_closed() => continue,
                 Err(_) => None,
@@ -127,8 +129,8 @@ impl Standby {
             };
             let mut state = self.state.locked();
             state.waits_since = None;
-            self.last.send_replace(Commit { covers, server });
-            state.is_committing = covers < state.requests && !self.pool.opener.is_closed();
+            self.last_commit.send_replace(ConfirmingCommit { last_request, server_started_at: server });
+            state.is_committing = last_request < state.requests && !self.pool.opener.is_closed();
             if !state.is_committing {
                 return;
             }
@@ -137,18 +139,18 @@ impl Standby {
 
     /// Returns the server that made the commit. If this is dropped, the guard ends the session that waits.
     async fn commit_once(&self) -> Result<DateTime<Utc>, QueueError> {
-        let connecting = self.pool.lend(None, Purpose::urgent(DURING).tidy());
-        let connected = timeout(self.longest().min(COMMIT_TIMEOUT / 2), connecting).await;
-        let mut held = connected.map_err(|_| queue_error(DURING, sqlx::Error::PoolTimedOut))??;
-        let backend = held.backend;
+        let connecting = self.pool.acquire(None, CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check());
+        let connected = timeout(self.confirm_timeout().min(COMMIT_TIMEOUT / 2), connecting).await;
+        let mut guard = connected.map_err(|_| queue_error(ERROR_CONTEXT, sqlx::Error::PoolTimedOut))??;
+        let backend = guard.backend;
         self.state.locked().waits_since.get_or_insert_with(Instant::now);
-        let answer = sqlx::raw_sql(COMMIT).execute(held.get()?).await;
-        held.end(answer).map(|_| backend.server)
+        let result = sqlx::raw_sql(CONFIRMING_COMMIT_SQL).execute(guard.get()?).await;
+        guard.finish(result).map(|_| backend.server)
     }
 }
 
-impl Unconfirmed {
-    fn during(self, during: &'static str) -> QueueError {
+impl ConfirmationError {
+    fn into_queue_error(self, during: &'static str) -> QueueError {
         QueueError::Unreachable { during, source: Box::new(self) }
     }
 }

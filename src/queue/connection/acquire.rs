@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::primary::{Unfit, judge};
 use crate::queue::connection::pool::Pool;
-use crate::queue::connection::session::Replica;
+use crate::queue::connection::session::ServerIsStandbyError;
 
 /// While a server refuses connections, sqlx tries again until the pool's timeout and then reports only the timeout. So
 /// after a fifth of that time, this function asks the server over a connection outside the pool. It ends before the
@@ -23,7 +23,7 @@ pub(super) async fn acquire(pool: &Pool) -> Result<PoolConnection<Postgres>, sql
     let acquired = tokio::select! {
         biased;
         acquired = pool.opener.acquire() => acquired,
-        late = ask_the_server(&pool.opener) => late,
+        late = diagnose_slow_acquire(&pool.opener) => late,
     };
     let is_full = matches!(acquired, Err(sqlx::Error::PoolTimedOut));
     acquired.map_err(|error| match pool.server().and_then(|server| server.missing()) {
@@ -32,17 +32,18 @@ pub(super) async fn acquire(pool: &Pool) -> Result<PoolConnection<Postgres>, sql
     })
 }
 
-async fn ask_the_server(pool: &PgPool) -> Result<PoolConnection<Postgres>, sqlx::Error> {
-    let (began, most) = (Instant::now(), pool.options().get_acquire_timeout().min(Duration::from_secs(3600)));
-    let end = began + most * 9 / 10;
-    sleep_until(began + most / 5).await;
-    static ASKING: Semaphore = Semaphore::const_new(1);
+async fn diagnose_slow_acquire(pool: &PgPool) -> Result<PoolConnection<Postgres>, sqlx::Error> {
+    let (began, acquire_timeout) =
+        (Instant::now(), pool.options().get_acquire_timeout().min(Duration::from_secs(3600)));
+    let end = began + acquire_timeout * 9 / 10;
+    sleep_until(began + acquire_timeout / 5).await;
+    static DIAGNOSIS_PERMIT: Semaphore = Semaphore::const_new(1);
     let asking = async {
-        let _turn = ASKING.acquire().await;
+        let _turn = DIAGNOSIS_PERMIT.acquire().await;
         let mut connection = pool.connect_options().connect().await?;
         let is_standby = matches!(judge(&mut connection, false).await, Err(Unfit::Standby));
         connection.close().await?;
-        if is_standby { Err(io::Error::other(Replica).into()) } else { Ok::<_, sqlx::Error>(()) }
+        if is_standby { Err(io::Error::other(ServerIsStandbyError).into()) } else { Ok::<_, sqlx::Error>(()) }
     };
     timeout_at(end, asking).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
     // The first attempt may still wait for the server that the address led to before.

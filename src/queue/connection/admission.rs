@@ -1,6 +1,6 @@
 //! Decides when a call may have a connection.
 //!
-//! One kind of call must not use up the pool, so each call needs a *place* of its kind. Each channel has one place for claims and
+//! One kind of call must not use up the pool, so each call needs a *permit* of its kind. Each channel has one permit for claims and
 //! one for recordings, and all other calls share a few. So a channel that hangs holds two connections at most.
 //!
 //! An idle process should keep few connections, so a call that is not urgent also waits for its *turn*. The claims of idle channels
@@ -12,83 +12,86 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::queue::connection::purpose::Hurry;
+use crate::queue::connection::purpose::CallPriority;
 
-/// The least places of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
-pub(crate) const SHARED_PLACES: u32 = 5;
+/// The minimum permits of the calls that belong to no channel: upkeep, notifications, and the reads of transports.
+pub(crate) const MIN_SHARED_PERMITS: u32 = 5;
 /// A call waits no longer for its turn, because the calls before it may hang.
-const FOR_A_TURN: Duration = Duration::from_secs(1);
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Admission {
-    turn_of_idle_claims: Arc<Semaphore>,
-    turn_of_upkeep: Arc<Semaphore>,
-    /// The places of the calls that belong to no channel.
-    pub(super) shared_places: Arc<Semaphore>,
-    /// Limits all calls together, because a small pool has fewer connections than there are places.
+pub(super) struct AdmissionControl {
+    idle_claim_turn: Arc<Semaphore>,
+    upkeep_turn: Arc<Semaphore>,
+    /// The permits of the calls that belong to no channel.
+    pub(super) shared_permits: Arc<Semaphore>,
+    /// Limits all calls together, because a small pool has fewer connections than there are permits.
     limit: Arc<Semaphore>,
 }
 
 /// A call's right to a connection. Dropping it admits the next call.
 #[derive(Debug)]
-pub(super) struct Permits {
-    pub(super) place: Place,
+pub(super) struct CallPermits {
+    pub(super) connection: ConnectionPermit,
     _turn: Option<OwnedSemaphorePermit>,
 }
 
 /// A call that is given up frees its turn at once, but keeps this until its connection is closed.
 #[derive(Debug, Default)]
-pub(super) struct Place {
-    _of_its_kind: Option<OwnedSemaphorePermit>,
+pub(super) struct ConnectionPermit {
+    _category: Option<OwnedSemaphorePermit>,
     _within_limit: Option<OwnedSemaphorePermit>,
 }
 
-impl Admission {
-    /// Admits `most` calls at once. The calls of no channel get the places that the channels have `left_over`.
-    pub(super) fn new(most: usize, left_over: usize) -> Self {
+impl AdmissionControl {
+    /// Admits `max_calls` calls at once. The calls of no channel get the permits that the channels have `left_over`.
+    pub(super) fn new(max_calls: usize, left_over: usize) -> Self {
         Self {
-            turn_of_idle_claims: Arc::new(Semaphore::new(1)),
-            turn_of_upkeep: Arc::new(Semaphore::new(1)),
-            shared_places: Arc::new(Semaphore::new(left_over.max(SHARED_PLACES as usize))),
-            limit: Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS))),
+            idle_claim_turn: Arc::new(Semaphore::new(1)),
+            upkeep_turn: Arc::new(Semaphore::new(1)),
+            shared_permits: Arc::new(Semaphore::new(left_over.max(MIN_SHARED_PERMITS as usize))),
+            limit: Arc::new(Semaphore::new(max_calls.min(Semaphore::MAX_PERMITS))),
         }
     }
 
     /// Waits until a call may have a connection. The caller must end this wait at the call's `deadline`.
     pub(super) async fn admit(
         &self,
-        channels_place: Option<&Arc<Semaphore>>,
-        hurry: Hurry,
+        channel_permit: Option<&Arc<Semaphore>>,
+        priority: CallPriority,
         deadline: Duration,
-    ) -> Permits {
+    ) -> CallPermits {
         // This comes first, because a channel whose last claim still hangs must not keep the other channels' turn meanwhile.
-        let own_place = match channels_place {
-            Some(place) => take(place).await,
+        let own_permit = match channel_permit {
+            Some(permit) => acquire_permit(permit).await,
             None => None,
         };
-        let turn = self.wait_for_turn(hurry, deadline).await;
-        let of_its_kind = match own_place {
-            Some(place) => Some(place),
-            None => take(&self.shared_places).await,
+        let turn = self.wait_for_turn(priority, deadline).await;
+        let category_permit = match own_permit {
+            Some(permit) => Some(permit),
+            None => acquire_permit(&self.shared_permits).await,
         };
-        let within_limit = take(&self.limit).await;
-        Permits { place: Place { _of_its_kind: of_its_kind, _within_limit: within_limit }, _turn: turn }
+        let within_limit = acquire_permit(&self.limit).await;
+        CallPermits {
+            connection: ConnectionPermit { _category: category_permit, _within_limit: within_limit },
+            _turn: turn,
+        }
     }
 
     /// `None` if the call goes on without a turn, because it is urgent or has waited long enough.
-    async fn wait_for_turn(&self, hurry: Hurry, deadline: Duration) -> Option<OwnedSemaphorePermit> {
-        let turn = match hurry {
-            Hurry::Urgent => return None,
-            Hurry::IdleClaim => &self.turn_of_idle_claims,
-            Hurry::Upkeep => &self.turn_of_upkeep,
+    async fn wait_for_turn(&self, priority: CallPriority, deadline: Duration) -> Option<OwnedSemaphorePermit> {
+        let turn = match priority {
+            CallPriority::Urgent => return None,
+            CallPriority::IdleClaim => &self.idle_claim_turn,
+            CallPriority::Upkeep => &self.upkeep_turn,
         };
         // Most of a short deadline must remain for the call itself.
-        let longest_wait = FOR_A_TURN.min(deadline / 5);
-        timeout(longest_wait, take(turn)).await.ok().flatten()
+        let max_wait = TURN_TIMEOUT.min(deadline / 5);
+        timeout(max_wait, acquire_permit(turn)).await.ok().flatten()
     }
 }
 
 /// Never `None`, because no semaphore here is closed.
-async fn take(semaphore: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+async fn acquire_permit(semaphore: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
     Arc::clone(semaphore).acquire_owned().await.ok()
 }

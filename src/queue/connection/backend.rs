@@ -7,7 +7,7 @@ use sqlx::{FromRow, PgConnection};
 
 /// One session on one server.
 #[derive(Debug, Clone, Copy, FromRow)]
-pub(in crate::queue) struct Backend {
+pub(in crate::queue) struct BackendId {
     pid: i32,
     /// The server's start, which tells it from a promoted standby.
     pub(in crate::queue) server: DateTime<Utc>,
@@ -16,14 +16,14 @@ pub(in crate::queue) struct Backend {
     seen_at: DateTime<Utc>,
 }
 
-impl Backend {
-    pub(in crate::queue) async fn of(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
+impl BackendId {
+    pub(in crate::queue) async fn from_connection(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
         let own = "select pg_backend_pid() as pid, pg_postmaster_start_time() as server, clock_timestamp() as seen_at";
         sqlx::query_as(own).fetch_one(connection).await
     }
 
     /// Tells the server of `other` to end the session. Returns false if that server has no such session.
-    pub(super) async fn end(self, other: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    pub(super) async fn terminate(self, other: &mut PgConnection) -> Result<bool, sqlx::Error> {
         // The signal must stay in the select list. In a condition, the planner may send it before it tests the others.
         // The name matters behind a pooler, which passes the same process on to its next client.
         let signalled = sqlx::query(

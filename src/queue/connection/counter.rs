@@ -10,7 +10,7 @@ pub(super) struct Counter {
 
 impl Counter {
     /// Counts one more, until the guard is dropped.
-    pub(super) fn add_one(&self) -> CounterGuard {
+    pub(super) fn increment(&self) -> CounterGuard {
         self.count.fetch_add(1, Ordering::SeqCst);
         CounterGuard { count: Arc::clone(&self.count) }
     }

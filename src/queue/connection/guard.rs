@@ -1,4 +1,4 @@
-//! Lends a connection for one call to the database.
+//! Guards a connection during one call to the database.
 //!
 //! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby never notices.
 //! A process that opened another connection after each such call would use up all connections of the server. So the connection of
@@ -14,97 +14,103 @@ use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use crate::primary::{answers, is_outside_a_transaction};
-use crate::queue::connection::admission::{Permits, Place};
-use crate::queue::connection::backend::Backend;
-use crate::queue::connection::pool::{Pool, Session};
-use crate::queue::connection::purpose::Purpose;
+use crate::queue::connection::admission::{CallPermits, ConnectionPermit};
+use crate::queue::connection::backend::BackendId;
+use crate::queue::connection::pool::{Pool, PooledSession};
+use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::queue_error;
 
 /// A call that takes longer is logged. Upkeep has many statements, and gets three times as long.
-const SLOW: Duration = Duration::from_secs(1);
-/// How long the server has to end a call by itself. After that it is asked to, over another connection.
-const UNTIL_ASKED: Duration = Duration::from_secs(2);
-/// The longest time that asking may take.
-const ASKING_TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest time that a connection keeps its place, and that the server is asked.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const SLOW_CALL_THRESHOLD: Duration = Duration::from_secs(1);
+/// How long the server has to end a call by itself. After that its backend is terminated, over another connection.
+const TERMINATE_DELAY: Duration = Duration::from_secs(2);
+/// The limit for closing or testing a connection, or for terminating its backend.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest time that a connection keeps its permit, and that the server is asked.
+const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A connection that is lent for one call. It is used again only if the call succeeded, so no other call inherits an
-/// open transaction or half an answer.
+/// A connection that is acquired for one call. It is used again only if the call succeeded, so no other call inherits an
+/// open transaction or half a response.
 #[derive(Debug)]
 pub(in crate::queue) struct ConnectionGuard {
-    held: Option<Held>,
-    pub(in crate::queue) backend: Backend,
-    permits: Permits,
-    purpose: Purpose,
+    inner: Option<AcquiredConnection>,
+    pub(in crate::queue) backend: BackendId,
+    permits: CallPermits,
+    purpose: CallPurpose,
     pool: Arc<Pool>,
 }
 
 #[derive(Debug)]
-pub(super) enum Held {
-    Own(Session),
-    Borrowed(PoolConnection<Postgres>),
+pub(super) enum AcquiredConnection {
+    Own(PooledSession),
+    FromHostPool(PoolConnection<Postgres>),
 }
 
-impl Held {
+impl AcquiredConnection {
     fn connection(&mut self) -> &mut PgConnection {
         match self {
             Self::Own(session) => &mut session.connection,
-            Self::Borrowed(connection) => connection,
+            Self::FromHostPool(connection) => connection,
         }
     }
 
     async fn close(self) -> Result<(), sqlx::Error> {
         match self {
             Self::Own(session) => session.connection.close().await,
-            Self::Borrowed(connection) => connection.close().await,
+            Self::FromHostPool(connection) => connection.close().await,
         }
     }
 }
 
 impl ConnectionGuard {
-    pub(super) fn new(held: Held, backend: Backend, permits: Permits, purpose: Purpose, pool: &Arc<Pool>) -> Self {
-        Self { held: Some(held), backend, permits, purpose, pool: Arc::clone(pool) }
+    pub(super) fn new(
+        inner: AcquiredConnection,
+        backend: BackendId,
+        permits: CallPermits,
+        purpose: CallPurpose,
+        pool: &Arc<Pool>,
+    ) -> Self {
+        Self { inner: Some(inner), backend, permits, purpose, pool: Arc::clone(pool) }
     }
 
     pub(in crate::queue) fn get(&mut self) -> Result<&mut PgConnection, QueueError> {
-        let held = self.held.as_mut().ok_or_else(|| queue_error(self.purpose.during, sqlx::Error::PoolClosed))?;
-        if let Held::Own(session) = held {
-            session.used = Instant::now();
+        let inner = self.inner.as_mut().ok_or_else(|| queue_error(self.purpose.during, sqlx::Error::PoolClosed))?;
+        if let AcquiredConnection::Own(session) = inner {
+            session.last_used_at = Instant::now();
         }
-        Ok(held.connection())
+        Ok(inner.connection())
     }
 
-    /// Ends the call. The connection is used again if `answer` is no error.
-    pub(in crate::queue) fn end<T>(mut self, answer: Result<T, sqlx::Error>) -> Result<T, QueueError> {
+    /// Ends the call. The connection is used again if `result` is no error.
+    pub(in crate::queue) fn finish<T>(mut self, result: Result<T, sqlx::Error>) -> Result<T, QueueError> {
         let during = self.purpose.during;
-        match self.held.take() {
-            Some(held) if answer.is_err() => _ = tokio::spawn(timeout(ASKING_TIMEOUT, held.close())),
-            Some(Held::Own(session)) => self.give_back(session),
-            Some(Held::Borrowed(mut connection)) => {
+        match self.inner.take() {
+            Some(inner) if result.is_err() => _ = tokio::spawn(timeout(CLEANUP_TIMEOUT, inner.close())),
+            Some(AcquiredConnection::Own(session)) => self.release(session),
+            Some(AcquiredConnection::FromHostPool(mut connection)) => {
                 tokio::spawn(async move {
-                    if timeout(ASKING_TIMEOUT, is_outside_a_transaction(&mut connection)).await != Ok(true) {
+                    if timeout(CLEANUP_TIMEOUT, is_outside_a_transaction(&mut connection)).await != Ok(true) {
                         connection.close_on_drop();
                     }
                 });
             }
             None => {}
         }
-        answer.map_err(|error| queue_error(during, error))
+        result.map_err(|error| queue_error(during, error))
     }
 
-    fn give_back(self, mut session: Session) {
-        let took = session.used.elapsed();
-        if took > SLOW * if self.purpose.is_tidy { 1 } else { 3 } {
+    fn release(self, mut session: PooledSession) {
+        let took = session.last_used_at.elapsed();
+        if took > SLOW_CALL_THRESHOLD * if self.purpose.skips_transaction_check { 1 } else { 3 } {
             tracing::warn!(?took, "the database was slow while {}", self.purpose.during);
         }
-        if self.purpose.is_tidy {
-            self.pool.put(session);
+        if self.purpose.skips_transaction_check {
+            self.pool.release(session);
             return;
         }
         tokio::spawn(async move {
-            if timeout(self.pool.deadline(), is_outside_a_transaction(&mut session.connection)).await == Ok(true) {
-                self.pool.put(session);
+            if timeout(self.pool.call_timeout(), is_outside_a_transaction(&mut session.connection)).await == Ok(true) {
+                self.pool.release(session);
             }
             drop(self);
         });
@@ -113,55 +119,60 @@ impl ConnectionGuard {
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        if let (Some(held), Ok(runtime)) = (self.held.take(), Handle::try_current()) {
-            let place = std::mem::take(&mut self.permits.place);
-            runtime.spawn(close_when_ended(held, self.backend, place, Arc::clone(&self.pool)));
+        if let (Some(inner), Ok(runtime)) = (self.inner.take(), Handle::try_current()) {
+            let permit = std::mem::take(&mut self.permits.connection);
+            runtime.spawn(close_after_abandoned_call(inner, self.backend, permit, Arc::clone(&self.pool)));
         }
     }
 }
 
-/// Closes the connection when the server has ended its call, as the connection's answer or the server's list of
-/// sessions shows, and after [`LONGEST_WAIT`] at the latest.
-async fn close_when_ended(mut held: Held, backend: Backend, _place: Place, pool: Arc<Pool>) {
+/// Closes the connection when the server has ended its call, as the connection's response or the server's list of
+/// sessions shows, and after [`ABANDONED_CALL_TIMEOUT`] at the latest.
+async fn close_after_abandoned_call(
+    mut inner: AcquiredConnection,
+    backend: BackendId,
+    _permit: ConnectionPermit,
+    pool: Arc<Pool>,
+) {
     let is_gone = async {
-        let mut pause = sleep(UNTIL_ASKED);
+        let mut pause = sleep(TERMINATE_DELAY);
         loop {
             pause.await;
             // The pause runs during a request, so one that a silent server has swallowed is repeated at once.
-            pause = sleep(UNTIL_ASKED);
-            if pool.opener.is_closed() || has_ended(&pool, backend).await {
+            pause = sleep(TERMINATE_DELAY);
+            if pool.opener.is_closed() || terminate_and_check_gone(&pool, backend).await {
                 break;
             }
         }
     };
     let ended = async {
         tokio::select! {
-            _ = held.connection().ping() => {}
+            _ = inner.connection().ping() => {}
             () = is_gone => {}
         }
     };
-    if timeout(LONGEST_WAIT, ended).await.is_err() {
+    if timeout(ABANDONED_CALL_TIMEOUT, ended).await.is_err() {
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
-    if let Held::Borrowed(connection) = &mut held {
+    if let AcquiredConnection::FromHostPool(connection) = &mut inner {
         connection.close_on_drop();
     }
 }
 
 /// Tells the server to end `backend`, and returns whether it was gone already. This uses an idle connection of the
 /// pool. If calls that hang hold all of them, it opens one.
-async fn has_ended(pool: &Pool, backend: Backend) -> bool {
+async fn terminate_and_check_gone(pool: &Pool, backend: BackendId) -> bool {
     let ask = async {
-        let mut connection = if let Some(mut idle) = pool.take_idle(Purpose::default())
+        let mut connection = if let Some(mut idle) = pool.take_idle(CallPurpose::default())
             && answers(&mut idle.connection).await
         {
             idle.connection
         } else {
             pool.opener.connect_options().connect().await?
         };
-        let was_there = backend.end(&mut connection).await;
+        let was_there = backend.terminate(&mut connection).await;
         connection.close().await?;
         was_there
     };
-    matches!(timeout(ASKING_TIMEOUT, ask).await, Ok(Ok(false)))
+    matches!(timeout(CLEANUP_TIMEOUT, ask).await, Ok(Ok(false)))
 }

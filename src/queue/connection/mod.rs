@@ -1,6 +1,6 @@
 //! Postrider's connections to the database, and the handling of calls that fail.
 //!
-//! Start at [`Pool::lend`](pool::Pool::lend), which gives the actors a connection for one call.
+//! Start at [`Pool::acquire`](pool::Pool::acquire), which gives the actors a connection for one call.
 
 pub(super) mod acquire;
 pub(super) mod admission;
@@ -8,12 +8,12 @@ pub(super) mod backend;
 mod counter;
 pub(super) mod database_error;
 pub(super) mod guard;
+pub(super) mod idle_transaction;
 pub(super) mod plans;
 pub(super) mod pool;
+pub(super) mod privileges;
 pub(super) mod purpose;
 pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
-pub(super) mod rights;
 pub(crate) mod row_security;
 pub(super) mod session;
-pub(super) mod silence;

@@ -26,30 +26,30 @@ use std::time::Duration;
 
 /// Plans are made anew when calls have spent this long with them. That limits the harm of a plan that its table has
 /// outgrown, and adds less than a hundredth to the time of good ones.
-pub(super) const REPLAN_AFTER: Duration = Duration::from_millis(500);
+pub(super) const REPLAN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Begins a transaction that plans as [`Plans::EachTime`] does, on any connection.
-pub(in crate::queue) const BEGIN_AND_PLAN_EACH_TIME: &str = "begin; set local plan_cache_mode = force_custom_plan;
+/// Begins a transaction that plans as [`PlanCacheMode::Custom`] does, on any connection.
+pub(in crate::queue) const BEGIN_WITH_CUSTOM_PLANS_SQL: &str = "begin; set local plan_cache_mode = force_custom_plan;
      set local enable_sort = on; set local enable_incremental_sort = on; set local enable_bitmapscan = on";
 
 /// When statements are planned.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::queue) enum Plans {
+pub(in crate::queue) enum PlanCacheMode {
     /// Each time, for the actual values, as everywhere else: see [`pool_options`](crate::queue::pool_options).
     #[default]
-    EachTime,
+    Custom,
     /// Once, for all values and all sizes of the table, without sorts and bitmap scans.
-    Once,
+    Generic,
 }
 
-impl Plans {
-    pub(super) const fn settings(self) -> &'static str {
+impl PlanCacheMode {
+    pub(super) const fn settings_sql(self) -> &'static str {
         match self {
-            Self::EachTime => {
+            Self::Custom => {
                 "set plan_cache_mode = force_custom_plan;
                  set enable_sort = on; set enable_incremental_sort = on; set enable_bitmapscan = on"
             }
-            Self::Once => {
+            Self::Generic => {
                 "set plan_cache_mode = force_generic_plan; set enable_seqscan = off;
                  set enable_sort = off; set enable_incremental_sort = off; set enable_bitmapscan = off"
             }

@@ -1,10 +1,10 @@
-//! Keeps as many connections as the actors' present work needs, and lends them to all of their calls.
+//! Keeps as many connections as the actors' present work needs, and shares them among all of their calls.
 //!
-//! sqlx's pool only opens them. It would test a connection twice for each call, and it lends them in turn, so that none ever becomes
-//! idle. This pool lends the one that was used last, and closes the others after a while. Over a host's own pool it keeps none.
+//! sqlx's pool only opens them. It would test a connection twice for each call, and it uses them in turn, so that none ever becomes
+//! idle. This pool reuses the one that was used last, and closes the others after a while. Over a host's own pool it keeps none.
 //!
-//! [`Pool::lend`] has the steps: a call waits for its [admission](super::admission), gets an idle or a new connection, and
-//! prepares the session. The call's [`ConnectionGuard`] later [puts](Pool::put) the connection back, or closes it after an error.
+//! [`Pool::acquire`] has the steps: a call waits for its [admission](super::admission), gets an idle or a new connection, and
+//! prepares the session. The call's [`ConnectionGuard`] later [releases](Pool::release) the connection, or closes it after an error.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,18 +18,17 @@ use tokio::time::timeout;
 use crate::model::mutex::IgnorePoison;
 use crate::primary::{FRESH, PING_TIMEOUT, Primary, Server, answers, drop_idle};
 use crate::queue::connection::acquire::acquire;
-use crate::queue::connection::admission::Admission;
-use crate::queue::connection::backend::Backend;
+use crate::queue::connection::admission::AdmissionControl;
+use crate::queue::connection::backend::BackendId;
 use crate::queue::connection::counter::{Counter, CounterGuard};
-use crate::queue::connection::guard::{ConnectionGuard, Held};
-use crate::queue::connection::plans::REPLAN_AFTER;
-use crate::queue::connection::purpose::{Purpose, Setup};
+use crate::queue::connection::guard::{AcquiredConnection, ConnectionGuard};
+use crate::queue::connection::plans::REPLAN_INTERVAL;
+use crate::queue::connection::purpose::{CallPurpose, SessionSetup};
 use crate::queue::queue_error;
 
-/// A connection that no call has needed for this long is closed.
-pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(8);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A connection is closed at this age, because the server's session grows with use.
-const LONGEST_LIFE: Duration = Duration::from_secs(30 * 60);
+const MAX_LIFETIME: Duration = Duration::from_secs(30 * 60);
 
 /// The number of connections that the actors have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,12 +48,12 @@ pub(in crate::queue) struct Pool {
     pub(super) uses_hosts_pool: bool,
     /// The primary that the opener follows.
     primary: Option<Primary>,
-    admission: Admission,
+    admission: AdmissionControl,
     /// The one that was used last is at the end.
-    idle: Mutex<Vec<Session>>,
+    idle: Mutex<Vec<PooledSession>>,
     /// Wakes the waiting calls when a connection becomes idle, or an attempt to open one ends.
     changed: Notify,
-    /// The connections that are idle or lent.
+    /// The connections that are idle or in use.
     open: Counter,
     /// The connections that are being opened.
     opening: Counter,
@@ -62,39 +61,45 @@ pub(in crate::queue) struct Pool {
     waiting: Counter,
     /// A call can outlive the actors, and must then not keep its connection.
     is_closed: AtomicBool,
-    /// When a connection was last opened or put back, which shows that the server answered.
-    answered_at: Mutex<Option<Instant>>,
+    /// When a connection was last opened or released, which shows that the server answered.
+    last_response_at: Mutex<Option<Instant>>,
 }
 
 /// An open connection, and the state of its session on the server.
 #[derive(Debug)]
-pub(in crate::queue) struct Session {
+pub(in crate::queue) struct PooledSession {
     pub(in crate::queue) connection: PgConnection,
-    backend: Backend,
-    setup: Setup,
+    backend: BackendId,
+    setup: SessionSetup,
     /// The time that calls have spent with the present plans.
-    spent: Duration,
-    made: Instant,
-    /// When it was last lent or given back.
-    pub(super) used: Instant,
+    time_since_replan: Duration,
+    opened_at: Instant,
+    /// When it was last acquired or released.
+    pub(super) last_used_at: Instant,
     _counted_as_open: CounterGuard,
 }
 
 impl Pool {
-    /// A pool that lends `most` connections at once. The calls of no channel get the places that the channels have `left_over`.
-    pub(in crate::queue) fn new(opener: PgPool, primary: Option<Primary>, most: usize, left_over: usize) -> Self {
+    /// A pool that hands out `max_connections` connections at once. The calls of no channel get the permits that the channels
+    /// have `left_over`.
+    pub(in crate::queue) fn new(
+        opener: PgPool,
+        primary: Option<Primary>,
+        max_connections: usize,
+        left_over: usize,
+    ) -> Self {
         Self {
             opener,
             uses_hosts_pool: false,
             primary,
-            admission: Admission::new(most, left_over),
+            admission: AdmissionControl::new(max_connections, left_over),
             idle: Mutex::default(),
             changed: Notify::new(),
             open: Counter::default(),
             opening: Counter::default(),
             waiting: Counter::default(),
             is_closed: AtomicBool::new(false),
-            answered_at: Mutex::default(),
+            last_response_at: Mutex::default(),
         }
     }
 
@@ -102,37 +107,48 @@ impl Pool {
         self.primary.as_ref().map(Primary::server)
     }
 
-    /// The time that one call has.
-    pub(in crate::queue) fn deadline(&self) -> Duration {
+    pub(in crate::queue) fn call_timeout(&self) -> Duration {
         self.opener.options().get_acquire_timeout()
     }
 
-    /// Lends a connection, once the call has a channel's `place`, or else a shared one.
-    pub(in crate::queue) async fn lend(
+    /// Acquires a connection, once the call has its `channel_permit`, or else a shared one.
+    pub(in crate::queue) async fn acquire(
         self: &Arc<Self>,
-        place: Option<&Arc<Semaphore>>,
-        purpose: Purpose,
+        channel_permit: Option<&Arc<Semaphore>>,
+        purpose: CallPurpose,
     ) -> Result<ConnectionGuard, QueueError> {
-        let deadline = self.deadline();
+        let deadline = self.call_timeout();
         let mut was_admitted = false;
-        let lending = async {
-            let permits = self.admission.admit(place, purpose.hurry, deadline).await;
+        let acquiring = async {
+            let permits = self.admission.admit(channel_permit, purpose.priority, deadline).await;
             was_admitted = true;
             if self.uses_hosts_pool {
                 let mut connection = acquire(self).await?;
-                let backend = Backend::of(&mut connection).await?;
-                return Ok(ConnectionGuard::new(Held::Borrowed(connection), backend, permits, purpose, self));
+                let backend = BackendId::from_connection(&mut connection).await?;
+                return Ok(ConnectionGuard::new(
+                    AcquiredConnection::FromHostPool(connection),
+                    backend,
+                    permits,
+                    purpose,
+                    self,
+                ));
             }
-            let session = self.prepared_session(purpose).await?;
+            let session = self.acquire_prepared_session(purpose).await?;
             let backend = session.backend;
-            Ok::<_, sqlx::Error>(ConnectionGuard::new(Held::Own(session), backend, permits, purpose, self))
+            Ok::<_, sqlx::Error>(ConnectionGuard::new(
+                AcquiredConnection::Own(session),
+                backend,
+                permits,
+                purpose,
+                self,
+            ))
         };
         // Boxed, because every attempt would carry its state.
-        let lent = timeout(deadline, Box::pin(lending)).await;
+        let acquired = timeout(deadline, Box::pin(acquiring)).await;
         if !was_admitted {
             crate::telemetry::metrics::count_database_error(&sqlx::Error::PoolTimedOut);
         }
-        match lent {
+        match acquired {
             Ok(Ok(guard)) => Ok(guard),
             Ok(Err(error)) => Err(queue_error(purpose.during, error)),
             Err(_) => Err(QueueError::TimedOut { during: purpose.during, deadline }),
@@ -140,20 +156,20 @@ impl Pool {
     }
 
     /// Tries one connection after another, until one works and has the call's settings.
-    async fn prepared_session(self: &Arc<Self>, purpose: Purpose) -> Result<Session, sqlx::Error> {
+    async fn acquire_prepared_session(self: &Arc<Self>, purpose: CallPurpose) -> Result<PooledSession, sqlx::Error> {
         loop {
-            let mut session = self.next_session(purpose).await?;
+            let mut session = self.wait_for_session(purpose).await?;
             if session.prepare(purpose.setup).await {
                 return Ok(session);
             }
             // The connections that have been idle for longer are probably dead too, and testing each could cost another second.
-            self.idle.locked().retain(|other| other.used > session.used);
+            self.idle.locked().retain(|other| other.last_used_at > session.last_used_at);
         }
     }
 
     /// The first connection that becomes free or is opened. So calls share what they have if the server refuses more.
-    async fn next_session(self: &Arc<Self>, purpose: Purpose) -> Result<Session, sqlx::Error> {
-        let _counted_as_waiting = self.waiting.add_one();
+    async fn wait_for_session(self: &Arc<Self>, purpose: CallPurpose) -> Result<PooledSession, sqlx::Error> {
+        let _counted_as_waiting = self.waiting.increment();
         let mut opening_task = None;
         loop {
             // Listen before looking, so that no change in between is missed.
@@ -163,7 +179,7 @@ impl Pool {
             }
             if opening_task.is_none() && self.opening.get() < self.waiting.get() {
                 // The task goes on if another connection comes first, so that no login at the server is wasted.
-                opening_task = Some(tokio::spawn(Arc::clone(self).open_in_time(self.opening.add_one())));
+                opening_task = Some(tokio::spawn(Arc::clone(self).open_with_timeout(self.opening.increment())));
             }
             let Some(task) = &mut opening_task else {
                 // Enough connections are being opened for all calls that wait.
@@ -182,8 +198,8 @@ impl Pool {
     }
 
     /// Opens a connection within the deadline. The waiting calls wake after a failure too, so that one of them can try again.
-    async fn open_in_time(self: Arc<Self>, counted_as_opening: CounterGuard) -> Result<(), sqlx::Error> {
-        let opened = timeout(self.deadline(), self.open_one()).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
+    async fn open_with_timeout(self: Arc<Self>, counted_as_opening: CounterGuard) -> Result<(), sqlx::Error> {
+        let opened = timeout(self.call_timeout(), self.open_one()).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
         drop(counted_as_opening);
         self.changed.notify_waiters();
         opened
@@ -192,24 +208,24 @@ impl Pool {
     /// Adds a new connection to the idle ones, for any call to take.
     async fn open_one(&self) -> Result<(), sqlx::Error> {
         // The age counts from here, because the primary may move while the connection is being opened.
-        let made = Instant::now();
+        let opened_at = Instant::now();
         let mut connection = acquire(self).await?.detach();
-        let backend = Backend::of(&mut connection).await?;
-        let session = Session {
+        let backend = BackendId::from_connection(&mut connection).await?;
+        let session = PooledSession {
             connection,
             backend,
-            setup: Setup::default(),
-            spent: Duration::ZERO,
-            made,
-            used: Instant::now(),
-            _counted_as_open: self.open.add_one(),
+            setup: SessionSetup::default(),
+            time_since_replan: Duration::ZERO,
+            opened_at,
+            last_used_at: Instant::now(),
+            _counted_as_open: self.open.increment(),
         };
-        let is_kept = self.put(session);
+        let is_kept = self.release(session);
         if is_kept { Ok(()) } else { Err(sqlx::Error::PoolClosed) }
     }
 
     /// The last used connection with the call's own settings, or else the last used of all. Closes the stale ones first.
-    pub(in crate::queue) fn take_idle(&self, purpose: Purpose) -> Option<Session> {
+    pub(in crate::queue) fn take_idle(&self, purpose: CallPurpose) -> Option<PooledSession> {
         let mut idle = self.idle.locked();
         for session in idle.extract_if(.., |session| self.is_stale(session)) {
             tokio::spawn(timeout(PING_TIMEOUT, session.connection.close()));
@@ -221,19 +237,19 @@ impl Pool {
     }
 
     /// Whether an idle connection is no longer needed, is too old, or may lead to a former primary.
-    fn is_stale(&self, session: &Session) -> bool {
-        let age = session.made.elapsed();
-        session.used.elapsed() > UNUSED_AFTER
-            || age > LONGEST_LIFE
+    fn is_stale(&self, session: &PooledSession) -> bool {
+        let age = session.opened_at.elapsed();
+        session.last_used_at.elapsed() > IDLE_TIMEOUT
+            || age > MAX_LIFETIME
             || self.opener.is_closed()
             || self.server().is_some_and(|server| !server.is_current(age))
     }
 
     /// Keeps a connection for the next call. False if the pool is closed.
-    pub(in crate::queue) fn put(&self, mut session: Session) -> bool {
-        session.spent += session.used.elapsed();
-        session.used = Instant::now();
-        *self.answered_at.locked() = Some(session.used);
+    pub(in crate::queue) fn release(&self, mut session: PooledSession) -> bool {
+        session.time_since_replan += session.last_used_at.elapsed();
+        session.last_used_at = Instant::now();
+        *self.last_response_at.locked() = Some(session.last_used_at);
         let mut idle = self.idle.locked();
         let is_kept = !self.is_closed.load(Ordering::Relaxed);
         if is_kept {
@@ -246,8 +262,8 @@ impl Pool {
     }
 
     /// Whether the server has answered a call so lately that it cannot be gone. By default, each heartbeat comes in that time.
-    pub(in crate::queue) fn has_fresh_answer(&self) -> bool {
-        self.answered_at.locked().is_some_and(|at| at.elapsed() < self.deadline() * 4 / 5)
+    pub(in crate::queue) fn has_recent_response(&self) -> bool {
+        self.last_response_at.locked().is_some_and(|at| at.elapsed() < self.call_timeout() * 4 / 5)
     }
 
     /// Whether it waits for the server to accept its only connection.
@@ -256,7 +272,7 @@ impl Pool {
     }
 
     /// The listener takes its connection from the opener.
-    pub(in crate::queue) fn connections(&self) -> Connections {
+    pub(in crate::queue) fn connection_counts(&self) -> Connections {
         let open = self.opener.size() + self.open.get() as u32;
         let idle = (self.opener.num_idle() + self.idle.locked().len()) as u32;
         Connections { in_use: open.saturating_sub(idle), idle, most: self.opener.options().get_max_connections() }
@@ -279,15 +295,15 @@ impl Pool {
     }
 }
 
-impl Session {
+impl PooledSession {
     /// Makes the settings that a call needs, or else tests a connection that has been idle. False if the server does not answer.
-    async fn prepare(&mut self, setup: Setup) -> bool {
-        let mut changes = if self.setup == setup { String::new() } else { setup.statements() };
-        if self.spent > REPLAN_AFTER {
+    async fn prepare(&mut self, setup: SessionSetup) -> bool {
+        let mut changes = if self.setup == setup { String::new() } else { setup.to_sql() };
+        if self.time_since_replan > REPLAN_INTERVAL {
             changes.push_str("discard plans");
-            self.spent = Duration::ZERO;
+            self.time_since_replan = Duration::ZERO;
         }
-        let is_fresh = self.used.elapsed() < FRESH;
+        let is_fresh = self.last_used_at.elapsed() < FRESH;
         let works = if changes.is_empty() {
             is_fresh || answers(&mut self.connection).await
         } else {
@@ -298,7 +314,7 @@ impl Session {
         };
         if works {
             self.setup = setup;
-            self.used = Instant::now();
+            self.last_used_at = Instant::now();
         }
         works
     }
@@ -314,8 +330,8 @@ mod tests {
     async fn a_pool_above_the_default_size_gives_the_rest_to_the_calls_of_no_channel() {
         for (size, shared) in [(4, 5), (10, 5), (40, 35)] {
             let opener = PgPoolOptions::new().max_connections(size).connect_lazy_with(PgConnectOptions::new());
-            let queue = PgQueue::following(opener, PgConnectOptions::new().into(), 2);
-            assert_eq!(queue.pool.admission.shared_places.available_permits(), shared);
+            let queue = PgQueue::with_failover(opener, PgConnectOptions::new().into(), 2);
+            assert_eq!(queue.pool.admission.shared_permits.available_permits(), shared);
         }
     }
 }

@@ -7,33 +7,32 @@ use postrider_actors::{Lease, Outcome, QueueError, Reason};
 use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::queue::connection::database_error::cause_in_words;
+use crate::queue::connection::database_error::describe_sqlx_error;
 use crate::queue::connection::guard::ConnectionGuard;
-use crate::queue::connection::plans::Plans;
+use crate::queue::connection::plans::PlanCacheMode;
 use crate::queue::connection::pool::Pool;
-use crate::queue::connection::purpose::Purpose;
+use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::{PgQueue, queue_error};
 
 /// The most connections of the actors' pool that all transports together may hold at once.
-const READING_CONNECTIONS: usize = 2;
+const MAX_READ_CONNECTIONS: usize = 2;
 
-/// How long a delivery waits if its data could not be read.
-pub(crate) const UNTIL_READABLE: Duration = Duration::from_secs(5);
+pub(crate) const READ_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-const DURING: &str = "reading what is sent";
+const ERROR_CONTEXT: &str = "reading what is sent";
 
 /// Logs why an attempt could not read `what`, and defers the delivery. The database's own message can quote a row, so it is
 /// logged at DEBUG.
-pub(crate) fn unreadable(what: &str, lease: Option<&Lease>, error: &QueueError) -> Outcome {
+pub(crate) fn defer_after_read_error(what: &str, lease: Option<&Lease>, error: &QueueError) -> Outcome {
     let delivery = lease.map(|lease| tracing::field::display(lease.delivery.id));
     let channel = lease.map(|lease| tracing::field::display(&lease.delivery.channel));
     let source = std::error::Error::source(error);
-    let cause = source.and_then(|source| source.downcast_ref()).map_or_else(|| error.to_string(), cause_in_words);
+    let cause = source.and_then(|source| source.downcast_ref()).map_or_else(|| error.to_string(), describe_sqlx_error);
     tracing::warn!(delivery, channel, error = %cause, "cannot read {what}; the delivery waits and is tried again");
     if let Some(source) = source {
         tracing::debug!(delivery, channel, error = %source, "the whole error of the read");
     }
-    Outcome::Deferred { reason: Reason::Database, wait: UNTIL_READABLE }
+    Outcome::Deferred { reason: Reason::Database, wait: READ_RETRY_DELAY }
 }
 
 /// Lends connections to transports that read before they send. They come from Postrider's own pool, so a host that
@@ -50,15 +49,15 @@ impl Reads {
     pub fn new(pool: PgPool) -> Self {
         let mut pool = Pool::new(pool, None, usize::MAX, 0);
         pool.uses_hosts_pool = true;
-        Self::of(&PgQueue::over(pool))
+        Self::from_queue(&PgQueue::from_pool(pool))
     }
 
     /// Creates reads over the pool of `queue`.
-    pub(crate) fn of(queue: &PgQueue) -> Self {
-        Self { queue: queue.clone(), permits: Arc::new(Semaphore::new(READING_CONNECTIONS)) }
+    pub(crate) fn from_queue(queue: &PgQueue) -> Self {
+        Self { queue: queue.clone(), permits: Arc::new(Semaphore::new(MAX_READ_CONNECTIONS)) }
     }
 
-    /// Lends a connection for one read. Do not send anything while you hold it.
+    /// Acquires a connection for one read. Do not send anything while you hold it.
     ///
     /// On a connection of the actors, the server ends a transaction that pauses for 0.7 s between two statements. If yours needs longer
     /// pauses, use [`prepare`](Self::prepare), which allows the queue's timeout.
@@ -66,29 +65,32 @@ impl Reads {
     /// # Errors
     /// No connection was free in time.
     pub async fn connection(&self) -> Result<Reading, QueueError> {
-        self.lend(Purpose::urgent(DURING)).await
+        self.acquire(CallPurpose::urgent(ERROR_CONTEXT)).await
     }
 
-    /// Runs `work` on a [`connection`](Self::connection), and gives the connection back.
-    pub(crate) async fn run<T>(
+    /// Runs `work` on a [`connection`](Self::connection), and releases it.
+    pub(crate) async fn with_connection<T>(
         &self,
         work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
     ) -> Result<T, QueueError> {
         let mut reading = self.connection().await?;
-        let answer = work(reading.get()?).await;
-        reading.end(answer)
+        let result = work(reading.get()?).await;
+        reading.end(result)
     }
 
     /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. A connection of the actors keeps the plan, and
     /// needs no test for an open transaction afterwards.
-    pub(crate) async fn for_one_statement(&self) -> Result<Reading, QueueError> {
-        self.lend(Purpose::urgent(DURING).tidy().planned(Plans::Once)).await
+    pub(crate) async fn acquire_for_one_statement(&self) -> Result<Reading, QueueError> {
+        self.acquire(
+            CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check().with_plan_cache_mode(PlanCacheMode::Generic),
+        )
+        .await
     }
 
-    pub(in crate::queue) async fn lend(&self, purpose: Purpose) -> Result<Reading, QueueError> {
-        let closed = |_| queue_error(DURING, sqlx::Error::PoolClosed);
+    pub(in crate::queue) async fn acquire(&self, purpose: CallPurpose) -> Result<Reading, QueueError> {
+        let closed = |_| queue_error(ERROR_CONTEXT, sqlx::Error::PoolClosed);
         let permit = Arc::clone(&self.permits).acquire_owned().await.map_err(closed)?;
-        Ok(Reading { held: self.queue.pool.lend(None, purpose).await?, _permit: permit })
+        Ok(Reading { guard: self.queue.pool.acquire(None, purpose).await?, _permit: permit })
     }
 
     pub(in crate::queue) fn queue(&self) -> &PgQueue {
@@ -96,10 +98,10 @@ impl Reads {
     }
 }
 
-/// A connection for one read, outside any transaction. If it is dropped before [`end`](Self::end), it is closed.
+/// A connection for one read, outside any transaction. If it is dropped before [`finish`](Self::finish), it is closed.
 #[derive(Debug)]
 pub struct Reading {
-    held: ConnectionGuard,
+    guard: ConnectionGuard,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -109,14 +111,14 @@ impl Reading {
     /// # Errors
     /// None in practice.
     pub fn get(&mut self) -> Result<&mut PgConnection, QueueError> {
-        self.held.get()
+        self.guard.get()
     }
 
-    /// Ends the read and gives the connection back.
+    /// Ends the read and releases the connection.
     ///
     /// # Errors
     /// The error of the read.
-    pub fn end<T>(self, answer: Result<T, sqlx::Error>) -> Result<T, QueueError> {
-        self.held.end(answer)
+    pub fn end<T>(self, result: Result<T, sqlx::Error>) -> Result<T, QueueError> {
+        self.guard.finish(result)
     }
 }

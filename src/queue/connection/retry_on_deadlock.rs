@@ -10,12 +10,11 @@ use std::time::Duration;
 use postrider_actors::QueueError;
 
 use crate::model::sqlstate::has_code;
-use crate::queue::connection::silence::was_cut_off;
+use crate::queue::connection::idle_transaction::was_cut_off;
 
-/// The most times that a call is made.
-const CALLS: u32 = 4;
+const MAX_TRIES: u32 = 4;
 /// The pause before the second call. It is longer before each later one.
-const PAUSE: Duration = Duration::from_millis(10);
+const BASE_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Makes `call`, and repeats it a bounded number of times if the server ended it in favour of another session, or because
 /// this process was silent inside its transaction.
@@ -26,9 +25,9 @@ where
     let mut made = 1;
     loop {
         match call().await {
-            Err(error) if made < CALLS && is_victim(&error) => {
+            Err(error) if made < MAX_TRIES && is_retryable(&error) => {
                 tracing::debug!(made, error = %error, "PostgreSQL ended the call to free its locks; repeating it");
-                tokio::time::sleep(PAUSE * made).await;
+                tokio::time::sleep(BASE_RETRY_DELAY * made).await;
                 made += 1;
             }
             ended => return ended,
@@ -36,7 +35,7 @@ where
     }
 }
 
-fn is_victim(error: &QueueError) -> bool {
+fn is_retryable(error: &QueueError) -> bool {
     let Some(error) = std::error::Error::source(error).and_then(|source| source.downcast_ref::<sqlx::Error>()) else {
         return false;
     };

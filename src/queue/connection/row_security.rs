@@ -8,15 +8,15 @@ use postrider_actors::QueueError;
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgConnection};
 
+use super::privileges::MissingRights;
 use super::reads::Reads;
-use super::rights::MissingRights;
 use crate::model::mutex::IgnorePoison;
 
-const BETWEEN_WARNINGS: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The use that a role must be able to make of every row.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Access {
+pub(crate) enum RowAccess {
     Read,
     /// Also update and delete, which skip a hidden row without an error.
     Change,
@@ -26,10 +26,10 @@ pub(crate) enum Access {
 /// must read.
 ///
 /// A table is scanned only if it has policies that are not simply `true` for the role.
-pub(crate) async fn hidden(
+pub(crate) async fn check_hidden_rows(
     connection: &mut PgConnection,
     tables: &[&str],
-    access: Access,
+    access: RowAccess,
 ) -> Result<Option<MissingRights>, sqlx::Error> {
     // Each SCIM attempt asks twice, and the statement that reads policies takes long to plan.
     let has_policies =
@@ -39,11 +39,11 @@ pub(crate) async fn hidden(
     {
         return Ok(None);
     }
-    let rules = conditions(connection, tables).await?;
+    let rules = read_policy_conditions(connection, tables).await?;
     for (table, role, rule, is_for_reading) in rules {
-        let problem = if is_for_reading && !shows_every_row(connection, &table).await {
+        let problem = if is_for_reading && !is_every_row_visible(connection, &table).await {
             format!("row security can hide rows of {table} from {role}")
-        } else if !is_for_reading && access == Access::Change && excludes_a_row(connection, &table, &rule).await {
+        } else if !is_for_reading && access == RowAccess::Change && has_excluded_row(connection, &table, &rule).await {
             format!("row security keeps {role} from changing rows of {table}")
         } else {
             continue;
@@ -55,8 +55,10 @@ pub(crate) async fn hidden(
 }
 
 /// Names the tables whose policies have a condition for this role, whether or not it hides a row now. It scans no table.
-pub(crate) async fn conditional(connection: &mut PgConnection) -> Result<Option<MissingRights>, sqlx::Error> {
-    let rules = conditions(connection, &[]).await?;
+pub(crate) async fn check_conditional_policies(
+    connection: &mut PgConnection,
+) -> Result<Option<MissingRights>, sqlx::Error> {
+    let rules = read_policy_conditions(connection, &[]).await?;
     let Some((first, role, ..)) = rules.first() else { return Ok(None) };
     let mut tables: Vec<&str> = rules.iter().map(|(table, ..)| table.as_str()).collect();
     tables.dedup();
@@ -72,7 +74,7 @@ pub(crate) async fn conditional(connection: &mut PgConnection) -> Result<Option<
 }
 
 /// Each has the table, this role, the condition, and whether it applies to reading.
-async fn conditions(
+async fn read_policy_conditions(
     connection: &mut PgConnection,
     tables: &[&str],
 ) -> Result<Vec<(String, String, String, bool)>, sqlx::Error> {
@@ -80,7 +82,7 @@ async fn conditions(
 }
 
 /// An error counts as hiding: a policy may fail without a setting that only the host's sessions have.
-async fn shows_every_row(connection: &mut PgConnection, table: &str) -> bool {
+async fn is_every_row_visible(connection: &mut PgConnection, table: &str) -> bool {
     // No query can count hidden rows, but its plan does. `tablesample` rules out indexes, which would skip them uncounted.
     let scan = format!("explain (analyze, timing off, format json) select from {table} tablesample system (100)");
     let plans = sqlx::query_scalar(AssertSqlSafe(scan)).persistent(false).fetch_one(connection).await;
@@ -93,16 +95,16 @@ fn returns_every_row(plan: &Value) -> bool {
 }
 
 /// An error proves nothing, because a policy may use a schema that this role cannot name.
-async fn excludes_a_row(connection: &mut PgConnection, table: &str, rule: &str) -> bool {
+async fn has_excluded_row(connection: &mut PgConnection, table: &str, rule: &str) -> bool {
     let search = format!("select exists (select from {table} where ({rule}) is not true)");
     sqlx::query_scalar(AssertSqlSafe(search)).persistent(false).fetch_one(connection).await.unwrap_or(false)
 }
 
 /// Logs the cause, at most once a minute.
-pub(crate) fn warn(hidden: &MissingRights) {
+pub(crate) fn warn_throttled(hidden: &MissingRights) {
     static WARNED_AT: Mutex<Option<Instant>> = Mutex::new(None);
     let mut warned_at = WARNED_AT.locked();
-    if warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS) {
+    if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
         *warned_at = Some(Instant::now());
         tracing::warn!("some deliveries and cleanup may wait, because {hidden}");
     }
@@ -110,7 +112,7 @@ pub(crate) fn warn(hidden: &MissingRights) {
 
 impl Reads {
     /// Checks `tables` before and after the read, because a policy or a row may change just then.
-    pub(crate) async fn while_visible<T>(
+    pub(crate) async fn with_visibility_checks<T>(
         &self,
         tables: &[&str],
         read: impl Future<Output = Result<T, QueueError>>,
@@ -123,9 +125,9 @@ impl Reads {
     /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
     pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
         let mut reading = self.connection().await?;
-        let found = hidden(reading.get()?, tables, Access::Read).await;
+        let found = check_hidden_rows(reading.get()?, tables, RowAccess::Read).await;
         let Some(hidden) = reading.end(found)? else { return Ok(()) };
-        warn(&hidden);
+        warn_throttled(&hidden);
         Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })
     }
 }

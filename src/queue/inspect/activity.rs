@@ -31,11 +31,11 @@ impl Activity {
     /// The time from due to delivered that this share of the deliveries in `all` did not exceed, rounded up to the bound of
     /// its class. `None` if none succeeded, or if it is over a minute.
     pub fn quantile(all: &[&Self], share: f64) -> Option<Duration> {
-        let total: i64 = all.iter().map(|one| one.succeeded).sum();
+        let total: i64 = all.iter().map(|period| period.succeeded).sum();
         let wanted = (total as f64 * share).ceil() as i64;
         let mut so_far = 0;
-        let reached = |(place, _): &(usize, &u64)| {
-            so_far += all.iter().filter_map(|one| one.took.get(*place)).sum::<i64>();
+        let reached = |(bucket, _): &(usize, &u64)| {
+            so_far += all.iter().filter_map(|period| period.took.get(*bucket)).sum::<i64>();
             total > 0 && so_far >= wanted
         };
         BOUNDS.iter().enumerate().find(reached).map(|(_, bound)| Duration::from_millis(*bound))

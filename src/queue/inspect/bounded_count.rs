@@ -8,8 +8,7 @@ use sqlx::PgConnection;
 use crate::queue::inspect::filter::{Filter, Period};
 use crate::queue::inspect::search::DeliverySearch;
 
-/// Counts stop at this number.
-pub(in crate::queue) const COUNTED: i64 = 10_000;
+pub(in crate::queue) const MAX_COUNT: i64 = 10_000;
 
 /// An exact count, or the number at which it stopped: `1,234` or `10,000+`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -21,9 +20,9 @@ pub struct Counted {
 }
 
 impl Counted {
-    /// Makes a result of a count that stopped at one more than [`COUNTED`].
-    pub(in crate::queue) fn of(count: i64) -> Self {
-        Self { least: u64::try_from(count.min(COUNTED)).unwrap_or(0), more: count > COUNTED }
+    /// Makes a result of a count that stopped at one more than [`MAX_COUNT`].
+    pub(in crate::queue) fn from_count(count: i64) -> Self {
+        Self { least: u64::try_from(count.min(MAX_COUNT)).unwrap_or(0), more: count > MAX_COUNT }
     }
 }
 
@@ -46,21 +45,22 @@ impl fmt::Display for Counted {
 /// The database failed.
 pub async fn count(connection: &mut PgConnection, filter: &Filter) -> Result<Counted, sqlx::Error> {
     DeliverySearch::new(filter.clone(), Period::default())
-        .count(connection, u32::try_from(COUNTED).unwrap_or(u32::MAX))
+        .count(connection, u32::try_from(MAX_COUNT).unwrap_or(u32::MAX))
         .await
 }
 
 impl DeliverySearch {
-    /// Counts the matches, up to `most`. An index alone counts a channel and a status, so that count goes up to 10,000.
+    /// Counts the matches, up to `limit`. An index alone counts a channel and a status, so that count goes up to 10,000.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn count(&self, connection: &mut PgConnection, most: u32) -> Result<Counted, sqlx::Error> {
-        if self.is_narrow() {
-            let (least, more) = self.count_to(connection, most).await?;
+    pub async fn count(&self, connection: &mut PgConnection, limit: u32) -> Result<Counted, sqlx::Error> {
+        if self.has_extra_conditions() {
+            let (least, more) = self.count_up_to(connection, limit).await?;
             return Ok(Counted { least: least as u64, more });
         }
-        let statuses: Vec<&str> = self.filter().statuses(&Status::ALL).into_iter().map(Status::as_str).collect();
+        let statuses: Vec<&str> =
+            self.filter().matching_statuses(&Status::ALL).into_iter().map(Status::as_str).collect();
         let count = sqlx::query_scalar(
             "select pg_catalog.count(*)
                from (select
@@ -73,8 +73,8 @@ impl DeliverySearch {
                              limit $3) d
                       limit $3) d",
         );
-        let count = count.bind(self.filter().channels(connection).await?).bind(statuses).bind(COUNTED + 1);
-        count.persistent(false).fetch_one(connection).await.map(Counted::of)
+        let count = count.bind(self.filter().matching_channels(connection).await?).bind(statuses).bind(MAX_COUNT + 1);
+        count.persistent(false).fetch_one(connection).await.map(Counted::from_count)
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn counts_are_exact_up_to_their_bound_and_say_where_they_ended() {
-        let shown = [0, 999, 1_234, 10_000, 10_001].map(|count| Counted::of(count).to_string());
+        let shown = [0, 999, 1_234, 10_000, 10_001].map(|count| Counted::from_count(count).to_string());
         assert_eq!(shown, ["0", "999", "1,234", "10,000", "10,000+"]);
     }
 }

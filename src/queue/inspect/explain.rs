@@ -5,16 +5,16 @@ use postrider_actors::{ChannelPolicy, DeliveryId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::trouble::single::findings;
-use super::why::{LOOKED_AT, RECEIVER_FAILING, Why};
+use super::problems::single::read_findings;
+use super::why::{MAX_COUNTED_DELIVERIES, RECEIVER_FAILING_ERROR, Why};
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{
     AttemptError, DelayCause, DeliverySituation, DeliveryState, Diagnosis, Finding, StateLabel,
 };
 use crate::model::hold::HoldKind;
 use crate::model::policy::MAIL_CHANNELS;
-use crate::queue::scheduler::LARGE;
-use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
+use crate::queue::scheduler::LARGE_BODY_BYTES;
+use crate::queue::sql::{count_in_flight, estimate_in_flight, is_ready};
 
 /// Explains why a delivery is where it is, with the most important reason first, and returns the time at which that was
 /// true. Returns `None` if there is no such delivery. The maximum age is what a running process declared, or that of
@@ -27,10 +27,12 @@ pub async fn explain(
     id: DeliveryId,
     policies: &[ChannelPolicy],
 ) -> Result<Option<(DateTime<Utc>, Vec<Why>)>, sqlx::Error> {
-    let Some(own) = Explained::read(connection, id, policies).await? else { return Ok(None) };
+    let Some(own) = DeliveryReasons::read(connection, id, policies).await? else { return Ok(None) };
     let mut reasons = own.reasons;
     if let Some(other) = reasons.iter().find_map(Why::other) {
-        reasons.extend(Explained::read(connection, other, policies).await?.into_iter().flat_map(|other| other.reasons));
+        reasons.extend(
+            DeliveryReasons::read(connection, other, policies).await?.into_iter().flat_map(|other| other.reasons),
+        );
     }
     reasons.extend(own.expires);
     Ok(Some((own.now, reasons)))
@@ -42,14 +44,14 @@ pub struct Explanation {
     /// The reason that lists and the summary give too.
     pub diagnosis: Diagnosis,
     /// The first is the diagnosis. The others add times, counts and other deliveries.
-    pub lines: Vec<Line>,
+    pub lines: Vec<ExplanationLine>,
     /// The time at which this was true.
     pub now: DateTime<Utc>,
 }
 
 /// A part of an [`Explanation`].
 #[derive(Debug, Clone)]
-pub struct Line {
+pub struct ExplanationLine {
     /// One or two sentences.
     pub text: String,
     /// The other delivery that the text names.
@@ -62,24 +64,30 @@ pub struct Line {
 ///
 /// # Errors
 /// The database failed.
-pub async fn explanation(
+pub async fn read_explanation(
     connection: &mut PgConnection,
     id: DeliveryId,
     policies: &[ChannelPolicy],
 ) -> Result<Option<Explanation>, sqlx::Error> {
-    let Some(Explained { diagnosis, reasons, expires, now }) = Explained::read(connection, id, policies).await? else {
+    let Some(DeliveryReasons { diagnosis, reasons, expires, now }) =
+        DeliveryReasons::read(connection, id, policies).await?
+    else {
         return Ok(None);
     };
-    let reason = |one: &Diagnosis, is_about_other| Line { text: one.sentence.clone(), other: None, is_about_other };
-    let detail = |why: &Why, diagnosis: &Diagnosis, is_about_other| {
-        Some(Line { text: why.detail_beside(diagnosis, now)?, other: why.other(), is_about_other })
+    let reason = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
+        text: diagnosis.sentence.clone(),
+        other: None,
+        is_about_other,
     };
-    // Only this look finds out that a due mail waits for an earlier one.
+    let detail = |why: &Why, diagnosis: &Diagnosis, is_about_other| {
+        Some(ExplanationLine { text: why.detail_for_diagnosis(diagnosis, now)?, other: why.other(), is_about_other })
+    };
+    // Only this query finds out that a due mail waits for an earlier one.
     let is_overruled = diagnosis.label == StateLabel::Due && matches!(reasons[..], [Why::Behind(..)]);
     let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
     lines.extend(reasons.iter().filter_map(|why| detail(why, &diagnosis, false)));
     if let Some(other) = reasons.iter().find_map(Why::other)
-        && let Some(other) = Explained::read(connection, other, policies).await?
+        && let Some(other) = DeliveryReasons::read(connection, other, policies).await?
     {
         lines.extend((other.diagnosis.sentence != diagnosis.sentence).then(|| reason(&other.diagnosis, true)));
         lines.extend(other.reasons.iter().filter_map(|why| detail(why, &other.diagnosis, true)));
@@ -88,7 +96,7 @@ pub async fn explanation(
     Ok(Some(Explanation { diagnosis, lines, now }))
 }
 
-struct Explained {
+struct DeliveryReasons {
     diagnosis: Diagnosis,
     reasons: Vec<Why>,
     expires: Option<Why>,
@@ -96,7 +104,7 @@ struct Explained {
 }
 
 #[derive(sqlx::FromRow)]
-struct Details {
+struct WaitDetails {
     now: DateTime<Utc>,
     attempt: i32,
     ages_from: DateTime<Utc>,
@@ -112,15 +120,17 @@ struct Details {
     earlier_mail: Option<Uuid>,
 }
 
-impl Explained {
+impl DeliveryReasons {
     fn read<'a>(
         connection: &'a mut PgConnection,
         id: DeliveryId,
         policies: &'a [ChannelPolicy],
     ) -> BoxFuture<'a, Result<Option<Self>, sqlx::Error>> {
         Box::pin(async move {
-            let finding = findings(connection, &[id.as_uuid()]).await?.pop();
-            let Some((finding, details)) = finding.zip(details(connection, id).await?) else { return Ok(None) };
+            let finding = read_findings(connection, &[id.as_uuid()]).await?.pop();
+            let Some((finding, details)) = finding.zip(read_wait_details(connection, id).await?) else {
+                return Ok(None);
+            };
             let known = || policies.iter().find(|policy| policy.name.as_str() == finding.group.channel);
             let max_age = match details.max_age_millis {
                 Some(millis) => TimeDelta::try_milliseconds(millis),
@@ -133,7 +143,7 @@ impl Explained {
                 .chain(details.expires_at)
                 .min()
                 .filter(|_| finding.group.status == DeliveryState::Pending);
-            let reasons = reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
+            let reasons = build_reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
             Ok(Some(Self {
                 diagnosis: finding.diagnosis,
                 reasons,
@@ -145,14 +155,14 @@ impl Explained {
 }
 
 /// The lease is unknown here, so a mail's wait of 2 s for a new attempt counts as the owner's turn.
-async fn details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<Details>, sqlx::Error> {
+async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<WaitDetails>, sqlx::Error> {
     let details = sqlx::query_as(concat!(
         "select pg_catalog.statement_timestamp() as now, w.attempt, w.expires_at, w.parked and not w.claimable as is_in_lane,
                 (select a from postrider.age_start(since => w.status_since, channel => w.channel, owner => w.owner) a) as ages_from,
                 (select (extract(epoch from c.max_age) * 1000)::bigint from postrider.channels c where c.name = w.channel) as max_age_millis,
                 (select o.held_until from postrider.delivery_orderings o
                   where o.channel = w.channel and o.ordering_key = w.ordering_key and o.held_until >= w.due_at) as key_rests_until,
-                ", owners_attempts!("w.channel", "w.owner", "$2"), " as owners_attempts, k.head, k.before, k.behind,
+                ", estimate_in_flight!("w.channel", "w.owner", "$2"), " as owners_attempts, k.head, k.before, k.behind,
                 case when w.channel = any ($4) then postrider.earlier_mail(
                     of_channel => w.channel, of_owner => w.owner, recorded => w.created_at, lease => null, large => $3, is_claim => false)
                  end as earlier_mail
@@ -168,11 +178,17 @@ async fn details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option
                          limit $2) k) k
           where w.id = $1",
     ));
-    details.bind(id.as_uuid()).bind(LOOKED_AT).bind(LARGE).bind(MAIL_CHANNELS).fetch_optional(connection).await
+    details
+        .bind(id.as_uuid())
+        .bind(MAX_COUNTED_DELIVERIES)
+        .bind(LARGE_BODY_BYTES)
+        .bind(MAIL_CHANNELS)
+        .fetch_optional(connection)
+        .await
 }
 
 /// Puts a finding into the released form.
-fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> {
+fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) -> Vec<Why> {
     let Finding { group: facts, situation, restrictions: restraint, .. } = finding;
     let (since, due_at) = (facts.counts.since, facts.counts.due_at);
     let behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
@@ -184,11 +200,11 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
         }
         (DeliverySituation::Cancelled(fault), _) => {
             let since = if facts.status == DeliveryState::CancelPostponed { details.now } else { since };
-            return vec![Why::Cancelled(since, fault.as_ref().and_then(error_of))];
+            return vec![Why::Cancelled(since, fault.as_ref().and_then(format_error))];
         }
         (DeliverySituation::Failed(fault), _) => {
             let holds_back = (details.behind > 0).then_some(Why::HoldsBack(details.behind));
-            return [Why::Failed(since, error_of(fault))].into_iter().chain(holds_back).collect();
+            return [Why::Failed(since, format_error(fault))].into_iter().chain(holds_back).collect();
         }
         // The lease stays after a failed effect, and is the wait for the next attempt.
         (DeliverySituation::Retrying(fault), _) if !facts.is_due && fault.is_failed_effect() => {
@@ -198,10 +214,10 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
         (_, Some(head)) if !facts.is_head && details.before > 0 => return behind(head, details.before),
         _ => {}
     }
-    let mut reasons = Vec::from_iter(restraint_of(finding, details.now));
+    let mut reasons = Vec::from_iter(restraint_reason(finding, details.now));
     reasons.extend(facts.is_claimed.then_some(Why::LeaseEnded(due_at)));
     if !facts.is_due {
-        let backoff = error_of(&facts.fault).map(|error| Why::Backoff(due_at, details.attempt.max(1), error));
+        let backoff = format_error(&facts.fault).map(|error| Why::Backoff(due_at, details.attempt.max(1), error));
         reasons.push(details.key_rests_until.map(Why::KeyRests).or(backoff).unwrap_or(Why::Delayed(due_at)));
     } else if reasons.is_empty() {
         if let Some(earlier) = details.earlier_mail.filter(|_| !has_expired) {
@@ -216,20 +232,23 @@ fn reasons(finding: &Finding, details: &Details, has_expired: bool) -> Vec<Why> 
     reasons
 }
 
-fn restraint_of(Finding { group: facts, restrictions: restraint, .. }: &Finding, now: DateTime<Utc>) -> Option<Why> {
+fn restraint_reason(
+    Finding { group: facts, restrictions: restraint, .. }: &Finding,
+    now: DateTime<Utc>,
+) -> Option<Why> {
     let (by, turn_at) = (restraint.held_by.clone().unwrap_or_default(), restraint.turn_at.unwrap_or(now));
     Some(match (restraint.held_since, restraint.hold_kind) {
         (Some(since), Some(HoldKind::Automatic)) => Why::ReceiverDead(since, restraint.is_probed.then_some(turn_at)),
         (Some(since), Some(HoldKind::Customer)) => Why::Held(since, format!("its customer ({by})")),
         (Some(since), _) => Why::Held(since, by),
         _ if restraint.was_asked_to_wait => Why::AskedToWait(turn_at),
-        _ if restraint.is_paused && facts.is_due => Why::Backoff(turn_at, 0, RECEIVER_FAILING.to_owned()),
+        _ if restraint.is_paused && facts.is_due => Why::Backoff(turn_at, 0, RECEIVER_FAILING_ERROR.to_owned()),
         _ => return None,
     })
 }
 
 /// A channel's own kind of error comes with the meaning that the channel has declared, and `tls` as its cause.
-fn error_of(AttemptError { error, cause, meaning }: &AttemptError) -> Option<String> {
+fn format_error(AttemptError { error, cause, meaning }: &AttemptError) -> Option<String> {
     let declared = meaning.as_ref().map(|meaning| format!("{meaning} ({error})"));
     declared.or(cause.clone().filter(|_| error == "tls")).or((!error.is_empty()).then(|| error.clone()))
 }

@@ -64,7 +64,10 @@ impl Period {
 }
 
 impl Filter {
-    pub(in crate::queue) async fn channels(&self, connection: &mut PgConnection) -> Result<Vec<String>, sqlx::Error> {
+    pub(in crate::queue) async fn matching_channels(
+        &self,
+        connection: &mut PgConnection,
+    ) -> Result<Vec<String>, sqlx::Error> {
         match &self.channel {
             Some(channel) => Ok(vec![channel.to_string()]),
             None => channels_with_rows(connection).await,
@@ -72,12 +75,12 @@ impl Filter {
     }
 
     /// The statuses of `all` that match.
-    pub(in crate::queue) fn statuses(&self, all: &[Status]) -> Vec<Status> {
+    pub(in crate::queue) fn matching_statuses(&self, all: &[Status]) -> Vec<Status> {
         all.iter().copied().filter(|status| self.status.is_none_or(|wanted| wanted == *status)).collect()
     }
 
     /// Whether it has conditions besides channel and status.
-    pub(in crate::queue) fn is_narrow(&self) -> bool {
+    pub(in crate::queue) fn has_extra_conditions(&self) -> bool {
         let Self { channel: _, status: _, owner, subject, ordering_key, error, older_than } = self;
         let texts = [owner, subject, ordering_key];
         texts.iter().any(|text| text.is_some()) || error.is_some() || older_than.is_some()

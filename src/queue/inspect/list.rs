@@ -11,7 +11,7 @@ use crate::queue::inspect::search::{DeliverySearch, SearchPage, first_id_at};
 use crate::queue::sql::is_paced;
 
 /// Statements that read the latest deliveries of each channel and status stop after this many.
-pub(in crate::queue) const LOOKED_AT: i64 = 20_000;
+pub(in crate::queue) const SCAN_LIMIT: i64 = 20_000;
 
 /// The parameters of [`list`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct DeliveryRow {
     pub destination: String,
     /// False while it waits behind the first delivery of its key, or in the lane of its owner.
     pub claimable: bool,
-    /// It waits in the lane of its owner. The owner is held, was asked to wait, or has as many attempts under way as it
+    /// It waits in the lane of its owner. The owner is held, was asked to wait, or has as many attempts in flight as it
     /// may.
     pub in_lane: bool,
     /// The earliest start of the next attempt; `None` unless it is pending, claimable and not being attempted.
@@ -80,7 +80,7 @@ impl DeliveryRow {
 }
 
 /// Whether a delivery `d` waits for its owner's lane.
-macro_rules! in_lane {
+macro_rules! waits_in_lane {
     () => {
         concat! {
             "(d.status = 'pending' and d.claim_token is null
@@ -91,12 +91,12 @@ macro_rules! in_lane {
 }
 
 /// The columns of a [`DeliveryRow`], from a delivery `d`.
-macro_rules! columns {
+macro_rules! delivery_row_columns {
     () => {
         concat! {
             "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
-             (d.claimable and not ", in_lane!(), ") or d.claim_token is not null as claimable,
-             ", in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key,
+             (d.claimable and not ", waits_in_lane!(), ") or d.claim_token is not null as claimable,
+             ", waits_in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key,
              -- Earlier releases stored numbers and depths that serde_json cannot read. One such row must not break a list.
              case when d.metadata @? 'strict $.** ? (@.type() == \"number\" && @.abs() > 1.7976931348623157e308)'
                     or d.metadata @? 'strict $.**{127} ? (@.type() == \"object\" || @.type() == \"array\")'
@@ -131,7 +131,7 @@ pub struct Cursor {
 impl Cursor {
     /// The period and the id that a cursor stands for. Callers also make cursors of a time alone: with the highest id
     /// from [`Found::back_to`], and with the lowest id for the end of a period.
-    pub(super) fn place(cursor: Option<Self>) -> (Period, Option<Uuid>) {
+    pub(super) fn search_bounds(cursor: Option<Self>) -> (Period, Option<Uuid>) {
         match cursor {
             Some(Self { status_since, id }) if id.is_max() => (Period::default(), Some(first_id_at(status_since))),
             Some(Self { status_since, id }) if id.is_nil() => (Period { since: None, until: Some(status_since) }, None),
@@ -150,7 +150,7 @@ pub struct Found {
 }
 
 impl Found {
-    fn of(page: SearchPage) -> Self {
+    fn from_page(page: SearchPage) -> Self {
         Self { rows: page.rows, back_to: page.back_to }
     }
 }
@@ -174,7 +174,7 @@ pub async fn search_in(
     period: Period,
     limit: u32,
 ) -> Result<Found, sqlx::Error> {
-    DeliverySearch::new(filter.clone(), period).first(connection, limit).await.map(Found::of)
+    DeliverySearch::new(filter.clone(), period).first(connection, limit).await.map(Found::from_page)
 }
 
 /// Lists the deliveries behind a row that match `filter`, the newest first. No change of status makes the pages skip or
@@ -188,12 +188,12 @@ pub async fn page(
     after: Option<Cursor>,
     limit: u32,
 ) -> Result<Found, sqlx::Error> {
-    let (period, after) = Cursor::place(after);
-    DeliverySearch::new(filter.clone(), period).page(connection, after, limit).await.map(Found::of)
+    let (period, after) = Cursor::search_bounds(after);
+    DeliverySearch::new(filter.clone(), period).page(connection, after, limit).await.map(Found::from_page)
 }
 
-/// The latest change of status beyond the latest [`LOOKED_AT`] deliveries of a channel and status, if there is one.
-pub(in crate::queue) async fn end_of_look(
+/// The latest change of status beyond the latest [`SCAN_LIMIT`] deliveries of a channel and status, if there is one.
+pub(in crate::queue) async fn read_scan_cutoff(
     connection: &mut PgConnection,
     channels: &[String],
     statuses: &[Status],
@@ -213,7 +213,7 @@ pub(in crate::queue) async fn end_of_look(
     )
     .bind(channels)
     .bind(statuses)
-    .bind(LOOKED_AT)
+    .bind(SCAN_LIMIT)
     .fetch_one(connection)
     .await
 }
@@ -223,14 +223,18 @@ pub(in crate::queue) async fn end_of_look(
 /// # Errors
 /// The database failed.
 pub async fn get(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<DeliveryRow>, sqlx::Error> {
-    sqlx::query_as(concat!("select ", columns!(), " from postrider.deliveries d where d.id = $1"))
+    sqlx::query_as(concat!("select ", delivery_row_columns!(), " from postrider.deliveries d where d.id = $1"))
         .bind(id.as_uuid())
         .fetch_optional(connection)
         .await
 }
 
 /// Reads those of `ids` that exist, in any order.
-pub(crate) async fn get_all(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
-    let read = sqlx::query_as(concat!("select ", columns!(), " from postrider.deliveries d where d.id = any ($1)"));
+pub(crate) async fn get_by_ids(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
+    let read = sqlx::query_as(concat!(
+        "select ",
+        delivery_row_columns!(),
+        " from postrider.deliveries d where d.id = any ($1)"
+    ));
     read.bind(ids).persistent(false).fetch_all(connection).await
 }

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 
 use crate::queue::inspect::filter::Filter;
 use crate::queue::inspect::list::{Cursor, DeliveryRow};
-use crate::queue::inspect::search::{DeliverySearch, Term};
+use crate::queue::inspect::search::{DeliverySearch, SearchTerm};
 
 /// The deliveries of some owners, the newest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,8 +39,8 @@ impl Log {
         limit: u32,
     ) -> Result<(Vec<DeliveryRow>, Option<Cursor>), sqlx::Error> {
         let filter = Filter { channel: Some(self.channel.clone()), status: self.status, ..Filter::default() };
-        let (period, after) = Cursor::place(after);
-        let search = DeliverySearch::new(filter, period).and(Term::owners(self.owners.clone()));
+        let (period, after) = Cursor::search_bounds(after);
+        let search = DeliverySearch::new(filter, period).with_term(SearchTerm::from_owners(self.owners.clone()));
         let page = search.page(connection, after, limit).await?;
         let status_since = page.back_to.or(page.rows.last().map(|row| row.status_since)).unwrap_or_default();
         Ok((page.rows, page.next.map(|id| Cursor { status_since, id })))

@@ -6,7 +6,7 @@ pub use crate::model::diagnosis::error_in_words;
 use crate::queue::DeliveryRow;
 
 /// An instant as people compare it with their logs.
-pub(crate) fn at(time: DateTime<Utc>) -> String {
+pub(crate) fn format_timestamp(time: DateTime<Utc>) -> String {
     time.format("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
@@ -18,25 +18,25 @@ pub fn when(row: &DeliveryRow, now: DateTime<Utc>) -> String {
     }
     // The row does not say whether a hold, a lane or its ordering key keeps it back.
     if row.status != "pending" || !row.claimable {
-        return format!("for {}", length(now - row.status_since));
+        return format!("for {}", format_duration(now - row.status_since));
     }
     match (row.leased_until, row.due_at) {
-        (Some(until), _) if until > now => format!("being sent, {} left", length(until - now)),
-        (Some(until), _) => format!("lease expired {} ago", length(now - until)),
+        (Some(until), _) if until > now => format!("being sent, {} left", format_duration(until - now)),
+        (Some(until), _) => format!("lease expired {} ago", format_duration(now - until)),
         (None, Some(due)) if (due - now).num_seconds() == 0 => "due now".to_owned(),
-        (None, Some(due)) if due > now => format!("due in {}", length(due - now)),
-        (None, Some(due)) => format!("due {} ago", length(now - due)),
-        (None, None) => format!("for {}", length(now - row.status_since)),
+        (None, Some(due)) if due > now => format!("due in {}", format_duration(due - now)),
+        (None, Some(due)) => format!("due {} ago", format_duration(now - due)),
+        (None, None) => format!("for {}", format_duration(now - row.status_since)),
     }
 }
 
 /// `3m ago` or `in 3m`.
 pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
-    if at > now { format!("in {}", length(at - now)) } else { format!("{} ago", length(now - at)) }
+    if at > now { format!("in {}", format_duration(at - now)) } else { format!("{} ago", format_duration(now - at)) }
 }
 
 /// Writes a length of time in its largest suitable unit. A negative length, from a clock that was set back, is zero.
-pub(crate) fn length(delta: TimeDelta) -> String {
+pub(crate) fn format_duration(delta: TimeDelta) -> String {
     let seconds = delta.num_seconds().max(0);
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -51,16 +51,16 @@ pub(crate) fn length(delta: TimeDelta) -> String {
 mod tests {
     use super::*;
 
-    fn at(seconds: i64) -> DateTime<Utc> {
+    fn timestamp(seconds: i64) -> DateTime<Utc> {
         DateTime::from_timestamp(1_800_000_000 + seconds, 0).unwrap()
     }
 
-    fn pending() -> DeliveryRow {
+    fn pending_row() -> DeliveryRow {
         DeliveryRow {
             id: uuid::Uuid::nil(),
             channel: "channel".to_owned(),
             status: "pending".to_owned(),
-            status_since: at(0),
+            status_since: timestamp(0),
             owner: "owner".to_owned(),
             subject: None,
             ordering_key: None,
@@ -72,31 +72,37 @@ mod tests {
             leased_until: None,
             attempts: 0,
             last_error: None,
-            created_at: at(0),
+            created_at: timestamp(0),
             dedup_key: None,
             metadata: None,
         }
     }
 
     #[test]
-    fn each_situation_has_its_words() {
-        let now = at(100);
-        assert_eq!(when(&DeliveryRow { due_at: Some(at(112)), ..pending() }, now), "due in 12s");
-        assert_eq!(when(&DeliveryRow { due_at: Some(at(97)), ..pending() }, now), "due 3s ago");
-        assert_eq!(when(&DeliveryRow { leased_until: Some(at(143)), ..pending() }, now), "being sent, 43s left");
-        assert_eq!(when(&DeliveryRow { leased_until: Some(at(90)), ..pending() }, now), "lease expired 10s ago");
-        assert_eq!(when(&DeliveryRow { claimable: false, ..pending() }, now), "for 100s");
-        let in_lane = DeliveryRow { claimable: false, in_lane: true, ..pending() };
+    fn when_describes_each_delivery_state() {
+        let now = timestamp(100);
+        assert_eq!(when(&DeliveryRow { due_at: Some(timestamp(112)), ..pending_row() }, now), "due in 12s");
+        assert_eq!(when(&DeliveryRow { due_at: Some(timestamp(97)), ..pending_row() }, now), "due 3s ago");
+        assert_eq!(
+            when(&DeliveryRow { leased_until: Some(timestamp(143)), ..pending_row() }, now),
+            "being sent, 43s left"
+        );
+        assert_eq!(
+            when(&DeliveryRow { leased_until: Some(timestamp(90)), ..pending_row() }, now),
+            "lease expired 10s ago"
+        );
+        assert_eq!(when(&DeliveryRow { claimable: false, ..pending_row() }, now), "for 100s");
+        let in_lane = DeliveryRow { claimable: false, in_lane: true, ..pending_row() };
         assert_eq!(when(&in_lane, now), "for 100s");
-        assert_eq!(when(&DeliveryRow { status: "failed".to_owned(), ..pending() }, at(190)), "for 3m");
+        assert_eq!(when(&DeliveryRow { status: "failed".to_owned(), ..pending_row() }, timestamp(190)), "for 3m");
     }
 
     #[test]
-    fn lengths_are_short() {
+    fn durations_use_the_largest_suitable_unit() {
         let lengths =
             [(-5, "0s"), (0, "0s"), (119, "119s"), (120, "2m"), (7_199, "119m"), (7_200, "2h"), (172_800, "2d")];
-        for (seconds, words) in lengths {
-            assert_eq!(length(TimeDelta::seconds(seconds)), words);
+        for (seconds, expected) in lengths {
+            assert_eq!(format_duration(TimeDelta::seconds(seconds)), expected);
         }
     }
 }

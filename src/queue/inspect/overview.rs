@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use sqlx::{PgConnection, Row};
 
-use crate::queue::inspect::bounded_count::{COUNTED, Counted};
+use crate::queue::inspect::bounded_count::{Counted, MAX_COUNT};
 
 /// The state of a channel at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,11 +53,11 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
                         select from postrider.delivery_holds h where h.channel = $1 limit $2) c) as held",
         )
         .bind(channel)
-        .bind(COUNTED + 1)
+        .bind(MAX_COUNT + 1)
         .persistent(false)
         .fetch_one(&mut *connection)
         .await?;
-        let counted = |column: &str| row.try_get(column).map(Counted::of);
+        let counted = |column: &str| row.try_get(column).map(Counted::from_count);
         all.push(ChannelOverview {
             channel: channel.clone(),
             pending: counted("pending")?,

@@ -3,7 +3,7 @@
 use postrider_actors::{ChannelName, PendingCount};
 use sqlx::PgConnection;
 
-use crate::queue::rows::{channel_name, from_micros};
+use crate::queue::rows::{from_micros, parse_channel_name};
 
 pub(in crate::queue) async fn count_pending(
     connection: &mut PgConnection,
@@ -25,7 +25,7 @@ pub(in crate::queue) async fn count_pending(
     rows.into_iter()
         .map(|(channel, pending, oldest_micros)| {
             Ok(PendingCount {
-                channel: channel_name(&channel)?,
+                channel: parse_channel_name(&channel)?,
                 pending: u64::try_from(pending).unwrap_or(0),
                 oldest_age: from_micros(oldest_micros),
             })

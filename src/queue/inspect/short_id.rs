@@ -6,13 +6,13 @@ use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::queue::inspect::list::LOOKED_AT;
+use crate::queue::inspect::list::SCAN_LIMIT;
 
 /// The fewest digits that can name a delivery.
-const LEAST: usize = 6;
+const MIN_DIGITS: usize = 6;
 /// The digits that lists show of the beginning and of the end.
-const FIRST: usize = 8;
-const LAST: usize = 12;
+const PREFIX_DIGITS: usize = 8;
+const SUFFIX_DIGITS: usize = 12;
 
 /// The id of a delivery, or its last digits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl ShortId {
     /// An id as lists show it. The first digits are its time, so [`find_by_ending`] finds it at any age.
     pub fn shown(id: Uuid) -> String {
         let id = id.to_string();
-        format!("{}…{}", &id[..FIRST], &id[id.len() - LAST..])
+        format!("{}…{}", &id[..PREFIX_DIGITS], &id[id.len() - SUFFIX_DIGITS..])
     }
 }
 
@@ -39,10 +39,12 @@ impl FromStr for ShortId {
             return Ok(Self::Whole(id));
         }
         let short = text.replace("...", "…").trim_start_matches(['…', '-']).to_lowercase();
-        let (first, ending) = parts(&short);
+        let (first, ending) = split_at_ellipsis(&short);
         let is_ending =
-            (LEAST..36).contains(&ending.len()) && ending.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
-        if is_ending && first.is_none_or(|first| first.len() == FIRST && first.bytes().all(|b| b.is_ascii_hexdigit())) {
+            (MIN_DIGITS..36).contains(&ending.len()) && ending.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
+        if is_ending
+            && first.is_none_or(|first| first.len() == PREFIX_DIGITS && first.bytes().all(|b| b.is_ascii_hexdigit()))
+        {
             Ok(Self::Ending(short))
         } else {
             Err(
@@ -52,7 +54,7 @@ impl FromStr for ShortId {
     }
 }
 
-fn parts(short: &str) -> (Option<&str>, &str) {
+fn split_at_ellipsis(short: &str) -> (Option<&str>, &str) {
     short.split_once('…').map_or((None, short), |(first, ending)| (Some(first), ending))
 }
 
@@ -62,7 +64,7 @@ fn parts(short: &str) -> (Option<&str>, &str) {
 /// # Errors
 /// The database failed.
 pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Result<Vec<DeliveryId>, sqlx::Error> {
-    let (first, ending) = parts(ending);
+    let (first, ending) = split_at_ellipsis(ending);
     let search = if let Some(first) = first {
         sqlx::query_scalar(
             "select d.id
@@ -89,7 +91,7 @@ pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Resu
               limit 2",
         )
         .bind(ending)
-        .bind(LOOKED_AT)
+        .bind(SCAN_LIMIT)
     };
     let found: Vec<Uuid> = search.persistent(false).fetch_all(connection).await?;
     Ok(found.into_iter().map(DeliveryId::from_uuid).collect())

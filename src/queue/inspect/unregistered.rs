@@ -12,10 +12,10 @@ use crate::queue::inspect::pending::count_pending;
 
 /// The pending deliveries of these channels at the last count. Nothing here claims, fails or deletes them.
 #[derive(Debug, Default)]
-pub(in crate::queue) struct Unregistered(Mutex<Vec<PendingCount>>);
+pub(in crate::queue) struct UnregisteredChannels(Mutex<Vec<PendingCount>>);
 
-impl Unregistered {
-    pub(in crate::queue) async fn look(
+impl UnregisteredChannels {
+    pub(in crate::queue) async fn refresh(
         &self,
         connection: &mut PgConnection,
         registered: &[ChannelName],
@@ -36,7 +36,7 @@ impl Unregistered {
         Ok(())
     }
 
-    pub(in crate::queue) fn last(&self) -> Vec<PendingCount> {
+    pub(in crate::queue) fn last_counts(&self) -> Vec<PendingCount> {
         self.0.locked().clone()
     }
 }

@@ -3,15 +3,15 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::DeliveryId;
 
-use super::messages::{ago, at, error_in_words};
+use super::messages::{ago, error_in_words, format_timestamp};
 use crate::model::diagnosis::{DelayCause, DeliverySituation, Diagnosis, Remedy, to_sentence};
 use crate::model::hold::HoldKind;
 
 /// The most deliveries of a key or an owner that are counted.
-pub(super) const LOOKED_AT: i64 = 1_000;
+pub(super) const MAX_COUNTED_DELIVERIES: i64 = 1_000;
 
 /// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
-pub(super) const RECEIVER_FAILING: &str = "receiver_failing";
+pub(super) const RECEIVER_FAILING_ERROR: &str = "receiver_failing";
 
 /// One reason. Several may hold at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Why {
     Failed(DateTime<Utc>, Option<String>),
     /// This many others of its key wait for it. Up to 1,000 are counted.
     HoldsBack(i64),
-    /// An attempt is under way, and its lease ends at this time.
+    /// An attempt is in flight, and its lease ends at this time.
     UnderWay(DateTime<Utc>),
     /// The lease ended at this time with no outcome recorded: the process died or lost the database. The delivery is
     /// sent again.
@@ -41,7 +41,7 @@ pub enum Why {
     ReceiverDead(DateTime<Utc>, Option<DateTime<Utc>>),
     /// The receiver asked for a wait until this time.
     AskedToWait(DateTime<Utc>),
-    /// It waits for its owner's turn. This many attempts of the owner are under way.
+    /// It waits for its owner's turn. This many attempts of the owner are in flight.
     OwnersTurn(i64),
     /// Another delivery of its key was cancelled during an attempt. The key waits until this time, when the attempt's
     /// lease ends.
@@ -65,10 +65,10 @@ impl Why {
     /// The reason as a sentence, with times also relative to `now`. The only text in it that comes from the host is an
     /// operator's name.
     pub fn sentence(&self, now: DateTime<Utc>) -> String {
-        Vec::from_iter(self.reason().into_iter().chain(self.detail(now))).join(" ")
+        Vec::from_iter(self.reason_sentence().into_iter().chain(self.detail_sentence(now))).join(" ")
     }
 
-    fn reason(&self) -> Option<String> {
+    fn reason_sentence(&self) -> Option<String> {
         let held = |kind, by| DeliverySituation::Held { kind, by, is_whole_channel: false, last_error: None };
         let situation = match self {
             Self::Backoff(_, 0, _) => DeliverySituation::Late(DelayCause::ReceiverFailing(None)),
@@ -87,11 +87,11 @@ impl Why {
     }
 
     /// The times, counts and other deliveries that the reason adds to a diagnosis.
-    fn detail(&self, now: DateTime<Utc>) -> Option<String> {
-        let when = |time: &DateTime<Utc>| format!("{} ({})", ago(*time, now), at(*time));
+    fn detail_sentence(&self, now: DateTime<Utc>) -> Option<String> {
+        let when = |time: &DateTime<Utc>| format!("{} ({})", ago(*time, now), format_timestamp(*time));
         let counted = |count: &i64| match *count {
             1 => "1 delivery".to_owned(),
-            LOOKED_AT.. => "1,000 or more deliveries".to_owned(),
+            MAX_COUNTED_DELIVERIES.. => "1,000 or more deliveries".to_owned(),
             count => format!("{count} deliveries"),
         };
         Some(match self {
@@ -140,19 +140,19 @@ impl Why {
         })
     }
 
-    /// Like [`detail`](Self::detail), without promising an attempt that `diagnosis` rules out.
-    pub(super) fn detail_beside(&self, diagnosis: &Diagnosis, now: DateTime<Utc>) -> Option<String> {
+    /// Like [`detail_sentence`](Self::detail_sentence), without promising an attempt that `diagnosis` rules out.
+    pub(super) fn detail_for_diagnosis(&self, diagnosis: &Diagnosis, now: DateTime<Utc>) -> Option<String> {
         match (self, diagnosis.remedy) {
             (Self::Backoff(until, 1.., _), Some(Remedy::Release)) => Some(format!(
                 "After the release, it also waits for its backoff, which ends {} ({}).",
                 ago(*until, now),
-                at(*until)
+                format_timestamp(*until)
             )),
             (Self::Backoff(..), Some(Remedy::Resume)) => None,
             (Self::Failed(since, _), Some(Remedy::Cancel)) => {
-                Some(format!("Failed {} ({}).", ago(*since, now), at(*since)))
+                Some(format!("Failed {} ({}).", ago(*since, now), format_timestamp(*since)))
             }
-            _ => self.detail(now),
+            _ => self.detail_sentence(now),
         }
     }
 

@@ -7,9 +7,9 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::operate::retry::retry_listed;
+use crate::queue::operate::retry::retry_by_ids;
 use crate::queue::operate::single::Operator;
-use crate::queue::ordering::cancel::{Ages, Cancelled, unblock_behind};
+use crate::queue::ordering::cancel::{CancelledDelivery, SuccessorAges, unblock_after_cancel};
 
 /// The result for one batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -17,7 +17,7 @@ pub struct Operated {
     /// The deliveries that were changed. The others have changed since they were selected, or another session has
     /// locked them.
     pub done: Vec<DeliveryId>,
-    /// How many had an attempt under way, which may still reach the receiver.
+    /// How many had an attempt in flight, which may still reach the receiver.
     pub under_way: usize,
 }
 
@@ -34,8 +34,8 @@ pub async fn retry_all(
     by: &Operator,
 ) -> Result<Operated, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let retried = retry_listed(&mut transaction, &uuids(ids), Some(selected_at), by).await?;
-    note(&mut transaction, "deliveries_retried", &retried, 0, by).await?;
+    let retried = retry_by_ids(&mut transaction, &to_uuids(ids), Some(selected_at), by).await?;
+    log_batch(&mut transaction, "deliveries_retried", &retried, 0, by).await?;
     transaction.commit().await?;
     Ok(Operated { done: retried.into_iter().map(DeliveryId::from_uuid).collect(), under_way: 0 })
 }
@@ -62,22 +62,22 @@ pub async fn cancel_all(
                      order by d.id
                        for no key update skip locked)) c",
     );
-    let cancel = cancel.bind(uuids(ids)).bind(selected_at).persistent(false);
-    let cancelled: Vec<Cancelled> = cancel.fetch_all(&mut *transaction).await?;
-    let under_way = cancelled.iter().filter(|one| one.leased_until.is_some()).count();
-    let mut done: Vec<Uuid> = cancelled.iter().map(|one| one.id).collect();
+    let cancel = cancel.bind(to_uuids(ids)).bind(selected_at).persistent(false);
+    let cancelled: Vec<CancelledDelivery> = cancel.fetch_all(&mut *transaction).await?;
+    let under_way = cancelled.iter().filter(|delivery| delivery.leased_until.is_some()).count();
+    let mut done: Vec<Uuid> = cancelled.iter().map(|delivery| delivery.id).collect();
     done.sort_unstable();
-    note(&mut transaction, "deliveries_cancelled", &done, under_way, by).await?;
-    unblock_behind(&mut transaction, &cancelled, Ages::Restart).await?;
+    log_batch(&mut transaction, "deliveries_cancelled", &done, under_way, by).await?;
+    unblock_after_cancel(&mut transaction, &cancelled, SuccessorAges::Restart).await?;
     transaction.commit().await?;
     Ok(Operated { done: done.into_iter().map(DeliveryId::from_uuid).collect(), under_way })
 }
 
-fn uuids(ids: &[DeliveryId]) -> Vec<Uuid> {
+fn to_uuids(ids: &[DeliveryId]) -> Vec<Uuid> {
     ids.iter().map(|id| id.as_uuid()).collect()
 }
 
-async fn note(
+async fn log_batch(
     transaction: &mut PgConnection,
     kind: &str,
     ids: &[Uuid],
@@ -87,6 +87,6 @@ async fn note(
     if ids.is_empty() {
         return Ok(());
     }
-    let what = json!({ "deliveries": ids, "count": ids.len(), "under_way": under_way });
-    by.note_batch(transaction, kind, ids, what).await
+    let payload = json!({ "deliveries": ids, "count": ids.len(), "under_way": under_way });
+    by.log_batch(transaction, kind, ids, payload).await
 }

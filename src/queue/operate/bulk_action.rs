@@ -33,7 +33,7 @@ impl std::str::FromStr for BulkAction {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        [Self::Retry, Self::Cancel].into_iter().find(|act| act.word() == text).ok_or(())
+        [Self::Retry, Self::Cancel].into_iter().find(|action| action.word() == text).ok_or(())
     }
 }
 

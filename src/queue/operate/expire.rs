@@ -4,7 +4,7 @@ use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-/// Fails deliveries without sending them, each with its own reason; returns those that it ended. An attempt under way
+/// Fails deliveries without sending them, each with its own reason; returns those that it ended. An attempt in flight
 /// may still reach the receiver, but its outcome is discarded.
 ///
 /// Of an ordering key, only the first delivery can end this way, and only while it is not being attempted. Like any

@@ -11,16 +11,16 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use crate::model::outage::MIN_WAIT_TO_BRING_FORWARD;
-use crate::queue::operate::act::Act;
-use crate::queue::operate::redirect::follow_receivers;
-use crate::queue::operate::single::{OperateError, Operator, lock, note};
-use crate::queue::owners::probes::put_first;
+use crate::queue::operate::action_log::BatchedAction;
+use crate::queue::operate::redirect::refresh_destinations;
+use crate::queue::operate::single::{OperateError, Operator, lock_delivery, log_delivery_action};
+use crate::queue::owners::probes::make_next_probe;
 use crate::queue::rows::interval;
-use crate::queue::scheduler::{EndedOutages, Recovered};
+use crate::queue::scheduler::{EndedOutages, OutageScope};
 use crate::queue::sql::{is_ready, key_times};
 
 /// The most deliveries that one call makes due.
-const ROWS: i64 = 1000;
+const BATCH_SIZE: i64 = 1000;
 
 /// Like [`make_all_due`], for up to 1,000 deliveries, whether they were delayed or wait for a retry.
 ///
@@ -34,7 +34,7 @@ pub async fn make_due(
     owner: Option<&str>,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    make_batch_due(connection, channel, owner, Waiting::All, Url::Current, by).await
+    make_batch_due(connection, channel, owner, Waiting::All, DestinationChoice::Current, by).await
 }
 
 /// Makes one pending delivery due now, as [`make_all_due`] does for many. Returns false if neither it nor its owner
@@ -44,11 +44,11 @@ pub async fn make_due(
 /// There is no such delivery, it is not pending, or the database failed.
 pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<bool, OperateError> {
     let mut transaction = Connection::begin(connection).await?;
-    let (status, ordered) = lock(&mut transaction, id).await?;
+    let (status, ordered) = lock_delivery(&mut transaction, id).await?;
     if status != Status::Pending {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "sent now" });
     }
-    follow_receivers(&mut transaction, &[id.as_uuid()], by).await?;
+    refresh_destinations(&mut transaction, &[id.as_uuid()], by).await?;
     // A customer can ask for this too, so the lane keeps its failures: a receiver that fails every attempt gets only this delivery.
     let end_owners_wait = sqlx::query(
         "update postrider.delivery_lanes l
@@ -80,22 +80,22 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
       returning d.id"
     });
     changed += end_own_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
-    changed += u64::from(put_first(&mut transaction, id).await?);
+    changed += u64::from(make_next_probe(&mut transaction, id).await?);
     if changed > 0 {
-        note(&mut transaction, "delivery_made_due", id, by).await?;
+        log_delivery_action(&mut transaction, "delivery_made_due", id, by).await?;
     }
     transaction.commit().await?;
     Ok(changed > 0)
 }
 
-/// Makes up to `most` deliveries of an owner due whose last attempt ended with one of `reasons`. No operator does this, so
+/// Makes up to `limit` deliveries of an owner due whose last attempt ended with one of `reasons`. No operator does this, so
 /// it records no event.
 pub(crate) async fn make_deferred_due(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
     reasons: &[Reason],
-    most: i64,
+    limit: i64,
 ) -> Result<(), sqlx::Error> {
     let reasons: Vec<String> = reasons.iter().map(Reason::to_string).collect();
     let deferred = sqlx::query(concat! {
@@ -116,18 +116,18 @@ pub(crate) async fn make_deferred_due(
           where d.id = l.id
       returning d.id"
     });
-    deferred.bind(channel.as_str()).bind(owner).bind(reasons).bind(most).execute(connection).await.map(drop)
+    deferred.bind(channel.as_str()).bind(owner).bind(reasons).bind(limit).execute(connection).await.map(drop)
 }
 
 /// Makes up to 1,000 retries of [outages that have ended](crate::model::outage) due. Returns the outages that may have more.
 /// Unlike an operator's call, this keeps each Retry-After, lane and URL, and records no event.
-pub(in crate::queue) async fn bring_forward(
+pub(in crate::queue) async fn bring_retries_forward(
     connection: &mut PgConnection,
     channel: &ChannelName,
     outages: &EndedOutages,
 ) -> Result<EndedOutages, sqlx::Error> {
     // The search comes first and locks nothing, because it may read many rows, and a login may need one.
-    let ids = retries_of(connection, channel, outages).await?;
+    let ids = find_outage_retries(connection, channel, outages).await?;
     if ids.is_empty() {
         return Ok(EndedOutages::new());
     }
@@ -149,16 +149,16 @@ pub(in crate::queue) async fn bring_forward(
     });
     let moved = statement.bind(&ids).execute(connection).await?.rows_affected();
     // If none has moved, another session has locked them, and the search would find the same again.
-    let may_have_more = ids.len() as i64 == ROWS && moved > 0;
+    let may_have_more = ids.len() as i64 == BATCH_SIZE && moved > 0;
     Ok(if may_have_more { outages.clone() } else { EndedOutages::new() })
 }
 
-async fn retries_of(
+async fn find_outage_retries(
     connection: &mut PgConnection,
     channel: &ChannelName,
     outages: &EndedOutages,
 ) -> Result<Vec<Uuid>, sqlx::Error> {
-    let search = if let Some(since) = outages.get(&Recovered::Provider) {
+    let search = if let Some(since) = outages.get(&OutageScope::Provider) {
         // The condition on the error allows the index deliveries_in_trouble, which leaves out delayed mail.
         let of_channel = sqlx::query_scalar(
             "select d.id
@@ -168,7 +168,7 @@ async fn retries_of(
                 and d.earliest_retry_at >= $4 and d.earliest_retry_at < d.due_at and not d.was_brought_forward
               limit $3",
         );
-        of_channel.bind(channel.as_str()).bind(interval(MIN_WAIT_TO_BRING_FORWARD)).bind(ROWS).bind(since)
+        of_channel.bind(channel.as_str()).bind(interval(MIN_WAIT_TO_BRING_FORWARD)).bind(BATCH_SIZE).bind(since)
     } else {
         let of_owners = sqlx::query_scalar(concat!(
             "select retry.id
@@ -184,9 +184,14 @@ async fn retries_of(
                      limit $3) retry
               limit $3"
         ));
-        let owners = Vec::from_iter(outages.keys().map(Recovered::owner));
+        let owners = Vec::from_iter(outages.keys().map(OutageScope::owner));
         let times = Vec::from_iter(outages.values().copied());
-        of_owners.bind(channel.as_str()).bind(interval(MIN_WAIT_TO_BRING_FORWARD)).bind(ROWS).bind(owners).bind(times)
+        of_owners
+            .bind(channel.as_str())
+            .bind(interval(MIN_WAIT_TO_BRING_FORWARD))
+            .bind(BATCH_SIZE)
+            .bind(owners)
+            .bind(times)
     };
     search.fetch_all(connection).await
 }
@@ -201,7 +206,7 @@ pub enum Waiting {
 }
 
 /// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many there
-/// were. It also ends the wait for a Retry-After, and a pause after failures. Attempts under way continue, and deliveries behind
+/// were. It also ends the wait for a Retry-After, and a pause after failures. Attempts in flight continue, and deliveries behind
 /// others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another
 /// session has locked.
 /// They go to the current URL of a registered receiver. Records `deliveries_made_due` events with the operator's name.
@@ -215,7 +220,7 @@ pub async fn make_all_due(
     waiting: Waiting,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    make_batches_due(connection, channel, owner, waiting, Url::Current, by).await
+    make_batches_due(connection, channel, owner, waiting, DestinationChoice::Current, by).await
 }
 
 /// Makes an owner's retries due after a redirect. The receiver's row may still have the old URL, so they keep theirs.
@@ -225,15 +230,15 @@ pub(crate) async fn make_redirected_due(
     owner: &str,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    make_batches_due(connection, channel, Some(owner), Waiting::Retries(None), Url::Own, by).await
+    make_batches_due(connection, channel, Some(owner), Waiting::Retries(None), DestinationChoice::Unchanged, by).await
 }
 
 /// The destination of the deliveries that are made due.
 #[derive(Clone, Copy, PartialEq)]
-enum Url {
+enum DestinationChoice {
     /// That of their receiver.
     Current,
-    Own,
+    Unchanged,
 }
 
 async fn make_batches_due(
@@ -241,17 +246,19 @@ async fn make_batches_due(
     channel: &ChannelName,
     owner: Option<&str>,
     waiting: Waiting,
-    url: Url,
+    url: DestinationChoice,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
     let error = if let Waiting::Retries(error) = waiting { error } else { None };
-    let by = &by.doing(Act::new().with(json!({ "filter": { "error": error.map(|error| error.to_string()) } })));
+    let by = &by.with_action(
+        BatchedAction::new().with_fields(json!({ "filter": { "error": error.map(|error| error.to_string()) } })),
+    );
     let mut made_due = 0;
     loop {
         let batch = make_batch_due(&mut *connection, channel, owner, waiting, url, by).await?;
         made_due += batch;
         // Going on until nothing waits would never end if the receiver refuses them again at once.
-        if batch < ROWS.unsigned_abs() {
+        if batch < BATCH_SIZE.unsigned_abs() {
             return Ok(made_due);
         }
     }
@@ -262,7 +269,7 @@ async fn make_batch_due(
     channel: &ChannelName,
     owner: Option<&str>,
     waiting: Waiting,
-    url: Url,
+    url: DestinationChoice,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
     let (only_retries, error) = match waiting {
@@ -320,20 +327,20 @@ async fn make_batch_due(
     })
     .bind(channel.as_str())
     .bind(owner)
-    .bind(ROWS)
+    .bind(BATCH_SIZE)
     .bind(only_retries)
     .bind(&error)
     .persistent(false)
     .fetch_all(&mut *transaction)
     .await?;
-    if url == Url::Current {
-        follow_receivers(&mut transaction, &ids, by).await?;
+    if url == DestinationChoice::Current {
+        refresh_destinations(&mut transaction, &ids, by).await?;
     }
     let made_due = ids.len() as u64;
     if made_due + waits_ended > 0 {
-        let what = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
+        let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
         let named = if owner.is_some() { &[] } else { ids.as_slice() };
-        by.note_batch(&mut transaction, "deliveries_made_due", named, what).await?;
+        by.log_batch(&mut transaction, "deliveries_made_due", named, payload).await?;
     }
     transaction.commit().await?;
     Ok(made_due)

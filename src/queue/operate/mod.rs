@@ -1,6 +1,6 @@
 //! Operations of operators and hosts on recorded deliveries.
 
-pub(super) mod act;
+pub(super) mod action_log;
 pub(super) mod bulk;
 pub(super) mod bulk_action;
 pub(super) mod expire;

@@ -13,19 +13,19 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::queue::connection::session::now;
+use crate::queue::connection::session::database_now;
 use crate::queue::inspect::search::DeliverySearch;
-use crate::queue::operate::act::Act;
+use crate::queue::operate::action_log::BatchedAction;
 use crate::queue::operate::bulk::Operated;
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::single::Operator;
 
-/// The matches that the first statement reads. Each further one reads eight times as many, up to [`LONGEST_STEP`].
-const FIRST_STEP: u32 = 1_000;
+/// The matches that the first statement reads. Each further one reads eight times as many, up to [`MAX_STEP_ROWS`].
+const FIRST_STEP_ROWS: u32 = 1_000;
 /// One statement must stay far below the time limit of a page.
-const LONGEST_STEP: u32 = 64_000;
+const MAX_STEP_ROWS: u32 = 64_000;
 /// The deliveries that one [`Rule::check`] gets. Each may cost hundreds of reads.
-const CHECKED: usize = 500;
+const RULE_CHECK_BATCH_SIZE: usize = 500;
 
 /// A reason to leave deliveries out of a plan, or to warn of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl fmt::Display for Remark {
 pub struct PlanPart {
     /// Their channel.
     pub channel: String,
-    /// The status of these deliveries before the act.
+    /// The status of these deliveries before the action.
     pub status: Status,
     /// Never zero.
     pub count: usize,
@@ -75,11 +75,11 @@ impl fmt::Display for PlanPart {
     }
 }
 
-/// The deliveries that an act would change. Making a plan changes nothing.
+/// The deliveries that an action would change. Making a plan changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Plan {
-    /// The act.
+    /// The action.
     pub action: BulkAction,
     /// By channel and status, and then the longest in their status first.
     pub ids: Vec<DeliveryId>,
@@ -89,12 +89,12 @@ pub struct Plan {
     pub more: bool,
     /// The numbers of the planned deliveries, by channel and status.
     pub parts: Vec<PlanPart>,
-    /// The deliveries of the plan for which the act does harm or is final. One can count in several.
+    /// The deliveries of the plan for which the action does harm or is final. One can count in several.
     /// If the time was up, a warning counts only the deliveries that were checked by then.
     pub warnings: Vec<Remark>,
     /// The matches that are not in the plan. Each counts for the first reason that it has.
     pub left_out: Vec<Remark>,
-    act: Act,
+    log_entry: BatchedAction,
 }
 
 /// The changes that a plan has made so far.
@@ -105,7 +105,7 @@ pub struct PlanResult {
     pub seen: usize,
     /// The deliveries that were changed.
     pub done: usize,
-    /// The changed deliveries that had an attempt under way.
+    /// The changed deliveries that had an attempt in flight.
     pub under_way: usize,
 }
 
@@ -125,7 +125,7 @@ impl PlanResult {
         notes.into_iter().filter(|(count, _)| *count > 0).map(|(_, note)| note).collect()
     }
 
-    pub(super) fn after(self, batch: &[DeliveryId], operated: &Operated) -> Self {
+    pub(super) fn after_batch(self, batch: &[DeliveryId], operated: &Operated) -> Self {
         Self {
             seen: self.seen + batch.len(),
             done: self.done + operated.done.len(),
@@ -150,21 +150,24 @@ impl Plan {
     ) -> Result<PlanResult, sqlx::Error> {
         let rest = self.ids.get(so_far.seen..).unwrap_or_default();
         let batch = &rest[..rest.len().min(BulkAction::BATCH)];
-        Ok(so_far.after(batch, &self.action.perform(connection, batch, self.at, &by.doing(self.act())).await?))
+        Ok(so_far.after_batch(
+            batch,
+            &self.action.perform(connection, batch, self.at, &by.with_action(self.to_log_entry())).await?,
+        ))
     }
 
     /// Adds fields to the plan's entry in the history.
-    pub(crate) fn recording(self, fields: Value) -> Self {
-        Self { act: self.act.with(fields), ..self }
+    pub(crate) fn with_log_fields(self, fields: Value) -> Self {
+        Self { log_entry: self.log_entry.with_fields(fields), ..self }
     }
 
-    pub(super) fn act(&self) -> Act {
+    pub(super) fn to_log_entry(&self) -> BatchedAction {
         let left_out: Value = self.left_out.iter().map(|remark| (remark.rule.name, remark.count)).collect();
-        self.act.clone().with(json!({ "planned": self.ids.len(), "left_out": left_out }))
+        self.log_entry.clone().with_fields(json!({ "planned": self.ids.len(), "left_out": left_out }))
     }
 
     /// Adds a match and returns `true`, unless it is left out. The first bits of `marks` are those of `left_out`.
-    fn add(&mut self, channel: &str, status: Status, id: Uuid, marks: i32) -> bool {
+    fn add_match(&mut self, channel: &str, status: Status, id: Uuid, marks: i32) -> bool {
         if let Some(bit) = (0..self.left_out.len()).find(|bit| marks & (1 << bit) != 0) {
             self.left_out[bit].count += 1;
             return false;
@@ -183,16 +186,16 @@ impl Plan {
 }
 
 /// The instructions for making a plan. The queue knows nothing of payloads, so channels bring the rules.
-pub(crate) struct Planner {
+pub(crate) struct BulkPlanner {
     pub(crate) action: BulkAction,
     pub(crate) statuses: Vec<Status>,
-    pub(crate) leaves_out: Vec<Rule>,
-    pub(crate) warns_of: Vec<Rule>,
+    pub(crate) exclusion_rules: Vec<Rule>,
+    pub(crate) warning_rules: Vec<Rule>,
     /// After this time, the plan ends with the deliveries that it has.
-    pub(crate) within: Duration,
+    pub(crate) time_budget: Duration,
 }
 
-impl Planner {
+impl BulkPlanner {
     /// Reads the matches of `search` in short statements, so that a large plan holds no snapshot for long.
     pub(crate) async fn plan(
         &self,
@@ -204,43 +207,48 @@ impl Planner {
         let mut plan = Plan {
             action: self.action,
             ids: Vec::new(),
-            at: now(connection).await?,
+            at: database_now(connection).await?,
             more: false,
             parts: Vec::new(),
-            warnings: remarks(&self.warns_of),
-            left_out: remarks(&self.leaves_out),
-            act: Act::new(),
+            warnings: remarks(&self.warning_rules),
+            left_out: remarks(&self.exclusion_rules),
+            log_entry: BatchedAction::new(),
         };
-        let marks: String =
-            self.rules().map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition)).collect();
+        let marks: String = self
+            .rules_with_bits()
+            .map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition))
+            .collect();
         let marks = format!("0{marks}");
-        let statements = search.statements(connection).await?;
+        let query = search.build_query(connection).await?;
         let mut planned_marks = Vec::new();
-        for (channel, status) in statements.pairs(&self.statuses) {
-            let (mut after, mut step) = (None, FIRST_STEP);
+        for (channel, status) in query.channel_status_pairs(&self.statuses) {
+            let (mut after, mut step) = (None, FIRST_STEP_ROWS);
             while !plan.more {
                 let (ids, mut marked, last) =
-                    statements.marked(connection, (channel, status), (after, plan.at), &marks, step).await?;
+                    query.find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks, step).await?;
                 after = last.zip(ids.last().copied());
                 let mut checked = ids.len();
-                for rule in self.rules().take(self.leaves_out.len()) {
-                    checked = self.check(connection, rule, &ids[..checked], &mut marked, began).await?;
+                for rule in self.rules_with_bits().take(self.exclusion_rules.len()) {
+                    checked = self.confirm_rule_matches(connection, rule, &ids[..checked], &mut marked, began).await?;
                 }
                 for (id, marks) in ids[..checked].iter().zip(marked) {
-                    planned_marks.extend(plan.add(channel, status, *id, marks).then_some(marks));
+                    planned_marks.extend(plan.add_match(channel, status, *id, marks).then_some(marks));
                 }
                 plan.more |= checked < ids.len();
                 if ids.len() < step as usize {
                     break;
                 }
-                plan.more |= began.elapsed() >= self.within;
-                step = (step * 8).min(LONGEST_STEP);
+                plan.more |= began.elapsed() >= self.time_budget;
+                step = (step * 8).min(MAX_STEP_ROWS);
             }
         }
         // Warnings get only the time that is left, so that they never shorten a plan.
         let planned: Vec<Uuid> = plan.ids.iter().map(|id| id.as_uuid()).collect();
-        for (warning, (rule, bit)) in plan.warnings.iter_mut().zip(self.rules().skip(self.leaves_out.len())) {
-            let checked = self.check(connection, (rule, bit), &planned, &mut planned_marks, began).await?;
+        for (warning, (rule, bit)) in
+            plan.warnings.iter_mut().zip(self.rules_with_bits().skip(self.exclusion_rules.len()))
+        {
+            let checked =
+                self.confirm_rule_matches(connection, (rule, bit), &planned, &mut planned_marks, began).await?;
             warning.count = planned_marks[..checked].iter().filter(|marks| *marks & bit != 0).count();
         }
         plan.warnings.retain(|remark| remark.count > 0);
@@ -249,12 +257,12 @@ impl Planner {
     }
 
     /// Each rule with its bit in the marks.
-    fn rules(&self) -> impl Iterator<Item = (&Rule, i32)> {
-        self.leaves_out.iter().chain(&self.warns_of).enumerate().map(|(nth, rule)| (rule, 1 << nth))
+    fn rules_with_bits(&self) -> impl Iterator<Item = (&Rule, i32)> {
+        self.exclusion_rules.iter().chain(&self.warning_rules).enumerate().map(|(nth, rule)| (rule, 1 << nth))
     }
 
     /// Clears the marks that [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time was up.
-    async fn check(
+    async fn confirm_rule_matches(
         &self,
         connection: &mut PgConnection,
         (rule, bit): (&Rule, i32),
@@ -263,15 +271,15 @@ impl Planner {
         began: Instant,
     ) -> Result<usize, sqlx::Error> {
         let Some(statement) = rule.check else { return Ok(ids.len()) };
-        let places: Vec<usize> = (0..ids.len()).filter(|place| marks[*place] & bit != 0).collect();
-        for (nth, places) in places.chunks(CHECKED).enumerate() {
-            if nth > 0 && began.elapsed() >= self.within {
-                return Ok(places[0]);
+        let indexes: Vec<usize> = (0..ids.len()).filter(|index| marks[*index] & bit != 0).collect();
+        for (nth, indexes) in indexes.chunks(RULE_CHECK_BATCH_SIZE).enumerate() {
+            if nth > 0 && began.elapsed() >= self.time_budget {
+                return Ok(indexes[0]);
             }
-            let asked: Vec<Uuid> = places.iter().map(|place| ids[*place]).collect();
+            let asked: Vec<Uuid> = indexes.iter().map(|index| ids[*index]).collect();
             let confirmed = sqlx::query_scalar(statement).bind(asked).persistent(false);
             let confirmed: HashSet<Uuid> = confirmed.fetch_all(&mut *connection).await?.into_iter().collect();
-            places.iter().filter(|place| !confirmed.contains(&ids[**place])).for_each(|place| marks[*place] &= !bit);
+            indexes.iter().filter(|index| !confirmed.contains(&ids[**index])).for_each(|index| marks[*index] &= !bit);
         }
         Ok(ids.len())
     }

@@ -6,11 +6,11 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::bodies;
-use crate::queue::inspect::list::{LOOKED_AT, end_of_look};
-use crate::queue::upkeep::clean_up::forget_keys;
+use crate::queue::inspect::list::{SCAN_LIMIT, read_scan_cutoff};
+use crate::queue::upkeep::clean_up::delete_finished_keys;
 
 /// Deletes every unordered delivery of a channel for `owner`, whatever its status, in the caller's transaction; returns
-/// how many. An attempt under way may still reach its receiver, and its outcome is discarded as a lost lease. Ordered
+/// how many. An attempt in flight may still reach its receiver, and its outcome is discarded as a lost lease. Ordered
 /// deliveries stay, because others may wait behind them. Rows are locked in the order of their ids.
 ///
 /// # Errors
@@ -37,7 +37,7 @@ pub async fn delete_of_owner(
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
-    bodies::release(connection, &events).await?;
+    bodies::delete_unused_in_transaction(connection, &events).await?;
     Ok(events.len() as u64)
 }
 
@@ -92,7 +92,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
       returning d.event_id, d.ordering_key, d.ordinal",
     )
     .bind(kept.as_uuid())
-    .bind(LOOKED_AT)
+    .bind(SCAN_LIMIT)
     .bind(&channel)
     .bind(owner)
     .bind(subject)
@@ -101,8 +101,12 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     .await?;
     let ordered: Vec<(&str, i64)> =
         deleted.iter().filter_map(|(_, key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
-    forget_keys(&mut *connection, &channel, &ordered).await?;
-    bodies::release(&mut *connection, &deleted.iter().map(|(event, ..)| *event).collect::<Vec<_>>()).await?;
-    let back_to = end_of_look(connection, &[channel], &[Status::Succeeded]).await?;
+    delete_finished_keys(&mut *connection, &channel, &ordered).await?;
+    bodies::delete_unused_in_transaction(
+        &mut *connection,
+        &deleted.iter().map(|(event, ..)| *event).collect::<Vec<_>>(),
+    )
+    .await?;
+    let back_to = read_scan_cutoff(connection, &[channel], &[Status::Succeeded]).await?;
     Ok(Deleted { deleted: deleted.len() as u64, back_to })
 }

@@ -5,11 +5,11 @@ use serde_json::json;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::queue::inspect::bounded_count::COUNTED;
+use crate::queue::inspect::bounded_count::MAX_COUNT;
 use crate::queue::operate::single::Operator;
 
 /// Changes the destination of an owner's pending and failed deliveries, in the caller's transaction, and returns how many
-/// had another one. An attempt under way keeps its claim, so its key stays in order. A retry uses the new destination.
+/// had another one. An attempt in flight keeps its claim, so its key stays in order. A retry uses the new destination.
 pub(crate) async fn redirect(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -36,7 +36,7 @@ pub(crate) async fn redirect(
     .await?
     .rows_affected();
     if count > 0 {
-        note(connection, channel.as_str(), owner, count, by).await?;
+        log_redirect(connection, channel.as_str(), owner, count, by).await?;
     }
     Ok(count)
 }
@@ -44,7 +44,7 @@ pub(crate) async fn redirect(
 /// Gives pending deliveries the current destination of their receiver, because an operator sends them again. The later
 /// deliveries of their ordering keys go with them, or each would block the key in turn. `postrider.new_destination` decides
 /// which may follow. Skips deliveries that another session has locked.
-pub(crate) async fn follow_receivers(
+pub(crate) async fn refresh_destinations(
     transaction: &mut PgConnection,
     ids: &[Uuid],
     by: &Operator,
@@ -83,14 +83,14 @@ pub(crate) async fn follow_receivers(
     .fetch_all(&mut *transaction)
     .await?;
     for (channel, owner, count) in moved {
-        note(&mut *transaction, &channel, &owner, count.unsigned_abs(), by).await?;
+        log_redirect(&mut *transaction, &channel, &owner, count.unsigned_abs(), by).await?;
     }
     Ok(())
 }
 
 /// Counts an owner's pending and failed deliveries that have another destination than `current`. It looks at a bounded
 /// number of them.
-pub(crate) async fn count_elsewhere(
+pub(crate) async fn count_with_other_destination(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -105,17 +105,17 @@ pub(crate) async fn count_elsewhere(
                   limit $4) unfinished
           where unfinished.destination <> $3",
     );
-    let count = count.bind(channel.as_str()).bind(owner).bind(current).bind(COUNTED).persistent(false);
+    let count = count.bind(channel.as_str()).bind(owner).bind(current).bind(MAX_COUNT).persistent(false);
     count.fetch_one(connection).await.map(i64::unsigned_abs)
 }
 
-async fn note(
+async fn log_redirect(
     connection: &mut PgConnection,
     channel: &str,
     owner: &str,
     count: u64,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    let what = json!({ "channel": channel, "owner": owner, "count": count });
-    by.note_batch(connection, "deliveries_moved", &[], what).await
+    let payload = json!({ "channel": channel, "owner": owner, "count": count });
+    by.log_batch(connection, "deliveries_moved", &[], payload).await
 }

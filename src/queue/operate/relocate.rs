@@ -9,19 +9,19 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use crate::model::sqlstate::has_code;
-use crate::queue::operate::act::Act;
+use crate::queue::operate::action_log::BatchedAction;
 use crate::queue::operate::single::Operator;
-use crate::queue::ordering::abandon::within;
+use crate::queue::ordering::abandon::take_keys_within_row_limit;
 
 /// The most unordered deliveries, and the most ordering keys, that one step moves.
-const BATCH: i64 = 1000;
+const BATCH_SIZE: i64 = 1000;
 /// The most ordered deliveries that one step moves, unless a single key has more.
-const ROWS: i64 = 20_000;
+const MAX_ORDERED_PER_STEP: i64 = 20_000;
 /// Shorter than PostgreSQL's deadlock_timeout, so that a host that records to a key in both channels is never ended to
 /// resolve a deadlock.
-const LOCK_TIMEOUT: &str = "set local lock_timeout = '500ms'";
+const SET_LOCK_TIMEOUT_SQL: &str = "set local lock_timeout = '500ms'";
 /// The most tries of one step, if a host is in its way.
-const TRIES: u32 = 8;
+const MAX_TRIES: u32 = 8;
 
 /// The progress of a move. Pass it to the next step.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -40,7 +40,7 @@ pub struct Relocation {
     /// How many of `only` have had their step for unordered deliveries.
     seen: usize,
     /// Set by the first step that moves a delivery.
-    act: Option<Act>,
+    log_entry: Option<BatchedAction>,
 }
 
 impl Relocation {
@@ -52,7 +52,7 @@ impl Relocation {
         Self { only: Some(ids.into()), ..Self::default() }
     }
 
-    fn allows(&self, id: Uuid) -> bool {
+    fn can_move(&self, id: Uuid) -> bool {
         self.only.as_ref().is_none_or(|only| only.binary_search(&id).is_ok())
     }
 }
@@ -75,19 +75,19 @@ pub async fn relocate(
 ) -> Result<Relocation, sqlx::Error> {
     let mut tries = 1;
     loop {
-        match step(&mut *connection, channels, &so_far, by).await {
-            Err(error) if tries < TRIES && was_in_the_way(&error) => tries += 1,
+        match move_next_batch(&mut *connection, channels, &so_far, by).await {
+            Err(error) if tries < MAX_TRIES && is_lock_conflict(&error) => tries += 1,
             ended => return ended,
         }
     }
 }
 
 /// Whether a host that is creating a key was in the way (55P03, 40P01). Neither side has waited long for the other.
-fn was_in_the_way(error: &sqlx::Error) -> bool {
+fn is_lock_conflict(error: &sqlx::Error) -> bool {
     has_code(error, &["55P03", "40P01"])
 }
 
-async fn step(
+async fn move_next_batch(
     connection: &mut PgConnection,
     (from, to): (&ChannelName, &ChannelName),
     so_far: &Relocation,
@@ -98,22 +98,22 @@ async fn step(
     if from == to {
         now.done = true;
     } else if so_far.unordered_done {
-        sqlx::query(LOCK_TIMEOUT).execute(&mut *transaction).await?;
+        sqlx::query(SET_LOCK_TIMEOUT_SQL).execute(&mut *transaction).await?;
         move_keys(&mut transaction, (from, to), &mut now).await?;
     } else if let Some(only) = &so_far.only {
-        now.seen = only.len().min(so_far.seen + BATCH as usize);
+        now.seen = only.len().min(so_far.seen + BATCH_SIZE as usize);
         now.moved += move_unordered(&mut transaction, from, to, Some(&only[so_far.seen..now.seen])).await?;
         now.unordered_done = now.seen == only.len();
     } else {
         let moved = move_unordered(&mut transaction, from, to, None).await?;
         now.moved += moved;
-        now.unordered_done = moved < BATCH.unsigned_abs();
+        now.unordered_done = moved < BATCH_SIZE.unsigned_abs();
     }
     if now.moved > so_far.moved {
         let count = now.moved - so_far.moved;
-        let what = json!({ "from": from.as_str(), "to": to.as_str(), "count": count });
-        let by = by.doing(now.act.get_or_insert_with(Act::new).clone());
-        by.note_batch(&mut transaction, "deliveries_moved", &[], what).await?;
+        let payload = json!({ "from": from.as_str(), "to": to.as_str(), "count": count });
+        let by = by.with_action(now.log_entry.get_or_insert_with(BatchedAction::new).clone());
+        by.log_batch(&mut transaction, "deliveries_moved", &[], payload).await?;
     }
     transaction.commit().await?;
     Ok(now)
@@ -142,7 +142,7 @@ async fn move_unordered(
     )
     .bind(from.as_str())
     .bind(to.as_str())
-    .bind(BATCH)
+    .bind(BATCH_SIZE)
     .bind(only)
     .persistent(false)
     .execute(connection)
@@ -152,7 +152,7 @@ async fn move_unordered(
 
 /// A key whose row is locked.
 #[derive(sqlx::FromRow)]
-struct Key {
+struct LockedKey {
     ordering_key: String,
     last_ordinal: i64,
     unfinished: i64,
@@ -160,7 +160,7 @@ struct Key {
 
 /// An unfinished delivery of a key, locked too.
 #[derive(sqlx::FromRow)]
-struct Member {
+struct LockedDelivery {
     id: Uuid,
     ordering_key: String,
     failed: bool,
@@ -174,25 +174,29 @@ async fn move_keys(
     (from, to): (&ChannelName, &ChannelName),
     so_far: &mut Relocation,
 ) -> Result<(), sqlx::Error> {
-    let next = within(next_keys(&mut *connection, from, &so_far.last_key).await?, ROWS);
+    let next = take_keys_within_row_limit(
+        read_next_keys(&mut *connection, from, &so_far.last_key).await?,
+        MAX_ORDERED_PER_STEP,
+    );
     let Some(last) = next.last() else {
         so_far.done = true;
         return Ok(());
     };
     so_far.last_key.clone_from(last);
-    let mut members: BTreeMap<String, Vec<Member>> = BTreeMap::new();
+    let mut members: BTreeMap<String, Vec<LockedDelivery>> = BTreeMap::new();
     let locked = lock_keys(&mut *connection, from, &next).await?;
-    for member in lock_members(&mut *connection, from, &locked).await? {
+    for member in lock_deliveries(&mut *connection, from, &locked).await? {
         members.entry(member.ordering_key.clone()).or_default().push(member);
     }
     // Too few are found if another session has locked one, or if one has ended but its key is not unblocked yet.
-    let whole = |key: &Key| {
+    let whole = |key: &LockedKey| {
         let found = members.get(&key.ordering_key).map(Vec::as_slice).unwrap_or_default();
-        found.len() as i64 == key.unfinished && found.iter().all(|member| !member.under_way && so_far.allows(member.id))
+        found.len() as i64 == key.unfinished
+            && found.iter().all(|member| !member.under_way && so_far.can_move(member.id))
     };
     let free: Vec<String> = locked.into_iter().filter(whole).map(|key| key.ordering_key).collect();
-    let mut moves = Moves::default();
-    for target in lock_or_make_keys(&mut *connection, to, &free).await? {
+    let mut moves = KeyMoves::default();
+    for target in lock_or_create_keys(&mut *connection, to, &free).await? {
         let moving = members.remove(&target.ordering_key).unwrap_or_default();
         // A failure must be the first of its key, because a retry makes it claimable at once.
         if target.unfinished == 0 || !moving.iter().any(|member| member.failed) {
@@ -201,11 +205,11 @@ async fn move_keys(
     }
     so_far.moved += moves.ids.len() as u64;
     so_far.keys_left += (next.len() - moves.keys.len()) as u64;
-    moves.make(connection, from, to).await
+    moves.apply(connection, from, to).await
 }
 
 /// The next keys with unfinished deliveries, and how many each has.
-async fn next_keys(
+async fn read_next_keys(
     connection: &mut PgConnection,
     channel: &ChannelName,
     after: &str,
@@ -219,7 +223,7 @@ async fn next_keys(
     )
     .bind(channel.as_str())
     .bind(after)
-    .bind(BATCH)
+    .bind(BATCH_SIZE)
     .persistent(false)
     .fetch_all(connection)
     .await
@@ -229,7 +233,7 @@ async fn lock_keys(
     connection: &mut PgConnection,
     channel: &ChannelName,
     keys: &[String],
-) -> Result<Vec<Key>, sqlx::Error> {
+) -> Result<Vec<LockedKey>, sqlx::Error> {
     sqlx::query_as(
         "select o.ordering_key, o.last_ordinal, o.unfinished
            from postrider.delivery_orderings o
@@ -245,11 +249,11 @@ async fn lock_keys(
 }
 
 /// Locks the unfinished deliveries of `keys` and returns them in their order within each key.
-async fn lock_members(
+async fn lock_deliveries(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    keys: &[Key],
-) -> Result<Vec<Member>, sqlx::Error> {
+    keys: &[LockedKey],
+) -> Result<Vec<LockedDelivery>, sqlx::Error> {
     sqlx::query_as(
         "select d.id, d.ordering_key, d.status = 'failed' as failed,
                 d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp() as under_way
@@ -265,11 +269,11 @@ async fn lock_members(
     .await
 }
 
-async fn lock_or_make_keys(
+async fn lock_or_create_keys(
     connection: &mut PgConnection,
     channel: &ChannelName,
     keys: &[String],
-) -> Result<Vec<Key>, sqlx::Error> {
+) -> Result<Vec<LockedKey>, sqlx::Error> {
     sqlx::query(
         "insert into postrider.delivery_orderings (channel, ordering_key, last_ordinal, unfinished)
          select $1, k.name, 0, 0 from pg_catalog.unnest($2::text[]) as k (name) order by k.name collate \"C\"
@@ -285,27 +289,27 @@ async fn lock_or_make_keys(
 
 /// The keys that move, and the new place of each delivery, in columns.
 #[derive(Default)]
-struct Moves {
+struct KeyMoves {
     keys: Vec<String>,
     ids: Vec<Uuid>,
     ordinals: Vec<i64>,
     heads: Vec<bool>,
-    of_keys: Vec<String>,
+    delivery_keys: Vec<String>,
 }
 
-impl Moves {
-    fn add(&mut self, target: &Key, moving: &[Member]) {
+impl KeyMoves {
+    fn add(&mut self, target: &LockedKey, moving: &[LockedDelivery]) {
         self.keys.push(target.ordering_key.clone());
-        for (member, place) in moving.iter().zip(1..) {
+        for (member, position) in moving.iter().zip(1..) {
             self.ids.push(member.id);
-            self.ordinals.push(target.last_ordinal + place);
-            self.heads.push(target.unfinished == 0 && place == 1);
-            self.of_keys.push(target.ordering_key.clone());
+            self.ordinals.push(target.last_ordinal + position);
+            self.heads.push(target.unfinished == 0 && position == 1);
+            self.delivery_keys.push(target.ordering_key.clone());
         }
     }
 
     /// Writes the moves. A key that waits for the end of a cancelled attempt's lease still does so in the new channel.
-    async fn make(
+    async fn apply(
         self,
         connection: &mut PgConnection,
         from: &ChannelName,
@@ -335,7 +339,7 @@ impl Moves {
         )
         .bind(to.as_str())
         .bind(&self.ids)
-        .bind(&self.of_keys)
+        .bind(&self.delivery_keys)
         .bind(&self.ordinals)
         .bind(&self.heads)
         .persistent(false)

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::queue::operate::redirect::follow_receivers;
+use crate::queue::operate::redirect::refresh_destinations;
 use crate::queue::operate::single::Operator;
 
 /// Makes those of `ids` pending and due that are failed, or cancelled and unordered, and returns them. Skips deliveries
@@ -13,7 +13,7 @@ use crate::queue::operate::single::Operator;
 ///
 /// A retried delivery loses its dedup key, so that it holds back no new one. `dedup_after` keeps a digest of the key, so that
 /// a later plan can still find the mail's predecessors and successors.
-pub(super) async fn retry_listed(
+pub(super) async fn retry_by_ids(
     connection: &mut PgConnection,
     ids: &[Uuid],
     selected_at: Option<DateTime<Utc>>,
@@ -43,6 +43,6 @@ pub(super) async fn retry_listed(
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
-    follow_receivers(connection, &retried, by).await?;
+    refresh_destinations(connection, &retried, by).await?;
     Ok(retried)
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
-use crate::queue::connection::session::now;
+use crate::queue::connection::session::database_now;
 use crate::queue::inspect::filter::{Filter, Period};
 use crate::queue::inspect::search::DeliverySearch;
 
@@ -20,7 +20,7 @@ pub struct Selected {
     pub more: bool,
 }
 
-/// Selects up to `most` deliveries that fit `filter`, have one of `statuses` and can still change. This leaves out
+/// Selects up to `limit` deliveries that fit `filter`, have one of `statuses` and can still change. This leaves out
 /// succeeded deliveries, and cancelled ones with an ordering key. The result is exact, however many there are: without
 /// an owner or a key, every delivery of the channel and status is read.
 ///
@@ -30,9 +30,9 @@ pub async fn select(
     connection: &mut PgConnection,
     filter: &Filter,
     statuses: &[Status],
-    most: u32,
+    limit: u32,
 ) -> Result<Selected, sqlx::Error> {
-    select_in(connection, filter, Period::default(), statuses, most).await
+    select_in(connection, filter, Period::default(), statuses, limit).await
 }
 
 /// Like [`select`], but only deliveries that entered their status in this period.
@@ -44,9 +44,9 @@ pub async fn select_in(
     filter: &Filter,
     period: Period,
     statuses: &[Status],
-    most: u32,
+    limit: u32,
 ) -> Result<Selected, sqlx::Error> {
-    DeliverySearch::new(filter.clone(), period).select(connection, statuses, most).await
+    DeliverySearch::new(filter.clone(), period).select(connection, statuses, limit).await
 }
 
 impl DeliverySearch {
@@ -58,13 +58,13 @@ impl DeliverySearch {
         &self,
         connection: &mut PgConnection,
         statuses: &[Status],
-        most: u32,
+        limit: u32,
     ) -> Result<Selected, sqlx::Error> {
-        let at = now(&mut *connection).await?;
-        let statements = self.statements(connection).await?;
-        let mut ids = statements.changeable(connection, statuses, most.saturating_add(1)).await?;
-        let more = ids.len() > most as usize;
-        ids.truncate(most as usize);
+        let at = database_now(&mut *connection).await?;
+        let query = self.build_query(connection).await?;
+        let mut ids = query.find_changeable(connection, statuses, limit.saturating_add(1)).await?;
+        let more = ids.len() > limit as usize;
+        ids.truncate(limit as usize);
         Ok(Selected { ids: ids.into_iter().map(DeliveryId::from_uuid).collect(), at, more })
     }
 }

@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::operate::act::{Act, note_event, with_receivers};
+use crate::queue::operate::action_log::{BatchedAction, add_receiver_names, log_action};
 use crate::queue::operate::bulk_action::BulkAction;
-use crate::queue::operate::retry::retry_listed;
-use crate::queue::ordering::cancel::{Ages, cancel_only, unblock_behind};
-use crate::queue::owners::probes::put_first;
+use crate::queue::operate::retry::retry_by_ids;
+use crate::queue::ordering::cancel::{SuccessorAges, cancel_without_unblocking, unblock_after_cancel};
+use crate::queue::owners::probes::make_next_probe;
 
 /// The operator's name for the event that records an operation: a login name or the like, at most 200 characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operator {
     name: String,
-    /// Set while the operator's changes are the batches of one act.
-    act: Option<Box<Act>>,
+    /// Set while the operator's changes are the batches of one action.
+    action: Option<Box<BatchedAction>>,
 }
 
 impl Operator {
@@ -25,12 +25,12 @@ impl Operator {
     pub fn new(name: impl Into<String>) -> Option<Self> {
         let name = name.into();
         let fits = !name.is_empty() && name.chars().count() <= 200 && !name.chars().any(char::is_control);
-        fits.then_some(Self { name, act: None })
+        fits.then_some(Self { name, action: None })
     }
 
     /// Names a part of the software that acts for itself.
-    pub(crate) fn named(constant: &'static str) -> Self {
-        Self { name: constant.to_owned(), act: None }
+    pub(crate) fn from_static(constant: &'static str) -> Self {
+        Self { name: constant.to_owned(), action: None }
     }
 
     /// The name as events record it.
@@ -38,26 +38,26 @@ impl Operator {
         &self.name
     }
 
-    /// Returns a copy for one act. The history shows all its batches as one entry. An act that has begun already goes on.
-    pub(crate) fn doing(&self, act: Act) -> Self {
-        Self { name: self.name.clone(), act: self.act.clone().or_else(|| Some(Box::new(act))) }
+    /// Returns a copy for one action. The history shows all its batches as one entry. An action that has begun already goes on.
+    pub(crate) fn with_action(&self, action: BatchedAction) -> Self {
+        Self { name: self.name.clone(), action: self.action.clone().or_else(|| Some(Box::new(action))) }
     }
 
-    /// Records a change of many deliveries, as a batch of the present act if there is one. `what` has their number in `count`.
-    /// The record names the receivers of `deliveries`, which may be left empty if `what` names the owner.
-    pub(super) async fn note_batch(
+    /// Logs a change of many deliveries, as a batch of the present action if there is one. `payload` has their number in `count`.
+    /// The entry names the receivers of `deliveries`, which may be left empty if `payload` names the owner.
+    pub(super) async fn log_batch(
         &self,
         transaction: &mut PgConnection,
         kind: &str,
         deliveries: &[Uuid],
-        mut what: Value,
+        mut payload: Value,
     ) -> Result<(), sqlx::Error> {
-        what["by"] = self.name().into();
-        match &self.act {
-            Some(act) => act.note(transaction, kind, deliveries, what).await,
+        payload["by"] = self.name().into();
+        match &self.action {
+            Some(action) => action.log_batch(transaction, kind, deliveries, payload).await,
             None => {
-                let what = with_receivers(&mut *transaction, deliveries, what).await?;
-                note_event(transaction, kind, &what).await
+                let payload = add_receiver_names(&mut *transaction, deliveries, payload).await?;
+                log_action(transaction, kind, &payload).await
             }
         }
     }
@@ -70,7 +70,7 @@ pub enum OperateError {
     #[error("there is no delivery {0}")]
     NotFound(DeliveryId),
     /// The delivery's status does not allow the operation.
-    #[error("delivery {id} {}", refusal(*.status, *.ordered, .wish))]
+    #[error("delivery {id} {}", refusal_message(*.status, *.ordered, .wish))]
     NotAllowed {
         /// The delivery's id.
         id: DeliveryId,
@@ -110,7 +110,7 @@ impl Operation {
     }
 }
 
-fn refusal(status: Status, ordered: bool, wish: &str) -> String {
+fn refusal_message(status: Status, ordered: bool, wish: &str) -> String {
     let operation = Operation::parse(wish);
     match status {
         _ if operation == Some(Operation::RetryErased) => {
@@ -124,7 +124,10 @@ fn refusal(status: Status, ordered: bool, wish: &str) -> String {
 }
 
 /// Locks the delivery. Returns its status, and whether it has an ordering key.
-pub(super) async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Result<(Status, bool), OperateError> {
+pub(super) async fn lock_delivery(
+    connection: &mut PgConnection,
+    id: DeliveryId,
+) -> Result<(Status, bool), OperateError> {
     let lock = "select d.status, d.ordering_key is not null from postrider.deliveries d where d.id = $1 for update";
     let found: Option<(String, bool)> = sqlx::query_as(lock).bind(id.as_uuid()).fetch_optional(connection).await?;
     let (status, ordered) = found.ok_or(OperateError::NotFound(id))?;
@@ -140,15 +143,15 @@ pub(super) async fn lock(connection: &mut PgConnection, id: DeliveryId) -> Resul
 /// There is no such delivery, its status does not allow a retry, its content was erased, or the database failed.
 pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
-    let (status, ordered) = lock(&mut transaction, id).await?;
-    if retry_listed(&mut transaction, &[id.as_uuid()], None, by).await?.is_empty() {
+    let (status, ordered) = lock_delivery(&mut transaction, id).await?;
+    if retry_by_ids(&mut transaction, &[id.as_uuid()], None, by).await?.is_empty() {
         // The row is locked, so nothing else keeps a delivery of a fitting status from its retry.
         let operation =
             if BulkAction::Retry.allows(status, ordered) { Operation::RetryErased } else { Operation::Retry };
         return Err(OperateError::NotAllowed { id, status, ordered, wish: operation.participle() });
     }
-    put_first(&mut transaction, id).await?;
-    note(&mut transaction, "delivery_retried", id, by).await?;
+    make_next_probe(&mut transaction, id).await?;
+    log_delivery_action(&mut transaction, "delivery_retried", id, by).await?;
     transaction.commit().await?;
     Ok(())
 }
@@ -161,24 +164,24 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
 /// There is no such delivery, its status does not allow a cancel, or the database failed.
 pub async fn cancel(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
-    let (status, ordered) = lock(&mut transaction, id).await?;
-    let cancelled = cancel_only(&mut transaction, &[id.as_uuid()], None).await?;
+    let (status, ordered) = lock_delivery(&mut transaction, id).await?;
+    let cancelled = cancel_without_unblocking(&mut transaction, &[id.as_uuid()], None).await?;
     if cancelled.is_empty() {
         return Err(OperateError::NotAllowed { id, status, ordered, wish: Operation::Cancel.participle() });
     }
-    note(&mut transaction, "delivery_cancelled", id, by).await?;
-    unblock_behind(&mut transaction, &cancelled, Ages::Restart).await?;
+    log_delivery_action(&mut transaction, "delivery_cancelled", id, by).await?;
+    unblock_after_cancel(&mut transaction, &cancelled, SuccessorAges::Restart).await?;
     transaction.commit().await?;
     Ok(())
 }
 
-pub(super) async fn note(
+pub(super) async fn log_delivery_action(
     connection: &mut PgConnection,
     kind: &str,
     id: DeliveryId,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    let what = json!({ "delivery": id.to_string(), "by": by.name() });
-    let what = with_receivers(&mut *connection, &[id.as_uuid()], what).await?;
-    note_event(connection, kind, &what).await
+    let payload = json!({ "delivery": id.to_string(), "by": by.name() });
+    let payload = add_receiver_names(&mut *connection, &[id.as_uuid()], payload).await?;
+    log_action(connection, kind, &payload).await
 }

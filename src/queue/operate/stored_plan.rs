@@ -15,11 +15,11 @@ use crate::queue::operate::plan::{Plan, PlanResult};
 use crate::queue::operate::single::Operator;
 
 /// Each visit of a confirmation page makes a plan. Beyond these limits, the oldest unconfirmed ones expire early.
-const KEPT_PLANS: i64 = 1_000;
-const KEPT_DELIVERIES: i64 = 5_000_000;
+const MAX_STORED_PLANS: i64 = 1_000;
+const MAX_STORED_DELIVERIES: i64 = 5_000_000;
 const ID_BYTES: usize = 16;
 
-macro_rules! is_current {
+macro_rules! is_unexpired {
     () => {
         "p.touched_at > pg_catalog.statement_timestamp() - interval '1 hour'"
     };
@@ -51,7 +51,7 @@ pub(crate) struct StoredPlan {
     pub(crate) result: PlanResult,
 }
 
-fn int(count: usize) -> i32 {
+fn saturating_i32(count: usize) -> i32 {
     i32::try_from(count).unwrap_or(i32::MAX)
 }
 
@@ -64,7 +64,7 @@ impl Plan {
                     select p.id
                       from postrider.operator_plans p
                      where not ",
-            is_current!(),
+            is_unexpired!(),
             "           or (p.state = 'planned' and p.id in (
                            select o.id
                              from (select o.id, pg_catalog.count(*) over newer as plans, pg_catalog.sum(o.planned) over newer as ids
@@ -74,8 +74,8 @@ impl Plan {
                             where o.plans >= $1 or o.ids >= $2))
                        for update skip locked))"
         ))
-        .bind(KEPT_PLANS)
-        .bind(KEPT_DELIVERIES)
+        .bind(MAX_STORED_PLANS)
+        .bind(MAX_STORED_DELIVERIES)
         .execute(&mut *connection)
         .await?;
         let (id, mut ids) = (Uuid::new_v4(), Vec::with_capacity(self.ids.len() * ID_BYTES));
@@ -87,8 +87,8 @@ impl Plan {
         .bind(self.action.word())
         .bind(self.at)
         .bind(ids)
-        .bind(int(self.ids.len()))
-        .bind(json!(self.act()).to_string())
+        .bind(saturating_i32(self.ids.len()))
+        .bind(json!(self.to_log_entry()).to_string())
         .execute(connection)
         .await?;
         Ok(id)
@@ -103,7 +103,7 @@ impl StoredPlan {
                     p.state = 'running' and p.touched_at < pg_catalog.statement_timestamp() - interval '30 seconds' as is_stalled
                from postrider.operator_plans p
               where p.id = $1 and ",
-            is_current!()
+            is_unexpired!()
         ));
         let Some(row) = find.bind(id).fetch_optional(connection).await? else { return Ok(None) };
         let count = |column: &str| row.try_get(column).map(|count: i32| count.unsigned_abs() as usize);
@@ -128,14 +128,14 @@ impl StoredPlan {
         let confirm = sqlx::query(concat!(
             "update postrider.operator_plans p set state = 'running', run_by = $2, touched_at = pg_catalog.statement_timestamp()
               where p.id = $1 and p.state in ('planned', 'running') and ",
-            is_current!()
+            is_unexpired!()
         ));
         confirm.bind(id).bind(by.name()).execute(&mut *connection).await?;
         Self::find(connection, id).await
     }
 
     /// Changes the next batch if the plan is running, in one transaction. Returns the plan as it is afterwards.
-    pub(crate) async fn advance(
+    pub(crate) async fn run_next_batch(
         connection: &mut PgConnection,
         id: Uuid,
         by: &Operator,
@@ -148,19 +148,21 @@ impl StoredPlan {
                 for update",
         )
         .bind(id)
-        .bind(int(ID_BYTES))
-        .bind(int(BulkAction::BATCH))
+        .bind(saturating_i32(ID_BYTES))
+        .bind(saturating_i32(BulkAction::BATCH))
         .fetch_optional(&mut *transaction)
         .await?;
-        let (at, ids, act, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
-            (Some((at, ids, act)), Some(plan)) => (at, ids, act, plan),
+        let (at, ids, action, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
+            (Some((at, ids, action)), Some(plan)) => (at, ids, action, plan),
             (_, plan) => return transaction.commit().await.map(|()| plan),
         };
         let ids = ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
-        // The plan of an earlier release has no act, so each of its batches is an entry in the history.
-        let by = &act.and_then(|act| serde_json::from_str(&act).ok()).map_or_else(|| by.clone(), |act| by.doing(act));
-        plan.result = plan.result.after(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
+        // The plan of an earlier release has no action, so each of its batches is an entry in the history.
+        let by = &action
+            .and_then(|action| serde_json::from_str(&action).ok())
+            .map_or_else(|| by.clone(), |action| by.with_action(action));
+        plan.result = plan.result.after_batch(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
         plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };
         sqlx::query(
             "update postrider.operator_plans
@@ -170,9 +172,9 @@ impl StoredPlan {
         )
         .bind(id)
         .bind(plan.state)
-        .bind(int(plan.result.seen))
-        .bind(int(plan.result.done))
-        .bind(int(plan.result.under_way))
+        .bind(saturating_i32(plan.result.seen))
+        .bind(saturating_i32(plan.result.done))
+        .bind(saturating_i32(plan.result.under_way))
         .execute(&mut *transaction)
         .await?;
         transaction.commit().await?;

@@ -8,24 +8,23 @@ use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::cancel::{cancel_only, choose};
+use crate::queue::ordering::cancel::{cancel_without_unblocking, select_ids};
 use crate::queue::rows::interval;
-use crate::queue::sql::postponed_ends;
+use crate::queue::sql::count_postponed_ends;
 
-/// The most keys that one transaction abandons.
-const KEYS: i64 = 1000;
+const MAX_KEYS_PER_BATCH: i64 = 1000;
 /// The most deliveries that one transaction cancels, unless a single key has more. Logins wait for its keys meanwhile.
-const ROWS: i64 = 2000;
+const MAX_DELIVERIES_PER_BATCH: i64 = 2000;
 /// Leaves time for a key with very many deliveries, within the deadline of a cleanup pass.
-const STATEMENT_TIMEOUT: &str = "set local statement_timeout = '50s'";
+const SET_STATEMENT_TIMEOUT_SQL: &str = "set local statement_timeout = '50s'";
 
 #[derive(Debug, Default)]
-pub(in crate::queue) struct Abandoned {
+pub(in crate::queue) struct AbandonSummary {
     pub(in crate::queue) keys: u64,
     pub(in crate::queue) cancelled: u64,
-    pub(in crate::queue) more: bool,
+    pub(in crate::queue) has_more: bool,
     /// When the oldest failure that it has found began.
-    pub(in crate::queue) oldest: Option<DateTime<Utc>>,
+    pub(in crate::queue) oldest_failure_at: Option<DateTime<Utc>>,
     /// The events of the deleted failures.
     pub(in crate::queue) events: Vec<Uuid>,
 }
@@ -34,12 +33,12 @@ pub(in crate::queue) struct Abandoned {
 /// that wait behind the failure, and deletes the failure. It skips a key if an operator is retrying or cancelling the
 /// failure, if a host is recording to the key, or if a host has locked one of its deliveries. An operator who comes
 /// later waits, and finds the failure gone. Failures before `from` are not searched.
-pub(in crate::queue) async fn abandon(
+pub(in crate::queue) async fn abandon_failed_keys(
     connection: &mut PgConnection,
     channel: &str,
     age: Duration,
     from: Option<DateTime<Utc>>,
-) -> Result<Abandoned, sqlx::Error> {
+) -> Result<AbandonSummary, sqlx::Error> {
     let mut transaction = connection.begin().await?;
     let failures: Vec<(Uuid, String, DateTime<Utc>)> = sqlx::query_as(
         "select d.id, d.ordering_key, d.status_since
@@ -52,15 +51,15 @@ pub(in crate::queue) async fn abandon(
     )
     .bind(channel)
     .bind(interval(age))
-    .bind(KEYS)
+    .bind(MAX_KEYS_PER_BATCH)
     .bind(from)
     .fetch_all(&mut *transaction)
     .await?;
     if failures.is_empty() {
         transaction.rollback().await?;
-        return Ok(Abandoned::default());
+        return Ok(AbandonSummary::default());
     }
-    sqlx::query(STATEMENT_TIMEOUT).execute(&mut *transaction).await?;
+    sqlx::query(SET_STATEMENT_TIMEOUT_SQL).execute(&mut *transaction).await?;
     let keys: Vec<&str> = failures.iter().map(|(_, key, _)| key.as_str()).collect();
     let free: Vec<(String, i64)> = sqlx::query_as(
         "select o.ordering_key, o.unfinished
@@ -72,23 +71,23 @@ pub(in crate::queue) async fn abandon(
     .bind(&keys)
     .fetch_all(&mut *transaction)
     .await?;
-    let mut locked = within(free, ROWS);
-    let taken = taken(&mut transaction, channel, &locked).await?;
-    locked.retain(|key| !taken.contains(key));
+    let mut locked = take_keys_within_row_limit(free, MAX_DELIVERIES_PER_BATCH);
+    let contended = find_contended_keys(&mut transaction, channel, &locked).await?;
+    locked.retain(|key| !contended.contains(key));
     let ids: Vec<Uuid> = failures.iter().filter(|(_, key, _)| locked.contains(key)).map(|(id, ..)| *id).collect();
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
-    let behind = choose(
+    let behind = select_ids(
         "select d.id from postrider.deliveries d where d.channel = $1 and d.ordering_key = any ($2) and d.status = 'pending'",
     );
     let behind = behind.bind(channel).bind(&locked).fetch_all(&mut *transaction).await?;
     // Nothing is left to unblock.
-    let cancelled = cancel_only(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
+    let cancelled = cancel_without_unblocking(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
     let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
     sqlx::query(concat!(
         "update postrider.delivery_orderings o
             set unfinished = ",
-        postponed_ends!(),
+        count_postponed_ends!(),
         "
           where o.channel = $1 and o.ordering_key = any ($2)"
     ))
@@ -98,14 +97,24 @@ pub(in crate::queue) async fn abandon(
     .await?;
     transaction.commit().await?;
     // The next pass finds out whether more is left in this channel or in another.
-    let more = !locked.is_empty();
-    Ok(Abandoned { keys: locked.len() as u64, cancelled, more, oldest: failures.first().map(|(.., at)| *at), events })
+    let has_more = !locked.is_empty();
+    Ok(AbandonSummary {
+        keys: locked.len() as u64,
+        cancelled,
+        has_more,
+        oldest_failure_at: failures.first().map(|(.., at)| *at),
+        events,
+    })
 }
 
 /// Locks the waiting deliveries of `keys`. Returns the keys with a delivery that another session has locked. A later
 /// pass abandons them.
-async fn taken(connection: &mut PgConnection, channel: &str, keys: &[String]) -> Result<HashSet<String>, sqlx::Error> {
-    let taken: Vec<String> = sqlx::query_scalar(
+async fn find_contended_keys(
+    connection: &mut PgConnection,
+    channel: &str,
+    keys: &[String],
+) -> Result<HashSet<String>, sqlx::Error> {
+    let contended: Vec<String> = sqlx::query_scalar(
         "with waiting as materialized (
              select d.id, d.ordering_key
                from postrider.deliveries d
@@ -122,11 +131,11 @@ async fn taken(connection: &mut PgConnection, channel: &str, keys: &[String]) ->
     .bind(keys)
     .fetch_all(connection)
     .await?;
-    Ok(taken.into_iter().collect())
+    Ok(contended.into_iter().collect())
 }
 
 /// Takes the first keys that have at most `rows` unfinished deliveries together, and at least one key.
-pub(in crate::queue) fn within(keys: Vec<(String, i64)>, rows: i64) -> Vec<String> {
+pub(in crate::queue) fn take_keys_within_row_limit(keys: Vec<(String, i64)>, rows: i64) -> Vec<String> {
     let mut sum = 0;
     keys.into_iter()
         .take_while(|(_, unfinished)| {

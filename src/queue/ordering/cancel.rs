@@ -1,6 +1,6 @@
 //! Cancels deliveries through `postrider.cancel_deliveries`, and unblocks their keys.
 //!
-//! A cancel clears the claim, so an attempt under way cannot overwrite it. That attempt may still reach the receiver,
+//! A cancel clears the claim, so an attempt in flight cannot overwrite it. That attempt may still reach the receiver,
 //! so the next delivery of its key waits until the lease ends.
 
 use chrono::{DateTime, Utc};
@@ -10,33 +10,33 @@ use sqlx::query::QueryScalar;
 use sqlx::{PgConnection, Postgres};
 use uuid::Uuid;
 
-use crate::queue::ordering::unblock::{EndedOrdered, unblock};
+use crate::queue::ordering::unblock::{EndedOrderedDelivery, unblock};
 
 /// The most deliveries that a caller with very many cancels in one transaction.
-pub(super) const BATCH: u16 = 5000;
+pub(super) const CANCEL_BATCH_SIZE: u16 = 5000;
 
 /// A delivery that was just cancelled.
 #[derive(sqlx::FromRow)]
-pub(in crate::queue) struct Cancelled {
+pub(in crate::queue) struct CancelledDelivery {
     pub(in crate::queue) id: Uuid,
     channel: String,
     ordering_key: Option<String>,
-    /// The end of its lease, if an attempt is under way.
+    /// The end of its lease, if an attempt is in flight.
     pub(in crate::queue) leased_until: Option<DateTime<Utc>>,
 }
 
 /// A query for the ids of the deliveries to cancel. If its conditions can change, it locks them.
-pub(in crate::queue) fn choose<'q>(select: &'static str) -> QueryScalar<'q, Postgres, Uuid, PgArguments> {
+pub(in crate::queue) fn select_ids<'q>(select: &'static str) -> QueryScalar<'q, Postgres, Uuid, PgArguments> {
     // Planned for each call: a channel may have an index of its own.
     sqlx::query_scalar(select).persistent(false)
 }
 
 /// Cancels those of `ids` that are unfinished. The caller sees to their keys.
-pub(in crate::queue) async fn cancel_only(
+pub(in crate::queue) async fn cancel_without_unblocking(
     transaction: &mut PgConnection,
     ids: &[Uuid],
     reason: Option<Reason>,
-) -> Result<Vec<Cancelled>, sqlx::Error> {
+) -> Result<Vec<CancelledDelivery>, sqlx::Error> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }
@@ -49,7 +49,7 @@ pub(in crate::queue) async fn cancel_only(
 
 /// Decides whether the maximum age starts over for the deliveries behind a cancelled one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::queue) enum Ages {
+pub(in crate::queue) enum SuccessorAges {
     Restart,
     Continue,
 }
@@ -59,23 +59,27 @@ pub(in crate::queue) async fn cancel_and_unblock(
     transaction: &mut PgConnection,
     chosen: QueryScalar<'_, Postgres, Uuid, PgArguments>,
     reason: Option<Reason>,
-    ages: Ages,
-) -> Result<Vec<Cancelled>, sqlx::Error> {
+    ages: SuccessorAges,
+) -> Result<Vec<CancelledDelivery>, sqlx::Error> {
     let ids = chosen.fetch_all(&mut *transaction).await?;
-    let cancelled = cancel_only(&mut *transaction, &ids, reason).await?;
-    unblock_behind(transaction, &cancelled, ages).await?;
+    let cancelled = cancel_without_unblocking(&mut *transaction, &ids, reason).await?;
+    unblock_after_cancel(transaction, &cancelled, ages).await?;
     Ok(cancelled)
 }
 
 /// Unblocks the keys of `cancelled`. Hosts then wait for those keys until the commit, so do this last.
-pub(in crate::queue) async fn unblock_behind(
+pub(in crate::queue) async fn unblock_after_cancel(
     transaction: &mut PgConnection,
-    cancelled: &[Cancelled],
-    ages: Ages,
+    cancelled: &[CancelledDelivery],
+    ages: SuccessorAges,
 ) -> Result<(), sqlx::Error> {
-    let ended = cancelled.iter().filter_map(|one| {
-        let ended = EndedOrdered::now(&one.channel, one.ordering_key.as_deref()?);
-        Some(EndedOrdered { held_until: one.leased_until, restarts_ages: ages == Ages::Restart, ..ended })
+    let ended = cancelled.iter().filter_map(|delivery| {
+        let ended = EndedOrderedDelivery::new(&delivery.channel, delivery.ordering_key.as_deref()?);
+        Some(EndedOrderedDelivery {
+            held_until: delivery.leased_until,
+            restarts_ages: ages == SuccessorAges::Restart,
+            ..ended
+        })
     });
     unblock(transaction, &ended.collect::<Vec<_>>()).await.map(drop)
 }

@@ -6,8 +6,8 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::cancel::{Ages, BATCH, cancel_and_unblock, choose};
-use crate::queue::sql::unfinished;
+use crate::queue::ordering::cancel::{CANCEL_BATCH_SIZE, SuccessorAges, cancel_and_unblock, select_ids};
+use crate::queue::sql::count_unfinished;
 
 /// The state of an ordering key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -39,7 +39,7 @@ pub async fn key_state(
 ) -> Result<Option<KeyState>, sqlx::Error> {
     sqlx::query_as(concat!(
         "select o.last_ordinal + lag.ordinals as last_ordinal, ",
-        unfinished!(),
+        count_unfinished!(),
         " + lag.ordinals as unfinished,
                 head.id as head, head.status as head_status, head.last_error as head_error,
                 head.created_at as head_created_at
@@ -64,7 +64,7 @@ pub async fn key_state(
 
 /// Cancels the unfinished deliveries of a key up to the place `through`, with `reason` as their last error; returns how
 /// many. It cancels the oldest first, in transactions of up to 5,000. If it is interrupted, call it again. An attempt
-/// under way may still reach the receiver, and the key's next delivery waits until the attempt's lease ends.
+/// in flight may still reach the receiver, and the key's next delivery waits until the attempt's lease ends.
 ///
 /// # Errors
 /// The database failed.
@@ -79,15 +79,15 @@ pub async fn cancel_through(
     let mut cancelled = 0;
     loop {
         let mut transaction = Connection::begin(&mut *connection).await?;
-        let oldest = choose(
+        let oldest = select_ids(
             "select d.id from postrider.deliveries d
               where d.channel = $1 and d.ordering_key = $2 and d.status in ('pending', 'failed') and d.ordinal <= $3
               order by d.ordinal
               limit $4
                 for update",
         );
-        let oldest = oldest.bind(channel.as_str()).bind(ordering_key).bind(through).bind(i64::from(BATCH));
-        let batch = cancel_and_unblock(&mut transaction, oldest, Some(reason), Ages::Restart).await?;
+        let oldest = oldest.bind(channel.as_str()).bind(ordering_key).bind(through).bind(i64::from(CANCEL_BATCH_SIZE));
+        let batch = cancel_and_unblock(&mut transaction, oldest, Some(reason), SuccessorAges::Restart).await?;
         transaction.commit().await?;
         if batch.is_empty() {
             return Ok(cancelled);

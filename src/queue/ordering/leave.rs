@@ -3,12 +3,15 @@
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 
-use crate::queue::ordering::unblock::{EndedOrdered, unblock};
-use crate::queue::upkeep::clean_up::forget_keys;
+use crate::queue::ordering::unblock::{EndedOrderedDelivery, unblock};
+use crate::queue::upkeep::clean_up::delete_finished_keys;
 
 /// Lets the key of a failed delivery go on. Call it in the effect of that outcome. The delivery stays failed, and an
 /// operator's retry sends it without an order.
-pub(crate) async fn leave_key(transaction: &mut PgConnection, id: DeliveryId) -> Result<(), sqlx::Error> {
+pub(crate) async fn detach_from_ordering_key(
+    transaction: &mut PgConnection,
+    id: DeliveryId,
+) -> Result<(), sqlx::Error> {
     let left: Option<(String, String, i64, bool)> = sqlx::query_as(
         "update postrider.deliveries d set ordering_key = null, ordinal = null
            from postrider.deliveries was
@@ -20,7 +23,8 @@ pub(crate) async fn leave_key(transaction: &mut PgConnection, id: DeliveryId) ->
     .fetch_optional(&mut *transaction)
     .await?;
     let Some((channel, key, ordinal, restarts_ages)) = left else { return Ok(()) };
-    unblock(&mut *transaction, &[EndedOrdered { restarts_ages, ..EndedOrdered::now(&channel, &key) }]).await?;
+    unblock(&mut *transaction, &[EndedOrderedDelivery { restarts_ages, ..EndedOrderedDelivery::new(&channel, &key) }])
+        .await?;
     // Cleanup finds a key only through its latest delivery.
-    forget_keys(transaction, &channel, &[(&key, ordinal)]).await
+    delete_finished_keys(transaction, &channel, &[(&key, ordinal)]).await
 }

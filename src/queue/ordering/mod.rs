@@ -5,7 +5,7 @@ pub(super) mod cancel;
 pub(super) mod keys;
 pub(super) mod leave;
 pub(super) mod newer;
-pub(super) mod of_owner;
+pub(super) mod owner_state;
 pub(super) mod postponed;
 pub(super) mod repair;
 pub(super) mod supersede;

@@ -9,11 +9,14 @@ use std::collections::HashSet;
 use sqlx::{Connection, PgConnection};
 
 use crate::model::sqlstate::has_code;
-use crate::queue::connection::plans::BEGIN_AND_PLAN_EACH_TIME;
-use crate::queue::ordering::unblock::{EndedOrdered, Key, columns, make_heads_claimable, unblock};
+use crate::queue::connection::plans::BEGIN_WITH_CUSTOM_PLANS_SQL;
+use crate::queue::ordering::unblock::{ChannelAndKey, EndedOrderedDelivery, make_heads_claimable, unblock, unzip_keys};
 
 /// Unblocks a channel's postponed keys, and completes those that are free. The next claim sees whether any are left.
-pub(in crate::queue) async fn release(connection: &mut PgConnection, channel: &str) -> Result<(), sqlx::Error> {
+pub(in crate::queue) async fn unblock_postponed_keys(
+    connection: &mut PgConnection,
+    channel: &str,
+) -> Result<(), sqlx::Error> {
     // It steps from key to key, however many rows each has.
     let keys = sqlx::query_as(
         "with recursive step (ordering_key) as (
@@ -28,21 +31,24 @@ pub(in crate::queue) async fn release(connection: &mut PgConnection, channel: &s
               where step.ordering_key is not null)
          select $1, step.ordering_key from step where step.ordering_key > ''",
     );
-    let mut keys: Vec<Key> = keys.bind(channel).fetch_all(&mut *connection).await?;
+    let mut keys: Vec<ChannelAndKey> = keys.bind(channel).fetch_all(&mut *connection).await?;
     if keys.is_empty() {
         return Ok(());
     }
-    let mut transaction = connection.begin_with(BEGIN_AND_PLAN_EACH_TIME).await?;
-    let completed = complete(&mut transaction, &keys).await?;
+    let mut transaction = connection.begin_with(BEGIN_WITH_CUSTOM_PLANS_SQL).await?;
+    let completed = apply_postponed_ends(&mut transaction, &keys).await?;
     keys.retain(|key| !completed.contains(key));
     make_heads_claimable(&mut transaction, &keys, false).await?;
     transaction.commit().await
 }
 
 /// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. All are of one channel.
-async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSet<Key>, sqlx::Error> {
-    let (channels, names) = columns(keys);
-    let ended: Vec<EndedOrdered> = sqlx::query_as(
+async fn apply_postponed_ends(
+    transaction: &mut PgConnection,
+    keys: &[ChannelAndKey],
+) -> Result<HashSet<ChannelAndKey>, sqlx::Error> {
+    let (channels, names) = unzip_keys(keys);
+    let ended: Vec<EndedOrderedDelivery> = sqlx::query_as(
         "with free as materialized (
              select o.channel, o.ordering_key
                from unnest($1::text[], $2::text[]) as k (channel, ordering_key)
@@ -65,12 +71,12 @@ async fn complete(transaction: &mut PgConnection, keys: &[Key]) -> Result<HashSe
     .fetch_all(&mut *transaction)
     .await?;
     unblock(transaction, &ended).await?;
-    Ok(ended.into_iter().map(|one| (one.channel, one.ordering_key)).collect())
+    Ok(ended.into_iter().map(|delivery| (delivery.channel, delivery.ordering_key)).collect())
 }
 
 /// Completes the keys with the most postponed ends. It waits briefly for each, while it holds no other lock.
-pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    let keys: Vec<Key> = sqlx::query_as(
+pub(in crate::queue) async fn complete_contended_keys(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let keys: Vec<ChannelAndKey> = sqlx::query_as(
         // A key comes once for each transaction that it needs.
         "select r.channel, r.ordering_key
            from (select r.channel, r.ordering_key, generate_series(count(*), 2, -5000) as ends
@@ -97,7 +103,7 @@ pub(in crate::queue) async fn complete_contended(connection: &mut PgConnection) 
             }
             locked => {
                 locked?;
-                complete(&mut transaction, &[key]).await?;
+                apply_postponed_ends(&mut transaction, &[key]).await?;
                 transaction.commit().await?;
             }
         }

@@ -4,12 +4,12 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::pooler::statement;
 
 /// The columns that decide which deliveries are older.
 #[derive(sqlx::FromRow)]
-struct Newer {
+struct SupersedingDelivery {
     channel: String,
     owner: String,
     subject: Option<String>,
@@ -33,7 +33,7 @@ struct Newer {
 /// The database failed.
 pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Result<u64, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let found: Option<Newer> = statement::query_as(
+    let found: Option<SupersedingDelivery> = statement::query_as(
         "select d.channel, d.owner, d.subject, d.ordering_key, d.ordinal, d.created_at
            from postrider.deliveries d
           where d.id = $1",
@@ -41,10 +41,11 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     .bind(newer.as_uuid())
     .fetch_optional(&mut *transaction)
     .await?;
-    let Some(Newer { channel, owner, subject: Some(subject), ordering_key, ordinal, created_at }) = found else {
+    let Some(SupersedingDelivery { channel, owner, subject: Some(subject), ordering_key, ordinal, created_at }) = found
+    else {
         return Ok(0);
     };
-    let older = choose(
+    let older = select_ids(
         "select d.id from postrider.deliveries d
           where d.channel = $2 and d.owner = $3 and d.subject = $4 and d.id <> $1
             -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
@@ -56,7 +57,8 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     );
     let older = older.bind(newer.as_uuid()).bind(channel).bind(owner).bind(subject);
     let older = older.bind(ordering_key).bind(ordinal).bind(created_at);
-    let cancelled = cancel_and_unblock(&mut transaction, older, Some(Reason::Superseded), Ages::Continue).await?;
+    let cancelled =
+        cancel_and_unblock(&mut transaction, older, Some(Reason::Superseded), SuccessorAges::Continue).await?;
     transaction.commit().await?;
     Ok(cancelled.len() as u64)
 }

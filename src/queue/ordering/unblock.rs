@@ -14,7 +14,7 @@ use crate::queue::sql::key_times;
 
 /// An ordered delivery that succeeded or was cancelled in the current transaction.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
-pub(in crate::queue) struct EndedOrdered {
+pub(in crate::queue) struct EndedOrderedDelivery {
     pub(in crate::queue) channel: String,
     pub(in crate::queue) ordering_key: String,
     /// The end of its lease, if it was cancelled during an attempt. No delivery of the key is sent before that.
@@ -23,15 +23,14 @@ pub(in crate::queue) struct EndedOrdered {
     pub(in crate::queue) restarts_ages: bool,
 }
 
-impl EndedOrdered {
-    pub(in crate::queue) fn now(channel: &str, ordering_key: &str) -> Self {
+impl EndedOrderedDelivery {
+    pub(in crate::queue) fn new(channel: &str, ordering_key: &str) -> Self {
         Self { channel: channel.into(), ordering_key: ordering_key.into(), held_until: None, restarts_ages: false }
     }
 }
 
-/// The result of unblocking keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(in crate::queue) struct Released {
+pub(in crate::queue) struct UnblockCounts {
     /// Deliveries that became claimable.
     pub(in crate::queue) claimable: usize,
     /// Keys whose unblocking was postponed.
@@ -41,15 +40,15 @@ pub(in crate::queue) struct Released {
 /// Unblocks the keys of deliveries that have ended. Call it in the transaction that ended them, after that statement.
 pub(in crate::queue) async fn unblock(
     connection: &mut PgConnection,
-    ended: &[EndedOrdered],
-) -> Result<Released, sqlx::Error> {
+    ended: &[EndedOrderedDelivery],
+) -> Result<UnblockCounts, sqlx::Error> {
     if ended.is_empty() {
-        return Ok(Released::default());
+        return Ok(UnblockCounts::default());
     }
-    let channels: Vec<&str> = ended.iter().map(|one| one.channel.as_str()).collect();
-    let keys: Vec<&str> = ended.iter().map(|one| one.ordering_key.as_str()).collect();
-    let held: Vec<Option<DateTime<Utc>>> = ended.iter().map(|one| one.held_until).collect();
-    let restart: Vec<bool> = ended.iter().map(|one| one.restarts_ages).collect();
+    let channels: Vec<&str> = ended.iter().map(|delivery| delivery.channel.as_str()).collect();
+    let keys: Vec<&str> = ended.iter().map(|delivery| delivery.ordering_key.as_str()).collect();
+    let held_until: Vec<Option<DateTime<Utc>>> = ended.iter().map(|delivery| delivery.held_until).collect();
+    let restart: Vec<bool> = ended.iter().map(|delivery| delivery.restarts_ages).collect();
     let free: Vec<(String, String, bool)> = statement::query_as(
         "with ended as materialized (
              select e.channel, e.ordering_key, pg_catalog.count(*) as ended, pg_catalog.bool_or(e.restarts_ages) as restarts_ages,
@@ -78,23 +77,24 @@ pub(in crate::queue) async fn unblock(
     )
     .bind(&channels)
     .bind(&keys)
-    .bind(&held)
+    .bind(&held_until)
     .bind(&restart)
     .fetch_all(&mut *connection)
     .await?;
-    let distinct: std::collections::HashSet<_> = ended.iter().map(|one| (&one.channel, &one.ordering_key)).collect();
+    let distinct: std::collections::HashSet<_> =
+        ended.iter().map(|delivery| (&delivery.channel, &delivery.ordering_key)).collect();
     let postponed = distinct.len() - free.len();
-    let waiting: Vec<Key> =
+    let waiting: Vec<ChannelAndKey> =
         free.into_iter().filter(|(.., more)| *more).map(|(channel, key, _)| (channel, key)).collect();
     let heads = make_heads_claimable(connection, &waiting, true).await?;
-    Ok(Released { claimable: heads.claimable, postponed: postponed + heads.postponed })
+    Ok(UnblockCounts { claimable: heads.claimable, postponed: postponed + heads.postponed })
 }
 
 /// A channel and an ordering key.
-pub(super) type Key = (String, String);
+pub(super) type ChannelAndKey = (String, String);
 
 /// The channels and the names of `keys`.
-pub(super) fn columns(keys: &[Key]) -> (Vec<&str>, Vec<&str>) {
+pub(super) fn unzip_keys(keys: &[ChannelAndKey]) -> (Vec<&str>, Vec<&str>) {
     keys.iter().map(|(channel, name)| (channel.as_str(), name.as_str())).unzip()
 }
 
@@ -109,13 +109,13 @@ pub(super) fn columns(keys: &[Key]) -> (Vec<&str>, Vec<&str>) {
 /// Unless this transaction `has_locked` the keys, they must be postponed already, and stay so.
 pub(super) async fn make_heads_claimable(
     connection: &mut PgConnection,
-    keys: &[Key],
+    keys: &[ChannelAndKey],
     has_locked: bool,
-) -> Result<Released, sqlx::Error> {
+) -> Result<UnblockCounts, sqlx::Error> {
     if keys.is_empty() {
-        return Ok(Released::default());
+        return Ok(UnblockCounts::default());
     }
-    let (channels, names) = columns(keys);
+    let (channels, names) = unzip_keys(keys);
     let statement = concat!(
         "with heads as materialized (
              select head.id, k.channel, k.ordering_key, t.ages_from, t.held_until
@@ -162,5 +162,5 @@ pub(super) async fn make_heads_claimable(
     let (claimable, postponed): (i64, i64) =
         statement::query_as(statement).bind(channels).bind(names).bind(has_locked).fetch_one(connection).await?;
     let number = |count: i64| usize::try_from(count).unwrap_or_default();
-    Ok(Released { claimable: number(claimable), postponed: number(postponed) })
+    Ok(UnblockCounts { claimable: number(claimable), postponed: number(postponed) })
 }

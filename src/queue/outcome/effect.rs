@@ -1,4 +1,4 @@
-//! Effects: changes that a channel makes in the transaction that records its outcome.
+//! Effects: changes that a channel makes in the transaction that stores its outcome.
 
 use std::fmt;
 use std::future::Future;
@@ -11,56 +11,56 @@ use sqlx::PgConnection;
 use crate::model::cause;
 use crate::model::receiver_signal::ReceiverSignal;
 use crate::outbound::LastRequest;
-use crate::queue::connection::database_error::cause_in_words;
-use crate::queue::outcome::transaction_guard::NotCommitted;
+use crate::queue::connection::database_error::describe_sqlx_error;
+use crate::queue::outcome::transaction_guard::TransactionGuardError;
 
 /// An effect could not be applied. The outcome is rolled back with it, and the delivery is tried again after its lease.
 #[derive(Debug, thiserror::Error)]
 #[error("the outcome's effect failed")]
-pub struct EffectFailed(#[source] Cause);
+pub struct EffectFailed(#[source] EffectError);
 
 #[derive(Debug, thiserror::Error)]
-enum Cause {
+enum EffectError {
     #[error(transparent)]
     Database(sqlx::Error),
     #[error(transparent)]
-    NotCommitted(NotCommitted),
+    NotCommitted(TransactionGuardError),
 }
 
 impl From<sqlx::Error> for EffectFailed {
     fn from(error: sqlx::Error) -> Self {
-        Self(Cause::Database(error))
+        Self(EffectError::Database(error))
     }
 }
 
-impl From<NotCommitted> for EffectFailed {
-    fn from(error: NotCommitted) -> Self {
-        Self(Cause::NotCommitted(error))
+impl From<TransactionGuardError> for EffectFailed {
+    fn from(error: TransactionGuardError) -> Self {
+        Self(EffectError::NotCommitted(error))
     }
 }
 
 impl EffectFailed {
     /// The database's error, if that is the cause.
-    pub(in crate::queue) fn refusal(&self) -> Option<&sqlx::Error> {
+    pub(in crate::queue) fn database_error(&self) -> Option<&sqlx::Error> {
         match &self.0 {
-            Cause::Database(error) => Some(error),
-            Cause::NotCommitted(_) => None,
+            EffectError::Database(error) => Some(error),
+            EffectError::NotCommitted(_) => None,
         }
     }
 
     /// The cause in words for the log, which quote no value.
-    pub(in crate::queue) fn cause(&self) -> String {
+    pub(in crate::queue) fn describe_cause(&self) -> String {
         match &self.0 {
-            Cause::Database(error) => cause_in_words(error),
-            Cause::NotCommitted(error) => error.to_string(),
+            EffectError::Database(error) => describe_sqlx_error(error),
+            EffectError::NotCommitted(error) => error.to_string(),
         }
     }
 }
 
 type Applied<'c> = Pin<Box<dyn Future<Output = Result<(), EffectFailed>> + Send + 'c>>;
-type Closure = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync;
+type EffectFn = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync;
 
-/// A closure that writes in the recording transaction. These changes commit together with the outcome or not at all. It
+/// A closure that writes in the outcome's transaction. These changes commit together with the outcome or not at all. It
 /// may run more than once for one delivery, so it must be idempotent.
 ///
 /// ```
@@ -78,10 +78,10 @@ type Closure = dyn for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync
 /// ```
 #[derive(Clone)]
 pub struct Effect {
-    /// `None` if the effect only carries values for the row. Such an outcome is recorded like one without an effect.
-    closure: Option<Arc<Closure>>,
+    /// `None` if the effect only carries values for the row. Such an outcome is stored like one without an effect.
+    closure: Option<Arc<EffectFn>>,
     /// It travels here because hosts build the engine's types, which can gain no field.
-    last: LastRequest,
+    last_request: LastRequest,
     /// The closure is Postrider's own: see [`Effect::built_in`].
     pub(super) is_built_in: bool,
     /// Why a success needed no send.
@@ -91,15 +91,15 @@ pub struct Effect {
 impl Effect {
     /// An effect that writes nothing.
     pub(crate) fn none() -> Self {
-        Self { closure: None, last: LastRequest::default(), is_built_in: false, not_sent: None }
+        Self { closure: None, last_request: LastRequest::default(), is_built_in: false, not_sent: None }
     }
 
-    /// Creates an effect that runs `apply` on the recording connection.
+    /// Creates an effect that runs `apply` on the outcome's connection.
     pub fn new(apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static) -> Self {
         Self { closure: Some(Arc::new(apply)), ..Self::none() }
     }
 
-    /// An effect that never pauses between its statements, so it may lock what a login needs. Outcomes with clones of it are recorded
+    /// An effect that never pauses between its statements, so it may lock what a login needs. Outcomes with clones of it are stored
     /// in one transaction, which runs it once.
     pub(crate) fn built_in(
         apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static,
@@ -107,13 +107,13 @@ impl Effect {
         Self { is_built_in: true, ..Self::new(apply) }
     }
 
-    pub(super) fn runs_once_with(&self, other: &Self) -> bool {
+    pub(super) fn can_share_transaction(&self, other: &Self) -> bool {
         self.is_built_in
             && self.closure.as_ref().zip(other.closure.as_ref()).is_some_and(|(own, other)| Arc::ptr_eq(own, other))
     }
 
-    pub(crate) fn with_last_request(self, last: LastRequest) -> Self {
-        Self { last, ..self }
+    pub(crate) fn with_last_request(self, last_request: LastRequest) -> Self {
+        Self { last_request, ..self }
     }
 
     /// A success without a send, for one of the reasons in [`not_sent`](crate::model::not_sent).
@@ -138,37 +138,37 @@ impl Effect {
 }
 
 /// The effect of an outcome, if it needs a transaction.
-pub(super) fn effect_of(ended: &Ended<Effect>) -> Option<&Effect> {
+pub(super) fn transactional_effect(ended: &Ended<Effect>) -> Option<&Effect> {
     ended.effect.as_ref().filter(|effect| effect.has_closure())
 }
 
 /// What an attempt says about its receiver.
-pub(in crate::queue) fn answer_of(ended: &Ended<Effect>) -> ReceiverSignal {
+pub(in crate::queue) fn receiver_signal(ended: &Ended<Effect>) -> ReceiverSignal {
     // An attempt that its sender has ended at the time limit has noted nothing. A connect would have given up sooner,
     // so the receiver was reached.
     let was_cut_short = matches!(ended.verdict, Verdict::Retry { reason: Reason::Timeout, .. });
     ReceiverSignal::from_verdict(
         &ended.verdict,
-        ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last.was_sent),
+        ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last_request.was_sent),
     )
 }
 
 /// The HTTP status or SMTP code that the receiver answered with.
-pub(super) fn code_of(ended: &Ended<Effect>) -> Option<i16> {
+pub(super) fn response_code(ended: &Ended<Effect>) -> Option<i16> {
     let in_reason = match ended.verdict {
         Verdict::Retry { reason: Reason::Code(code), .. }
         | Verdict::Failed { reason: Reason::Code(code) }
         | Verdict::Cancelled { reason: Reason::Code(code) } => Some(code).filter(|code| code.get() > 0),
         _ => None,
     };
-    in_reason.or_else(|| ended.effect.as_ref()?.last.code)?.get().try_into().ok()
+    in_reason.or_else(|| ended.effect.as_ref()?.last_request.code)?.get().try_into().ok()
 }
 
 /// The cause of the error. One of TLS may stem from an earlier request of the attempt, so it counts only for `tls`.
-pub(super) fn cause_of(ended: &Ended<Effect>) -> Option<cause::ErrorCause> {
+pub(super) fn error_cause(ended: &Ended<Effect>) -> Option<cause::ErrorCause> {
     match ended.verdict {
         Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
-            ended.effect.as_ref()?.last.cause.filter(|cause| !cause.is_tls() || reason == Reason::Tls)
+            ended.effect.as_ref()?.last_request.cause.filter(|cause| !cause.is_tls() || reason == Reason::Tls)
         }
         _ => None,
     }

@@ -5,11 +5,11 @@ use postrider_actors::{Ended, Reason};
 use sqlx::PgConnection;
 
 use crate::queue::outcome::effect::Effect;
-use crate::queue::outcome::write::columns;
+use crate::queue::outcome::write::outcome_columns;
 
 /// Nothing depends on the note, so it waits for no row, and an error is only logged.
-pub(super) async fn note(connection: &mut PgConnection, replica: &str, outcomes: &[&Ended<Effect>]) {
-    let (ids, _, _, took, codes) = columns(outcomes);
+pub(super) async fn store_failure(connection: &mut PgConnection, replica: &str, outcomes: &[&Ended<Effect>]) {
+    let (ids, _, _, took, codes) = outcome_columns(outcomes);
     let written = sqlx::query(
         "update postrider.deliveries d
             set last_error = $5,
@@ -21,7 +21,7 @@ pub(super) async fn note(connection: &mut PgConnection, replica: &str, outcomes:
             and d.id = o.id and d.claim_token = o.token",
     )
     .bind(ids)
-    .bind(outcomes.iter().map(|one| one.token.as_uuid()).collect::<Vec<_>>())
+    .bind(outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect::<Vec<_>>())
     .bind(took)
     .bind(codes)
     .bind(Reason::EFFECT_FAILED.to_string())

@@ -10,8 +10,7 @@ use uuid::Uuid;
 
 use crate::model::cause::ErrorCause;
 
-/// Only the latest attempts are shown, up to this many.
-const SHOWN: usize = 20;
+const MAX_SHOWN_ATTEMPTS: usize = 20;
 
 /// How an attempt ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -25,9 +24,9 @@ pub enum AttemptOutcome {
     Deferred,
     /// It failed for good.
     Failed,
-    /// It is under way, within its lease.
+    /// It is in flight, within its lease.
     UnderWay,
-    /// No outcome was recorded: the process died or lost the database, or an operator changed the delivery.
+    /// No outcome was stored: the process died or lost the database, or an operator changed the delivery.
     Unrecorded,
 }
 
@@ -44,7 +43,7 @@ impl AttemptOutcome {
         }
     }
 
-    fn recorded(text: &str) -> Self {
+    fn from_stored(text: &str) -> Self {
         // The receiver is gone or no longer wants it, so no further attempt can succeed.
         let text = if text == "cancelled" { "failed" } else { text };
         let known = [Self::Succeeded, Self::Retried, Self::Deferred, Self::Failed];
@@ -61,7 +60,7 @@ pub struct AttemptRow {
     pub number: u32,
     /// When it began.
     pub started_at: Option<DateTime<Utc>>,
-    /// When its outcome was recorded.
+    /// When its outcome was stored.
     pub ended_at: Option<DateTime<Utc>>,
     /// How it ended.
     pub outcome: AttemptOutcome,
@@ -80,7 +79,7 @@ pub struct Attempt {
     pub number: u32,
     /// When it began.
     pub started_at: Option<DateTime<Utc>>,
-    /// When its outcome was recorded.
+    /// When its outcome was stored.
     pub ended_at: Option<DateTime<Utc>>,
     /// How it ended.
     pub outcome: AttemptOutcome,
@@ -88,7 +87,7 @@ pub struct Attempt {
     pub error: Option<String>,
     /// The process that made it: see [`Subsystem::replica`](crate::Subsystem::replica).
     pub replica: Option<String>,
-    /// The HTTP status or SMTP code of the answer. If the attempt made several requests, it is that of the last one.
+    /// The HTTP status or SMTP code of the response. If the attempt made several requests, it is that of the last one.
     pub code: Option<u16>,
     /// How long it took, in milliseconds.
     pub duration_ms: Option<u32>,
@@ -114,12 +113,12 @@ impl Attempt {
         }
     }
 
-    const fn unknown(number: u32, outcome: AttemptOutcome) -> Self {
+    const fn without_details(number: u32, outcome: AttemptOutcome) -> Self {
         let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
         Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, cause: None }
     }
 
-    fn ended(self, ended_at: Option<DateTime<Utc>>, duration_ms: Option<u32>) -> Self {
+    fn with_timing(self, ended_at: Option<DateTime<Utc>>, duration_ms: Option<u32>) -> Self {
         let started = |(at, took): (DateTime<Utc>, u32)| at.checked_sub_signed(TimeDelta::milliseconds(took.into()));
         Self { started_at: ended_at.zip(duration_ms).and_then(started), ended_at, duration_ms, ..self }
     }
@@ -127,23 +126,26 @@ impl Attempt {
     /// Parses an entry as `postrider.with_attempt` writes it. Statements find the same fields by
     /// [`attempt_position`](crate::queue::sql::attempt_position).
     fn parse(entry: &str) -> Option<Self> {
-        let mut words = entry.split(' ');
-        let number = words.next()?.parse().ok()?;
-        let ended_at = DateTime::from_timestamp_millis(words.next()?.parse().ok()?)?;
-        let took = words.next()?.parse().ok();
-        let outcome = AttemptOutcome::recorded(words.next()?);
-        let replica = words.next().map(str::to_owned);
-        let error = words.next().map(str::to_owned);
-        let detail = words.next();
+        let mut fields = entry.split(' ');
+        let number = fields.next()?.parse().ok()?;
+        let ended_at = DateTime::from_timestamp_millis(fields.next()?.parse().ok()?)?;
+        let took = fields.next()?.parse().ok();
+        let outcome = AttemptOutcome::from_stored(fields.next()?);
+        let replica = fields.next().map(str::to_owned);
+        let error = fields.next().map(str::to_owned);
+        let detail = fields.next();
         let cause = detail.and_then(ErrorCause::from_code);
         // Release 0.1 wrote a code only as the error.
-        let code = [detail, words.next(), error.as_deref()].into_iter().find_map(|code| code?.parse().ok());
-        Some(Self { error, replica, code, cause, ..Self::unknown(number, outcome) }.ended(Some(ended_at), took))
+        let code = [detail, fields.next(), error.as_deref()].into_iter().find_map(|code| code?.parse().ok());
+        Some(
+            Self { error, replica, code, cause, ..Self::without_details(number, outcome) }
+                .with_timing(Some(ended_at), took),
+        )
     }
 }
 
 #[derive(sqlx::FromRow)]
-struct Stored {
+struct HistoryRow {
     id: Uuid,
     history: Option<Vec<String>>,
     attempt: i32,
@@ -170,7 +172,7 @@ pub async fn attempt_logs(
     connection: &mut PgConnection,
     ids: &[Uuid],
 ) -> Result<HashMap<Uuid, Vec<Attempt>>, sqlx::Error> {
-    let stored: Vec<Stored> = sqlx::query_as(
+    let stored: Vec<HistoryRow> = sqlx::query_as(
         "select d.id, d.history, d.attempt, case when d.status = 'succeeded' then d.status_since end as succeeded_at,
                 d.success_millis, d.success_code, case when d.status = 'succeeded' then d.last_error end as not_sent,
                 coalesce(d.claim_token is not null and d.due_at > pg_catalog.statement_timestamp(), false) as under_way
@@ -180,43 +182,43 @@ pub async fn attempt_logs(
     .bind(ids)
     .fetch_all(connection)
     .await?;
-    Ok(stored.into_iter().map(|one| (one.id, one.attempts())).collect())
+    Ok(stored.into_iter().map(|row| (row.id, row.into_attempts())).collect())
 }
 
-impl Stored {
-    fn attempts(self) -> Vec<Attempt> {
+impl HistoryRow {
+    fn into_attempts(self) -> Vec<Attempt> {
         let entries = self.history.unwrap_or_default();
-        let last = crate::queue::rows::unsigned(self.attempt);
+        let last = crate::queue::rows::to_unsigned(self.attempt);
         let mut attempts: Vec<Attempt> = Vec::new();
         // A full history has dropped the attempts before its first entry. These are not unrecorded.
-        let mut next = if entries.len() < SHOWN { 1 } else { u32::MAX };
+        let mut next = if entries.len() < MAX_SHOWN_ATTEMPTS { 1 } else { u32::MAX };
         for attempt in entries.iter().filter_map(|entry| Attempt::parse(entry)) {
-            attempts.extend(unrecorded(next, attempt.number));
+            attempts.extend(unrecorded_attempts(next, attempt.number));
             next = if attempt.outcome == AttemptOutcome::Deferred { attempt.number } else { attempt.number + 1 };
             attempts.push(attempt);
         }
         if next <= last {
-            attempts.extend(unrecorded(next, last));
+            attempts.extend(unrecorded_attempts(next, last));
             let ending = match self.succeeded_at {
                 Some(_) => AttemptOutcome::Succeeded,
                 None if self.under_way => AttemptOutcome::UnderWay,
                 None => AttemptOutcome::Unrecorded,
             };
-            let took = self.success_millis.map(crate::queue::rows::unsigned);
-            attempts.push(Attempt::unknown(last, ending).ended(self.succeeded_at, took));
+            let took = self.success_millis.map(crate::queue::rows::to_unsigned);
+            attempts.push(Attempt::without_details(last, ending).with_timing(self.succeeded_at, took));
         }
         if let Some(success) = attempts.last_mut().filter(|last| last.outcome == AttemptOutcome::Succeeded) {
             success.code = self.success_code.and_then(|code| code.try_into().ok());
             success.error = success.error.take().or(self.not_sent);
         }
-        attempts.split_off(attempts.len().saturating_sub(SHOWN))
+        attempts.split_off(attempts.len().saturating_sub(MAX_SHOWN_ATTEMPTS))
     }
 }
 
 /// The unrecorded attempts from `next` up to, but not including, `until`, as far as they may be shown.
-fn unrecorded(next: u32, until: u32) -> impl Iterator<Item = Attempt> {
-    let first = next.max(until.saturating_sub(u32::try_from(SHOWN).unwrap_or(u32::MAX)));
-    (first..until).map(|number| Attempt::unknown(number, AttemptOutcome::Unrecorded))
+fn unrecorded_attempts(next: u32, until: u32) -> impl Iterator<Item = Attempt> {
+    let first = next.max(until.saturating_sub(u32::try_from(MAX_SHOWN_ATTEMPTS).unwrap_or(u32::MAX)));
+    (first..until).map(|number| Attempt::without_details(number, AttemptOutcome::Unrecorded))
 }
 
 #[cfg(test)]
@@ -224,10 +226,15 @@ fn unrecorded(next: u32, until: u32) -> impl Iterator<Item = Attempt> {
 mod tests {
     use super::*;
 
-    fn outcomes(history: &[&str], attempt: i32, succeeded: bool, under_way: bool) -> Vec<(u32, AttemptOutcome)> {
+    fn outcomes_from_row(
+        history: &[&str],
+        attempt: i32,
+        succeeded: bool,
+        under_way: bool,
+    ) -> Vec<(u32, AttemptOutcome)> {
         let history = (!history.is_empty()).then(|| history.iter().copied().map(str::to_owned).collect());
         let succeeded_at = succeeded.then(|| DateTime::from_timestamp(1_800_000_000, 0).unwrap());
-        let attempts = Stored {
+        let attempts = HistoryRow {
             id: Uuid::nil(),
             history,
             attempt,
@@ -237,37 +244,37 @@ mod tests {
             not_sent: None,
             under_way,
         }
-        .attempts();
+        .into_attempts();
         attempts.iter().map(|attempt| (attempt.number, attempt.outcome)).collect()
     }
 
     #[test]
-    fn what_was_not_written_down_follows_from_the_row() {
+    fn attempts_missing_from_the_history_are_inferred_from_the_row() {
         use AttemptOutcome::{Deferred, Retried, Succeeded, UnderWay, Unrecorded};
-        assert_eq!(outcomes(&[], 0, false, false), []);
-        assert_eq!(outcomes(&[], 1, true, false), [(1, Succeeded)]);
-        assert_eq!(outcomes(&[], 1, false, true), [(1, UnderWay)]);
-        // The process of the first attempt died, and the second attempt is under way.
-        assert_eq!(outcomes(&[], 2, false, true), [(1, Unrecorded), (2, UnderWay)]);
+        assert_eq!(outcomes_from_row(&[], 0, false, false), []);
+        assert_eq!(outcomes_from_row(&[], 1, true, false), [(1, Succeeded)]);
+        assert_eq!(outcomes_from_row(&[], 1, false, true), [(1, UnderWay)]);
+        // The process of the first attempt died, and the second attempt is in flight.
+        assert_eq!(outcomes_from_row(&[], 2, false, true), [(1, Unrecorded), (2, UnderWay)]);
         let retried = "2 1800000000000 12 retried ab12cd34 503";
-        assert_eq!(outcomes(&[retried], 2, false, false), [(1, Unrecorded), (2, Retried)]);
+        assert_eq!(outcomes_from_row(&[retried], 2, false, false), [(1, Unrecorded), (2, Retried)]);
         let deferred = "1 1800000000000 12 deferred ab12cd34 signing_key";
-        assert_eq!(outcomes(&[deferred], 0, false, false), [(1, Deferred)]);
-        assert_eq!(outcomes(&[deferred], 1, false, true), [(1, Deferred), (1, UnderWay)]);
+        assert_eq!(outcomes_from_row(&[deferred], 0, false, false), [(1, Deferred)]);
+        assert_eq!(outcomes_from_row(&[deferred], 1, false, true), [(1, Deferred), (1, UnderWay)]);
     }
 
     #[test]
-    fn no_more_than_the_latest_are_told_of() {
+    fn only_the_latest_20_attempts_are_listed() {
         let history: Vec<String> = (31..=50).map(|n| format!("{n} 1800000000000 12 retried ab12cd34 503")).collect();
         let history: Vec<&str> = history.iter().map(String::as_str).collect();
-        assert_eq!(outcomes(&history, 50, false, false).len(), 20);
-        assert_eq!(outcomes(&history, 51, false, true).last(), Some(&(51, AttemptOutcome::UnderWay)));
-        assert_eq!(outcomes(&[], 1_000_000, false, false).len(), 20);
+        assert_eq!(outcomes_from_row(&history, 50, false, false).len(), 20);
+        assert_eq!(outcomes_from_row(&history, 51, false, true).last(), Some(&(51, AttemptOutcome::UnderWay)));
+        assert_eq!(outcomes_from_row(&[], 1_000_000, false, false).len(), 20);
     }
 
     #[test]
     fn a_success_without_a_send_is_not_shown_as_succeeded() {
-        let mut attempt = Attempt::unknown(1, AttemptOutcome::Succeeded);
+        let mut attempt = Attempt::without_details(1, AttemptOutcome::Succeeded);
         assert_eq!(attempt.outcome_in_words(), "succeeded");
         attempt.error = Some("gone".to_owned());
         assert_eq!(attempt.outcome_in_words(), "not sent");

@@ -4,36 +4,41 @@
 use postrider_actors::{ChannelName, Ended, QueueError, Settled, Verdict};
 
 use crate::queue::PgQueue;
-use crate::queue::connection::plans::Plans;
-use crate::queue::connection::purpose::Use;
+use crate::queue::connection::plans::PlanCacheMode;
+use crate::queue::connection::purpose::ConnectionUse;
 use crate::queue::outcome::effect::Effect;
-use crate::queue::outcome::write::columns;
+use crate::queue::outcome::write::outcome_columns;
 use crate::queue::sql::last_attempt;
 
 /// Notes the outcomes that came too late. Nothing depends on them, so an error is only logged.
-pub(super) async fn note_late(
+pub(super) async fn store_late_outcomes(
     queue: &PgQueue,
     channel: &ChannelName,
-    over: Use,
+    usage: ConnectionUse,
     ended: &[Ended<Effect>],
     settled: &[Settled],
 ) {
     let lost = ended.iter().zip(settled).filter(|(_, settled)| **settled == Settled::LeaseLost);
     // A deferral was no attempt.
     let mut late: Vec<_> =
-        lost.map(|(one, _)| one).filter(|one| !matches!(one.verdict, Verdict::Defer { .. })).collect();
+        lost.map(|(outcome, _)| outcome).filter(|outcome| !matches!(outcome.verdict, Verdict::Defer { .. })).collect();
     // Rows are locked in the order of their ids, as outcomes lock them.
-    late.sort_unstable_by_key(|one| one.delivery);
+    late.sort_unstable_by_key(|outcome| outcome.delivery);
     if !late.is_empty()
-        && let Err(error) = write(queue, channel, over, &late).await
+        && let Err(error) = append_to_history(queue, channel, usage, &late).await
     {
         tracing::debug!(%error, %channel, "cannot note how the attempts of cancelled deliveries ended");
     }
 }
 
-async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended<Effect>]) -> Result<(), QueueError> {
-    let (ids, words, errors, took, codes) = columns(late);
-    let mut held = queue.connection_of(channel, over, Plans::EachTime).await?;
+async fn append_to_history(
+    queue: &PgQueue,
+    channel: &ChannelName,
+    usage: ConnectionUse,
+    late: &[&Ended<Effect>],
+) -> Result<(), QueueError> {
+    let (ids, outcome_names, errors, took, codes) = outcome_columns(late);
+    let mut guard = queue.acquire_for_channel(channel, usage, PlanCacheMode::Custom).await?;
     let written = sqlx::query(concat! {
         "update postrider.deliveries d
             set history = postrider.with_attempt(
@@ -50,13 +55,13 @@ async fn write(queue: &PgQueue, channel: &ChannelName, over: Use, late: &[&Ended
                  or ", last_attempt!(outcome), " = 'deferred')"
     })
     .bind(ids)
-    .bind(late.iter().map(|one| i32::try_from(one.attempt).unwrap_or(i32::MAX)).collect::<Vec<_>>())
+    .bind(late.iter().map(|outcome| i32::try_from(outcome.attempt).unwrap_or(i32::MAX)).collect::<Vec<_>>())
     .bind(took)
-    .bind(words)
+    .bind(outcome_names)
     .bind(errors)
     .bind(codes)
     .bind(&*queue.replica)
-    .execute(held.get()?)
+    .execute(guard.get()?)
     .await;
-    held.end(written).map(drop)
+    guard.finish(written).map(drop)
 }

@@ -1,7 +1,7 @@
-//! Keeps outcomes of deliveries whose rows another session has locked, and records them as soon as it can.
+//! Keeps outcomes of deliveries whose rows another session has locked, and stores them as soon as it can.
 //!
 //! A host may hold a lock on any row for as long as its transaction is open, for example on a delivery that it cancels or on a row
-//! that an effect writes to. The other outcomes of the same batch are recorded, and the sender's slot is free again. The locked
+//! that an effect writes to. The other outcomes of the same batch are stored, and the sender's slot is free again. The locked
 //! outcome is kept here and tried again every 100 ms. Outcomes that share an effect, as those of endpoints that recover together do,
 //! wait together.
 //!
@@ -21,22 +21,21 @@ use uuid::Uuid;
 use crate::model::mutex::IgnorePoison;
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
-use crate::queue::connection::purpose::Purpose;
-use crate::queue::outcome::effect::{Effect, effect_of};
-use crate::queue::outcome::{record_with_effect, write_free};
+use crate::queue::connection::purpose::CallPurpose;
+use crate::queue::outcome::effect::{Effect, transactional_effect};
+use crate::queue::outcome::{store_with_effect, write_unlocked};
 
-const DURING: &str = "recording outcomes";
-const PAUSE: Duration = Duration::from_millis(100);
+const ERROR_CONTEXT: &str = "recording outcomes";
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The locked outcomes of one process.
 #[derive(Debug, Default)]
-pub(in crate::queue) struct LockedOutcomes(Mutex<State>);
+pub(in crate::queue) struct LockedOutcomes(Mutex<WriterState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct WriterState {
     outcomes: Vec<LockedOutcome>,
-    /// A task is writing them.
-    is_written: bool,
+    is_writer_running: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -46,16 +45,16 @@ struct LockedOutcome {
 }
 
 impl LockedOutcomes {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, WriterState> {
         self.0.locked()
     }
 
-    pub(in crate::queue) fn keeps(&self, token: ClaimToken) -> bool {
+    pub(in crate::queue) fn contains(&self, token: ClaimToken) -> bool {
         self.state().outcomes.iter().any(|kept| kept.ended.token == token)
     }
 
     /// Waits up to `deadline` for the last outcomes, and logs those that remain.
-    pub(in crate::queue) async fn finish(&self, deadline: Duration) {
+    pub(in crate::queue) async fn drain(&self, deadline: Duration) {
         let until = Instant::now() + deadline;
         while !self.state().outcomes.is_empty() && Instant::now() < until {
             sleep(Duration::from_millis(20)).await;
@@ -67,54 +66,57 @@ impl LockedOutcomes {
 
     /// All outcomes that are kept, in groups: one for each channel, and one for each effect. `None`
     /// ends the task.
-    fn groups(&self) -> Option<Vec<Vec<LockedOutcome>>> {
+    fn pending_groups(&self) -> Option<Vec<Vec<LockedOutcome>>> {
         let mut state = self.state();
         if state.outcomes.is_empty() {
-            state.is_written = false;
+            state.is_writer_running = false;
             return None;
         }
         let mut outcomes = state.outcomes.clone();
         // Rows are locked in the order of their ids.
-        outcomes.sort_unstable_by(|one, next| {
-            (&one.channel.name, one.ended.delivery).cmp(&(&next.channel.name, next.ended.delivery))
+        outcomes.sort_unstable_by(|outcome, next| {
+            (&outcome.channel.name, outcome.ended.delivery).cmp(&(&next.channel.name, next.ended.delivery))
         });
         let mut groups = Vec::<Vec<LockedOutcome>>::new();
-        for one in outcomes {
-            let fits = |other: &LockedOutcome| match (effect_of(&one.ended), effect_of(&other.ended)) {
-                (None, None) => one.channel.name == other.channel.name,
-                (Some(own), Some(other)) => own.runs_once_with(other),
+        for outcome in outcomes {
+            let fits = |other: &LockedOutcome| match (
+                transactional_effect(&outcome.ended),
+                transactional_effect(&other.ended),
+            ) {
+                (None, None) => outcome.channel.name == other.channel.name,
+                (Some(own), Some(other)) => own.can_share_transaction(other),
                 _ => false,
             };
             match groups.iter_mut().find(|group| fits(&group[0])) {
-                Some(group) => group.push(one),
-                None => groups.push(vec![one]),
+                Some(group) => group.push(outcome),
+                None => groups.push(vec![outcome]),
             }
         }
         Some(groups)
     }
 
-    fn forget(&self, token: ClaimToken) {
+    fn remove(&self, token: ClaimToken) {
         self.state().outcomes.retain(|kept| kept.ended.token != token);
     }
 }
 
 impl PgQueue {
     /// Takes over an outcome that cannot be written now.
-    pub(in crate::queue) fn keep_locked(&self, channel: &ChannelPolicy, ended: &Ended<Effect>) {
+    pub(in crate::queue) fn keep_locked_outcome(&self, channel: &ChannelPolicy, ended: &Ended<Effect>) {
         tracing::warn!(channel = %channel.name, delivery = %ended.delivery, "another session locks the delivery's row; the outcome is recorded when the lock is released");
-        let mut state = self.locked.state();
+        let mut state = self.locked_outcomes.state();
         state.outcomes.push(LockedOutcome { channel: channel.clone(), ended: ended.clone() });
-        if !std::mem::replace(&mut state.is_written, true) {
+        if !std::mem::replace(&mut state.is_writer_running, true) {
             let queue = self.clone();
             tokio::spawn(async move {
                 let end = Box::pin(queue.pool().close_event());
-                queue.locked_writer.keep_running(end, &|| Box::pin(queue.write_locked())).await;
+                queue.locked_writer.keep_running(end, &|| Box::pin(queue.write_locked_outcomes())).await;
             });
         }
     }
 
-    async fn write_locked(&self) {
-        while let Some(groups) = self.locked.groups() {
+    async fn write_locked_outcomes(&self) {
+        while let Some(groups) = self.locked_outcomes.pending_groups() {
             match self.write_groups(groups).await {
                 // None is left. The next one starts a task of its own, perhaps already.
                 Ok(()) => return,
@@ -123,19 +125,19 @@ impl PgQueue {
                     tracing::debug!(error = %error, "cannot record the outcomes of locked deliveries yet; trying again")
                 }
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 
     /// Tries until all are written, on one connection that holds the locks of their tokens.
     async fn write_groups(&self, mut groups: Vec<Vec<LockedOutcome>>) -> Result<(), QueueError> {
-        let mut held = self.pool.lend(None, Purpose::urgent(DURING)).await?;
+        let mut guard = self.pool.acquire(None, CallPurpose::urgent(ERROR_CONTEXT)).await?;
         let mut locked = HashSet::new();
         loop {
             let tokens = groups.iter().flatten().map(|kept| kept.ended.token.as_uuid());
             let new: Vec<Uuid> = tokens.filter(|token| locked.insert(*token)).collect();
-            let connection = held.get()?;
-            let answer = async {
+            let connection = guard.get()?;
+            let result = async {
                 lock_tokens(&mut *connection, new).await?;
                 for group in &groups {
                     self.write_group(&mut *connection, group).await?;
@@ -143,19 +145,20 @@ impl PgQueue {
                 Ok::<_, sqlx::Error>(())
             };
             // Each statement ends within the queue's timeout, unless the server has vanished.
-            let deadline = self.pool.deadline().saturating_mul(2);
-            let answer =
-                timeout(deadline, answer).await.map_err(|_| QueueError::TimedOut { during: DURING, deadline })?;
-            if let Err(error) = answer {
-                return held.end(Err(error));
+            let deadline = self.pool.call_timeout().saturating_mul(2);
+            let result = timeout(deadline, result)
+                .await
+                .map_err(|_| QueueError::TimedOut { during: ERROR_CONTEXT, deadline })?;
+            if let Err(error) = result {
+                return guard.finish(Err(error));
             }
-            sleep(PAUSE).await;
-            match self.locked.groups() {
+            sleep(RETRY_INTERVAL).await;
+            match self.locked_outcomes.pending_groups() {
                 Some(left) => groups = left,
                 None => {
-                    let answer = sqlx::query("select pg_advisory_unlock_all()").execute(held.get()?).await;
+                    let result = sqlx::query("select pg_advisory_unlock_all()").execute(guard.get()?).await;
                     // A connection that failed is closed, which unlocks too.
-                    if let Err(error) = held.end(answer.map(drop)) {
+                    if let Err(error) = guard.finish(result.map(drop)) {
                         tracing::debug!(error = %error, "the connection ended, and the locks on recorded outcomes with it");
                     }
                     return Ok(());
@@ -167,34 +170,34 @@ impl PgQueue {
     async fn write_group(&self, connection: &mut PgConnection, group: &[LockedOutcome]) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
         let outcomes: Vec<&Ended<Effect>> = group.iter().map(|kept| &kept.ended).collect();
-        let settled = if let Some(effect) = effect_of(ended) {
-            record_with_effect(self, connection, channel, &outcomes, effect).await?.0
+        let settled = if let Some(effect) = transactional_effect(ended) {
+            store_with_effect(self, connection, channel, &outcomes, effect).await?.0
         } else {
-            let written = write_free(self, connection, channel, &outcomes).await?;
-            outcomes.iter().map(|one| written.settled(one)).collect()
+            let written = write_unlocked(self, connection, channel, &outcomes).await?;
+            outcomes.iter().map(|outcome| written.result_for(outcome)).collect()
         };
-        for (one, settled) in outcomes.into_iter().zip(settled) {
-            self.settled(channel, one, settled);
+        for (outcome, settled) in outcomes.into_iter().zip(settled) {
+            self.report_settled(channel, outcome, settled);
         }
         Ok(())
     }
 
-    /// Reports an outcome to metrics and observers, as the recording of its batch would have done.
-    fn settled(&self, channel: &ChannelPolicy, one: &Ended<Effect>, settled: Settled) {
+    /// Reports an outcome to metrics and observers, as the write of its batch would have done.
+    fn report_settled(&self, channel: &ChannelPolicy, outcome: &Ended<Effect>, settled: Settled) {
         if settled == Settled::Unrecorded {
             return;
         }
-        self.locked.forget(one.token);
-        self.channel(&channel.name).scheduler(|scheduler, now| scheduler.forget(one.token, now));
-        let (ended, settled) = (std::slice::from_ref(one), [settled]);
+        self.locked_outcomes.remove(outcome.token);
+        self.channel_state(&channel.name).with_scheduler(|scheduler, now| scheduler.remove_attempt(outcome.token, now));
+        let (ended, settled) = (std::slice::from_ref(outcome), [settled]);
         self.meters.of(&channel.name).recorded(ended, &settled);
         self.observers.tell_of(&channel.name, ended, &settled, Effect::why_not_sent);
-        tracing::info!(channel = %channel.name, delivery = %one.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
+        tracing::info!(channel = %channel.name, delivery = %outcome.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
     }
 }
 
 /// Whether another session held a lock for longer than this one waits.
-pub(in crate::queue) fn is_locked(error: &QueueError) -> bool {
+pub(in crate::queue) fn is_lock_timeout_error(error: &QueueError) -> bool {
     let QueueError::Refused { source, .. } = error else { return false };
     source.downcast_ref().is_some_and(is_lock_timeout)
 }
@@ -212,12 +215,12 @@ async fn lock_tokens(connection: &mut PgConnection, tokens: Vec<Uuid>) -> Result
 }
 
 /// Locks the rows of `outcomes` that are free; returns the tokens of the others.
-pub(in crate::queue) async fn lock_free(
+pub(in crate::queue) async fn try_lock_rows(
     transaction: &mut PgConnection,
     outcomes: &[&Ended<Effect>],
 ) -> Result<HashSet<Uuid>, sqlx::Error> {
-    let ids: Vec<Uuid> = outcomes.iter().map(|one| one.delivery.as_uuid()).collect();
-    let tokens: Vec<Uuid> = outcomes.iter().map(|one| one.token.as_uuid()).collect();
+    let ids: Vec<Uuid> = outcomes.iter().map(|outcome| outcome.delivery.as_uuid()).collect();
+    let tokens: Vec<Uuid> = outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect();
     let locked: Vec<Uuid> = sqlx::query_scalar(
         "with free as materialized (
              select d.id
@@ -255,8 +258,8 @@ mod tests {
         let locked = LockedOutcomes::default();
         locked.state().outcomes.push(LockedOutcome { channel: channel(), ended: leases[0].ended(Verdict::Succeeded) });
         let began = Instant::now();
-        locked.finish(deadline).await;
+        locked.drain(deadline).await;
         assert_eq!(began.elapsed().as_secs(), deadline.as_secs());
-        assert!(!locked.keeps(leases[0].token));
+        assert!(!locked.contains(leases[0].token));
     }
 }

@@ -1,7 +1,7 @@
-//! Records outcomes after attempts have ended. An outcome with an *effect*, a channel's own writes, has a transaction of its own.
+//! Stores outcomes after attempts have ended. An outcome with an *effect*, a channel's own writes, has a transaction of its own.
 //! The other outcomes share one statement.
 //!
-//! If another session has locked a delivery's row, its outcome waits 100 ms at most and is then recorded later: see
+//! If another session has locked a delivery's row, its outcome waits 100 ms at most and is then stored later: see
 //! [`locked`].
 
 pub(super) mod effect;
@@ -21,92 +21,94 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
-use crate::queue::claim::give_back::new_mark;
-use crate::queue::connection::plans::Plans;
-use crate::queue::connection::purpose::Use;
+use crate::queue::claim::give_back::new_token_mark;
+use crate::queue::connection::idle_transaction::{EXTEND_IDLE_TIMEOUT_SQL, LONGEST_SILENCE, was_cut_off};
+use crate::queue::connection::plans::PlanCacheMode;
+use crate::queue::connection::purpose::ConnectionUse;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
-use crate::queue::connection::silence::{ALLOW_PAUSES, LONGEST_SILENCE, was_cut_off};
-use crate::queue::operate::make_due::bring_forward;
-use crate::queue::ordering::unblock::{Released, unblock};
-use crate::queue::outcome::effect::{Effect, EffectFailed, effect_of};
-use crate::queue::outcome::late::note_late;
-use crate::queue::outcome::locked::{is_locked, lock_free};
-use crate::queue::outcome::write::{GoingOn, Written, write};
-use crate::queue::owners::answers;
-use crate::queue::scheduler::Claimed;
+use crate::queue::operate::make_due::bring_retries_forward;
+use crate::queue::ordering::unblock::{UnblockCounts, unblock};
+use crate::queue::outcome::effect::{Effect, EffectFailed, transactional_effect};
+use crate::queue::outcome::late::store_late_outcomes;
+use crate::queue::outcome::locked::{is_lock_timeout_error, try_lock_rows};
+use crate::queue::outcome::write::{HandoverOptions, WriteResult, write_outcomes};
+use crate::queue::owners::signals;
+use crate::queue::scheduler::ClaimedDelivery;
 
-/// The parameters of a recording.
+/// The parameters of a call that stores outcomes.
 #[derive(Clone, Copy)]
-pub(in crate::queue) struct Recording<'a> {
+pub(in crate::queue) struct OutcomeContext<'a> {
     pub(in crate::queue) queue: &'a PgQueue,
     pub(in crate::queue) channel: &'a ChannelPolicy,
     /// The connection that it uses.
-    pub(in crate::queue) over: Use,
+    pub(in crate::queue) usage: ConnectionUse,
     /// The lease of successors, if keys may hand over.
-    pub(in crate::queue) lease: Option<Duration>,
+    pub(in crate::queue) handover_lease: Option<Duration>,
 }
 
-pub(in crate::queue) async fn record(
-    recording: Recording<'_>,
+pub(in crate::queue) async fn store_outcomes(
+    context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
 ) -> Result<(Recorded, Vec<Successor>), QueueError> {
-    let Recording { queue, channel, over, .. } = recording;
+    let OutcomeContext { queue, channel, usage, .. } = context;
     let began = Instant::now();
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
-    let mut plain: Vec<usize> = (0..ended.len()).filter(|index| effect_of(&ended[*index]).is_none()).collect();
+    let mut plain: Vec<usize> =
+        (0..ended.len()).filter(|index| transactional_effect(&ended[*index]).is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
     // An owner is paused or held only after the outcomes are written, which is too late for successors.
-    let state = queue.channel(&channel.name);
+    let state = queue.channel_state(&channel.name);
     let holds = state.policy.limits.hold_after.is_some();
-    let may_pause = |one: &Ended<Effect>| matches!(one.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
-    let lease = recording.lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
-    let successors = record_group(Recording { lease, ..recording }, ended, &plain, &mut recorded).await?;
-    record_effects(recording, ended, began, &mut recorded).await?;
+    let may_pause = |outcome: &Ended<Effect>| matches!(outcome.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
+    let lease = context.handover_lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
+    let successors =
+        store_group_or_each(OutcomeContext { handover_lease: lease, ..context }, ended, &plain, &mut recorded).await?;
+    store_outcomes_with_effects(context, ended, began, &mut recorded).await?;
     queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
-    if ended.iter().any(|one| matches!(one.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
-        queue.returned().tell_others(&channel.name);
+    if ended.iter().any(|outcome| matches!(outcome.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
+        queue.requeued_channels().notify_replicas(&channel.name);
     }
     let noting = async {
-        note_answers(recording, ended, &recorded.settled).await;
-        note_late(queue, &channel.name, over, ended, &recorded.settled).await;
-        end_outages(recording).await;
+        apply_receiver_signals(context, ended, &recorded.settled).await;
+        store_late_outcomes(queue, &channel.name, usage, ended, &recorded.settled).await;
+        retry_after_outages(context).await;
     };
-    // The caller must learn of the recorded outcomes before its deadline.
-    let _ = timeout_at(began + queue.pool.deadline() * 9 / 10, noting).await;
+    // The caller must learn of the stored outcomes before its deadline.
+    let _ = timeout_at(began + queue.pool.call_timeout() * 9 / 10, noting).await;
     let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
-    let leases = state.scheduler(|scheduler, now| {
-        scheduler.end(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
+    let leases = state.with_scheduler(|scheduler, now| {
+        scheduler.end_attempts(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
     });
     Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
 }
 
-/// Records the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that passes its
-/// deadline or fails. So once an outcome is recorded, this returns in time and without an error, and the next call gets the rest.
-async fn record_effects(
-    recording: Recording<'_>,
+/// Stores the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that passes its
+/// deadline or fails. So once an outcome is stored, this returns in time and without an error, and the next call gets the rest.
+async fn store_outcomes_with_effects(
+    context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
     began: Instant,
     recorded: &mut Recorded,
 ) -> Result<(), QueueError> {
-    let Recording { queue, channel, over, .. } = recording;
+    let OutcomeContext { queue, channel, usage, .. } = context;
     let mut left: Vec<(usize, &Effect)> =
-        (0..).zip(ended).filter_map(|(index, one)| Some((index, effect_of(one)?))).collect();
+        (0..).zip(ended).filter_map(|(index, outcome)| Some((index, transactional_effect(outcome)?))).collect();
     while let Some(&(first, effect)) = left.first() {
         let group: Vec<usize> = left
-            .extract_if(.., |(index, other)| *index == first || effect.runs_once_with(other))
+            .extract_if(.., |(index, other)| *index == first || effect.can_share_transaction(other))
             .map(|(index, _)| index)
             .collect();
         let outcomes: Vec<_> = group.iter().map(|index| &ended[*index]).collect();
         let writing = retry_on_deadlock(|| async {
-            let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
-            let answer = record_with_effect(queue, held.get()?, channel, &outcomes, effect).await;
-            held.end(answer)
+            let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Custom).await?;
+            let result = store_with_effect(queue, guard.get()?, channel, &outcomes, effect).await;
+            guard.finish(result)
         });
         let (settled, released) = if recorded.settled.iter().all(|settled| *settled == Settled::Unrecorded) {
             writing.await?
-        } else if let Ok(Ok(written)) = timeout_at(began + queue.pool.deadline() * 3 / 4, writing).await {
+        } else if let Ok(Ok(written)) = timeout_at(began + queue.pool.call_timeout() * 3 / 4, writing).await {
             written
         } else {
             break;
@@ -114,75 +116,76 @@ async fn record_effects(
         recorded.released += released;
         for (index, settled) in group.into_iter().zip(settled) {
             if settled == Settled::Unrecorded {
-                queue.keep_locked(channel, &ended[index]);
+                queue.keep_locked_outcome(channel, &ended[index]);
             }
             recorded.settled[index] = settled;
         }
-        if began.elapsed() > queue.pool.deadline() / 2 {
+        if began.elapsed() > queue.pool.call_timeout() / 2 {
             break;
         }
     }
     Ok(())
 }
 
-/// Notes what the answers say about their receivers. The outcomes are recorded already, so an error is only logged.
-async fn note_answers(recording: Recording<'_>, ended: &[Ended<Effect>], settled: &[Settled]) {
-    let Recording { queue, channel, over, .. } = recording;
-    let state = queue.channel(&channel.name);
-    let heard = state.scheduler(|scheduler, now| scheduler.hear(ended, settled, now));
-    if heard.is_empty() {
+/// Applies the receivers' signals to their lanes. The outcomes are stored already, so an error is only logged.
+async fn apply_receiver_signals(context: OutcomeContext<'_>, ended: &[Ended<Effect>], settled: &[Settled]) {
+    let OutcomeContext { queue, channel, usage, .. } = context;
+    let state = queue.channel_state(&channel.name);
+    let signals = state.with_scheduler(|scheduler, now| scheduler.observe_outcomes(ended, settled, now));
+    if signals.is_empty() {
         return;
     }
     let noted = retry_on_deadlock(|| async {
-        let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
-        let answer = answers::note_answers(held.get()?, channel, &heard, state.policy.limits.hold_after).await;
-        held.end(answer)
+        let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Custom).await?;
+        let result = signals::apply_to_lanes(guard.get()?, channel, &signals, state.policy.limits.hold_after).await;
+        guard.finish(result)
     });
     match noted.await {
-        Ok(has_lanes) => state.scheduler(|scheduler, _| scheduler.facts().has_lanes |= has_lanes),
+        Ok(has_lanes) => state.with_scheduler(|scheduler, _| scheduler.channel_facts_mut().has_lanes |= has_lanes),
         Err(error) => {
             tracing::debug!(error = %error, channel = %channel.name, "cannot pause or resume receivers")
         }
     }
 }
 
-/// Brings forward one batch of the retries whose outages have ended. Their outcomes cause the next recording, and so the next batch.
+/// Brings forward one batch of the retries whose outages have ended. Their outcomes cause the next write, and so the next batch.
 /// After an error, the retries keep their backoff.
-async fn end_outages(recording: Recording<'_>) {
-    let Recording { queue, channel, over, .. } = recording;
-    let state = queue.channel(&channel.name);
-    let outages = state.scheduler(|scheduler, _| scheduler.take_ended_outages());
+async fn retry_after_outages(context: OutcomeContext<'_>) {
+    let OutcomeContext { queue, channel, usage, .. } = context;
+    let state = queue.channel_state(&channel.name);
+    let outages = state.with_scheduler(|scheduler, _| scheduler.take_ended_outages());
     if outages.is_empty() {
         return;
     }
     let brought = retry_on_deadlock(|| async {
-        let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
-        let answer = bring_forward(held.get()?, &channel.name, &outages).await;
-        held.end(answer)
+        let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Custom).await?;
+        let result = bring_retries_forward(guard.get()?, &channel.name, &outages).await;
+        guard.finish(result)
     });
     match brought.await {
-        Ok(unfinished) => state.scheduler(|scheduler, now| scheduler.brought_forward(unfinished, now)),
+        Ok(unfinished) => state.with_scheduler(|scheduler, now| scheduler.on_retries_brought_forward(unfinished, now)),
         Err(error) => {
             tracing::debug!(error = %error, channel = %channel.name, "cannot bring the retries of an outage forward")
         }
     }
 }
 
-/// Records a group of outcomes. If the server refuses the group, each is recorded alone, so that one cannot hold up the
+/// Stores a group of outcomes. If the server refuses the group, each is stored alone, so that one cannot hold up the
 /// others.
-async fn record_group(
-    recording: Recording<'_>,
+async fn store_group_or_each(
+    context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<Vec<(ClaimToken, Claimed)>, QueueError> {
+) -> Result<Vec<(ClaimToken, ClaimedDelivery)>, QueueError> {
     if group.is_empty() {
         return Ok(Vec::new());
     }
-    match record_plain(recording, ended, group, recorded).await {
-        Err(error @ QueueError::Refused { .. }) if group.len() > 1 && !is_locked(&error) => {
+    match store_without_effects(context, ended, group, recorded).await {
+        Err(error @ QueueError::Refused { .. }) if group.len() > 1 && !is_lock_timeout_error(&error) => {
             for index in group {
-                record_plain(Recording { lease: None, ..recording }, ended, &[*index], recorded).await?;
+                store_without_effects(OutcomeContext { handover_lease: None, ..context }, ended, &[*index], recorded)
+                    .await?;
             }
             Ok(Vec::new())
         }
@@ -190,91 +193,93 @@ async fn record_group(
     }
 }
 
-async fn record_plain(
-    recording: Recording<'_>,
+async fn store_without_effects(
+    context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
     group: &[usize],
     recorded: &mut Recorded,
-) -> Result<Vec<(ClaimToken, Claimed)>, QueueError> {
+) -> Result<Vec<(ClaimToken, ClaimedDelivery)>, QueueError> {
     let outcomes: Vec<&Ended<Effect>> = group.iter().map(|index| &ended[*index]).collect();
-    let written = match retry_on_deadlock(|| write_all(recording, &outcomes)).await {
-        Err(error) if is_locked(&error) => {
-            let Recording { queue, channel, over, .. } = recording;
+    let written = match retry_on_deadlock(|| write_all(context, &outcomes)).await {
+        Err(error) if is_lock_timeout_error(&error) => {
+            let OutcomeContext { queue, channel, usage, .. } = context;
             retry_on_deadlock(|| async {
-                let mut held = queue.connection_of(&channel.name, over, Plans::EachTime).await?;
-                let answer = write_free(queue, held.get()?, channel, &outcomes).await;
-                held.end(answer)
+                let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Custom).await?;
+                let result = write_unlocked(queue, guard.get()?, channel, &outcomes).await;
+                guard.finish(result)
             })
             .await?
         }
         written => written?,
     };
     for index in group {
-        let settled = written.settled(&ended[*index]);
+        let settled = written.result_for(&ended[*index]);
         if settled == Settled::Unrecorded {
-            recording.queue.keep_locked(recording.channel, &ended[*index]);
+            context.queue.keep_locked_outcome(context.channel, &ended[*index]);
         }
         recorded.settled[*index] = settled;
     }
-    recorded.released += written.released.claimable;
+    recorded.released += written.unblocked.claimable;
     Ok(written.successors)
 }
 
 /// Writes a group. Fails if a row stays locked for 100 ms.
-async fn write_all(recording: Recording<'_>, outcomes: &[&Ended<Effect>]) -> Result<Written, QueueError> {
-    let Recording { queue, channel, over, lease } = recording;
-    let mut held = queue.connection_of(&channel.name, over, Plans::Once).await?;
-    let state = queue.channel(&channel.name);
+async fn write_all(context: OutcomeContext<'_>, outcomes: &[&Ended<Effect>]) -> Result<WriteResult, QueueError> {
+    let OutcomeContext { queue, channel, usage, handover_lease: lease } = context;
+    let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Generic).await?;
+    let state = queue.channel_state(&channel.name);
     let limits = state.policy.limits;
-    let owners = outcomes.iter().filter(|one| one.ordered).map(|one| one.owner.as_str());
-    let mark = new_mark();
-    let going_on = GoingOn {
+    let owners = outcomes.iter().filter(|outcome| outcome.ordered).map(|outcome| outcome.owner.as_str());
+    let mark = new_token_mark();
+    let handover = HandoverOptions {
         mark,
         // Only claims count rates.
         lease: lease.filter(|_| limits.owner_per_second.is_none() && limits.channel_per_second.is_none()),
         is_counted: limits.owner_in_flight.is_some(),
-        yielding: state.scheduler(|scheduler, _| owners.filter(|one| scheduler.must_yield(one)).collect()),
+        yielding: state.with_scheduler(|scheduler, _| owners.filter(|owner| scheduler.must_yield(owner)).collect()),
     };
-    let writing = write(held.get()?, channel, outcomes, queue, Some(going_on));
-    let written = state.unanswered.marked(mark, writing).await;
-    let written = held.end(written)?;
-    note_postponed(queue, channel, written.released);
-    if written.released.postponed > 0 && written.successors.len() < outcomes.len() {
+    let writing = write_outcomes(guard.get()?, channel, outcomes, queue, Some(handover));
+    let written = state.marks_to_return.run_marked(mark, writing).await;
+    let written = guard.finish(written)?;
+    flag_postponed_keys(queue, channel, written.unblocked);
+    if written.unblocked.postponed > 0 && written.successors.len() < outcomes.len() {
         // The other session may have committed already, and then no hint follows.
-        state.look_in(Duration::ZERO);
+        state.poll_after(Duration::ZERO);
     }
     Ok(written)
 }
 
 /// Writes the outcomes whose rows no other session has locked.
-pub(in crate::queue) async fn write_free(
+pub(in crate::queue) async fn write_unlocked(
     queue: &PgQueue,
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
     outcomes: &[&Ended<Effect>],
-) -> Result<Written, sqlx::Error> {
+) -> Result<WriteResult, sqlx::Error> {
     // A migration may hold the table's own lock for a moment. The write lowers the limit for the statements after it.
     let mut transaction = connection.begin_with("begin; set local lock_timeout = '2s'").await?;
-    let locked = lock_free(&mut transaction, outcomes).await?;
+    let locked = try_lock_rows(&mut transaction, outcomes).await?;
     let free: Vec<&Ended<Effect>> =
-        outcomes.iter().copied().filter(|one| !locked.contains(&one.token.as_uuid())).collect();
-    let mut written = write(&mut transaction, channel, &free, queue, None).await?;
-    (written.locked, written.released) = (locked, unblock(&mut transaction, &written.to_unblock).await?);
+        outcomes.iter().copied().filter(|outcome| !locked.contains(&outcome.token.as_uuid())).collect();
+    let mut written = write_outcomes(&mut transaction, channel, &free, queue, None).await?;
+    (written.locked, written.unblocked) = (locked, unblock(&mut transaction, &written.to_unblock).await?);
     transaction.commit().await?;
-    note_postponed(queue, channel, written.released);
+    flag_postponed_keys(queue, channel, written.unblocked);
     Ok(written)
 }
 
-fn note_postponed(queue: &PgQueue, channel: &ChannelPolicy, released: Released) {
+fn flag_postponed_keys(queue: &PgQueue, channel: &ChannelPolicy, released: UnblockCounts) {
     if released.postponed > 0 {
-        queue.channel(&channel.name).scheduler(|scheduler, _| scheduler.facts().has_postponed = true);
+        queue
+            .channel_state(&channel.name)
+            .with_scheduler(|scheduler, _| scheduler.channel_facts_mut().has_postponed = true);
     }
 }
 
 /// Writes the outcomes under their claim tokens, applies their effect and commits. If the server refuses something from the
 /// effect on, the effect has failed, unless another session's lock is the reason. The outcomes then stay unrecorded.
 /// Also returns how many deliveries became claimable.
-pub(in crate::queue) async fn record_with_effect(
+pub(in crate::queue) async fn store_with_effect(
     queue: &PgQueue,
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
@@ -282,18 +287,18 @@ pub(in crate::queue) async fn record_with_effect(
     effect: &Effect,
 ) -> Result<(Vec<Settled>, usize), sqlx::Error> {
     let all_are = |settled| Ok((vec![settled; outcomes.len()], 0));
-    let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { ALLOW_PAUSES };
+    let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { EXTEND_IDLE_TIMEOUT_SQL };
     let begin = format!("begin; set local lock_timeout = '100ms'; {limits}");
     let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
     // The key goes on only after the effect, because hosts that record to it wait for its row.
-    let written = match write(&mut transaction, channel, outcomes, queue, None).await {
+    let written = match write_outcomes(&mut transaction, channel, outcomes, queue, None).await {
         Err(error) if is_lock_timeout(&error) => {
             transaction.rollback().await?;
             return all_are(Settled::Unrecorded);
         }
         written => written?,
     };
-    let settled: Vec<_> = outcomes.iter().map(|one| written.settled(one)).collect();
+    let settled: Vec<_> = outcomes.iter().map(|outcome| written.result_for(outcome)).collect();
     if settled.iter().all(|settled| *settled == Settled::LeaseLost) {
         transaction.rollback().await?;
         return Ok((settled, 0));
@@ -302,7 +307,7 @@ pub(in crate::queue) async fn record_with_effect(
         if effect.is_built_in {
             effect.apply(&mut transaction).await?;
         } else {
-            apply_guarded(&mut transaction, effect).await?;
+            apply_guarded_effect(&mut transaction, effect).await?;
         }
         Ok::<_, EffectFailed>(unblock(&mut transaction, &written.to_unblock).await?)
     };
@@ -319,22 +324,22 @@ pub(in crate::queue) async fn record_with_effect(
     };
     match committed {
         Ok(released) => {
-            note_postponed(queue, channel, released);
+            flag_postponed_keys(queue, channel, released);
             Ok((settled, released.claimable))
         }
-        Err(failed) if failed.refusal().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
+        Err(failed) if failed.database_error().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
         Err(failed) => {
             let (delivery, channel) = (outcomes[0].delivery, &channel.name);
-            tracing::warn!(%channel, %delivery, cause = failed.cause(), "cannot record an outcome because its effect failed");
+            tracing::warn!(%channel, %delivery, cause = failed.describe_cause(), "cannot record an outcome because its effect failed");
             tracing::debug!(error = ?failed, %delivery, "effect failed");
-            failed_effect::note(connection, &queue.replica, outcomes).await;
+            failed_effect::store_failure(connection, &queue.replica, outcomes).await;
             all_are(Settled::EffectFailed)
         }
     }
 }
 
 /// Applies a host's effect, and then ends the pauses that it was allowed, because the keys are locked next.
-async fn apply_guarded(transaction: &mut PgConnection, effect: &Effect) -> Result<(), EffectFailed> {
+async fn apply_guarded_effect(transaction: &mut PgConnection, effect: &Effect) -> Result<(), EffectFailed> {
     transaction_guard::open(transaction).await?;
     effect.apply(transaction).await?;
     transaction_guard::close(transaction).await??;

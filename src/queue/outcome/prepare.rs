@@ -6,10 +6,10 @@ use sqlx::postgres::PgTransactionManager;
 use sqlx::{AssertSqlSafe, PgConnection, SqlSafeStr};
 use sqlx_core::transaction::TransactionManager;
 
-use crate::queue::claim::standby::Standby;
-use crate::queue::connection::purpose::Purpose;
+use crate::queue::claim::standby::StandbyConfirmer;
+use crate::queue::connection::idle_transaction::EXTEND_IDLE_TIMEOUT_SQL;
+use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::connection::reads::{Reading, Reads};
-use crate::queue::connection::silence::ALLOW_PAUSES;
 use crate::queue::outcome::transaction_guard;
 use crate::queue::queue_error;
 
@@ -34,20 +34,20 @@ impl Reads {
     /// # Errors
     /// The database failed, or no connection was free in time.
     pub async fn prepare(&self, lease: &Lease) -> Result<Option<Preparing>, QueueError> {
-        let mut transaction = self.lend(Purpose::urgent(DURING)).await?;
+        let mut transaction = self.acquire(CallPurpose::urgent(ERROR_CONTEXT)).await?;
         let connection = transaction.get()?;
         let holds = async {
             // A `Transaction` can own only a connection of sqlx's pool.
             PgTransactionManager::begin(
                 connection,
-                Some(AssertSqlSafe(format!("begin; {ALLOW_PAUSES}")).into_sql_str()),
+                Some(AssertSqlSafe(format!("begin; {EXTEND_IDLE_TIMEOUT_SQL}")).into_sql_str()),
             )
             .await?;
             transaction_guard::open(connection).await?;
-            hold(connection, lease).await
+            lock_leased_row(connection, lease).await
         };
-        match holds.await.map_err(failed)? {
-            Some(Leased { server }) => {
+        match holds.await.map_err(to_queue_error)? {
+            Some(LockedLease { server }) => {
                 let standby = server.map(|server| (self.queue().standby.clone(), server));
                 Ok(Some(Preparing { transaction, standby }))
             }
@@ -59,19 +59,19 @@ impl Reads {
     }
 }
 
-const DURING: &str = "preparing a send";
+const ERROR_CONTEXT: &str = "preparing a send";
 
-fn failed(error: sqlx::Error) -> QueueError {
-    queue_error(DURING, error)
+fn to_queue_error(error: sqlx::Error) -> QueueError {
+    queue_error(ERROR_CONTEXT, error)
 }
 
 #[derive(sqlx::FromRow)]
-struct Leased {
+struct LockedLease {
     /// The server of this transaction; set only if commits must wait for a standby.
     server: Option<DateTime<Utc>>,
 }
 
-async fn hold(connection: &mut PgConnection, lease: &Lease) -> Result<Option<Leased>, sqlx::Error> {
+async fn lock_leased_row(connection: &mut PgConnection, lease: &Lease) -> Result<Option<LockedLease>, sqlx::Error> {
     sqlx::query_as(
         "select case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server
            from postrider.deliveries d
@@ -88,7 +88,7 @@ async fn hold(connection: &mut PgConnection, lease: &Lease) -> Result<Option<Lea
 #[derive(Debug)]
 pub struct Preparing {
     transaction: Reading,
-    standby: Option<(Standby, DateTime<Utc>)>,
+    standby: Option<(StandbyConfirmer, DateTime<Utc>)>,
 }
 
 impl Preparing {
@@ -101,21 +101,21 @@ impl Preparing {
         self.transaction.get()
     }
 
-    /// Commits and gives the connection back. If `answer` is an error, nothing is written.
+    /// Commits and releases the connection. If `result` is an error, nothing is written.
     ///
     /// # Errors
-    /// The error of `answer` or of the commit. Also fails if a statement failed although `answer` is no error.
-    pub async fn end<T>(self, answer: Result<T, sqlx::Error>) -> Result<T, QueueError> {
+    /// The error of `result` or of the commit. Also fails if a statement failed although `result` is no error.
+    pub async fn end<T>(self, result: Result<T, sqlx::Error>) -> Result<T, QueueError> {
         let Self { mut transaction, standby } = self;
-        let value = answer.map_err(failed)?;
-        if let Err(refused) = transaction_guard::close(transaction.get()?).await.map_err(failed)? {
-            return Err(QueueError::Refused { during: DURING, source: Box::new(refused) });
+        let value = result.map_err(to_queue_error)?;
+        if let Err(refused) = transaction_guard::close(transaction.get()?).await.map_err(to_queue_error)? {
+            return Err(QueueError::Refused { during: ERROR_CONTEXT, source: Box::new(refused) });
         }
         let committed = PgTransactionManager::commit(transaction.get()?).await;
         transaction.end(committed)?;
         if let Some((standby, server)) = standby {
             // If the message were sent earlier, it could contain something that a failover forgets.
-            standby.confirm(DURING, server).await?;
+            standby.confirm(ERROR_CONTEXT, server).await?;
         }
         Ok(value)
     }

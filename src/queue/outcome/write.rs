@@ -22,46 +22,45 @@ use uuid::Uuid;
 
 use crate::queue::PgQueue;
 use crate::queue::claim::claimed_row;
-use crate::queue::claim::give_back::Mark;
-use crate::queue::ordering::unblock::{EndedOrdered, Released};
-use crate::queue::outcome::effect::{Effect, cause_of, code_of};
+use crate::queue::claim::give_back::TokenMark;
+use crate::queue::ordering::unblock::{EndedOrderedDelivery, UnblockCounts};
+use crate::queue::outcome::effect::{Effect, error_cause, response_code};
 use crate::queue::rows::interval;
-use crate::queue::scheduler::Claimed;
+use crate::queue::scheduler::ClaimedDelivery;
 
-const WRITE_AND_GO_ON: &str =
+const WRITE_AND_HAND_OVER_SQL: &str =
     concat!("with written as (", include_str!("outcome.sql"), "),", include_str!("go_on.sql"));
 /// The position of `next.*` among its columns.
-const NEXT: usize = 6;
+const FIRST_SUCCESSOR_COLUMN: usize = 6;
 
 /// Lets keys go on in the statement itself, which waits if another session has locked a key's next delivery.
-pub(super) struct GoingOn<'a> {
+pub(super) struct HandoverOptions<'a> {
     /// The lease of successors; `None`: nothing is handed over.
     pub(super) lease: Option<Duration>,
     /// The mark of their tokens.
-    pub(super) mark: Mark,
+    pub(super) mark: TokenMark,
     /// Other replicas count the attempts of each owner.
     pub(super) is_counted: bool,
     /// Owners that get no handover.
     pub(super) yielding: Vec<&'a str>,
 }
 
-/// The result of writing outcomes.
 #[derive(Default)]
-pub(in crate::queue) struct Written {
+pub(in crate::queue) struct WriteResult {
     /// The new status, by claim token.
     statuses: HashMap<Uuid, Status>,
     /// The claim tokens of outcomes whose rows other sessions have locked.
     pub(super) locked: HashSet<Uuid>,
     /// The heads that have ended, if their keys are left to the caller.
-    pub(super) to_unblock: Vec<EndedOrdered>,
-    pub(super) released: Released,
+    pub(super) to_unblock: Vec<EndedOrderedDelivery>,
+    pub(super) unblocked: UnblockCounts,
     /// Each with the token of the delivery before it.
-    pub(super) successors: Vec<(ClaimToken, Claimed)>,
+    pub(super) successors: Vec<(ClaimToken, ClaimedDelivery)>,
 }
 
-impl Written {
+impl WriteResult {
     /// The result for an outcome. One that is unrecorded has a locked row.
-    pub(super) fn settled(&self, outcome: &Ended<Effect>) -> Settled {
+    pub(super) fn result_for(&self, outcome: &Ended<Effect>) -> Settled {
         match self.statuses.get(&outcome.token.as_uuid()) {
             Some(status) => Settled::Recorded(*status),
             None if self.locked.contains(&outcome.token.as_uuid()) => Settled::Unrecorded,
@@ -71,80 +70,80 @@ impl Written {
 }
 
 /// Fails if a delivery stays locked for 100 ms. That limit lasts until the transaction ends.
-pub(super) async fn write(
+pub(super) async fn write_outcomes(
     connection: &mut PgConnection,
     channel: &ChannelPolicy,
     outcomes: &[&Ended<Effect>],
     queue: &PgQueue,
-    going_on: Option<GoingOn<'_>>,
-) -> Result<Written, sqlx::Error> {
-    let (ids, words, errors, took, codes) = columns(outcomes);
+    handover: Option<HandoverOptions<'_>>,
+) -> Result<WriteResult, sqlx::Error> {
+    let (ids, outcome_names, errors, took, codes) = outcome_columns(outcomes);
     let mut waits = Vec::with_capacity(outcomes.len());
-    let mut least_waits = Vec::with_capacity(outcomes.len());
-    queue.channel(&channel.name).scheduler(|scheduler, now| {
-        for one in outcomes {
-            let wait = scheduler.wait_after(one, channel.max_age, now);
+    let mut min_delays = Vec::with_capacity(outcomes.len());
+    queue.channel_state(&channel.name).with_scheduler(|scheduler, now| {
+        for outcome in outcomes {
+            let wait = scheduler.retry_delay(outcome, channel.max_age, now);
             waits.push(interval(wait));
-            least_waits.push(scheduler.least_wait_after(one).map(|least| interval(least.min(wait))));
+            min_delays.push(scheduler.min_retry_delay(outcome).map(|delay| interval(delay.min(wait))));
         }
     });
-    let going_on = going_on.filter(|_| outcomes.iter().any(|one| one.ordered));
-    let statement = sqlx::query(if going_on.is_some() { WRITE_AND_GO_ON } else { include_str!("outcome.sql") })
+    let handover = handover.filter(|_| outcomes.iter().any(|outcome| outcome.ordered));
+    let statement = sqlx::query(if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") })
         .bind(ids)
-        .bind(outcomes.iter().map(|one| one.token.as_uuid()).collect::<Vec<_>>())
-        .bind(words)
+        .bind(outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect::<Vec<_>>())
+        .bind(outcome_names)
         .bind(waits)
         .bind(errors)
         .bind(took)
         .bind(codes)
-        .bind(least_waits)
+        .bind(min_delays)
         .bind(&*queue.replica)
         .bind(interval(channel.max_age));
-    let statement = match &going_on {
-        Some(GoingOn { lease, mark, is_counted, yielding }) => {
+    let statement = match &handover {
+        Some(HandoverOptions { lease, mark, is_counted, yielding }) => {
             statement.bind(channel.name.as_str()).bind(lease.map(interval)).bind(is_counted).bind(yielding).bind(mark)
         }
         None => statement,
     };
-    let mut written = Written::default();
+    let mut written = WriteResult::default();
     for row in &statement.fetch_all(connection).await? {
         let (token, status, key, retried): (Uuid, &str, Option<&str>, bool) = FromRow::from_row(row)?;
         let status = status.parse().map_err(sqlx::Error::decode)?;
         written.statuses.insert(token, status);
-        if going_on.is_some() {
-            written.released.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();
-            if let Some(mut next) = claimed_row::read(row, NEXT, &channel.name)? {
+        if handover.is_some() {
+            written.unblocked.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();
+            if let Some(mut next) = claimed_row::read_claimed_delivery(row, FIRST_SUCCESSOR_COLUMN, &channel.name)? {
                 next.lease.waited = Duration::ZERO;
                 written.successors.push((ClaimToken::from_uuid(token), next));
             } else if row.try_get("unblocked")? {
-                written.released.claimable += 1;
+                written.unblocked.claimable += 1;
             }
         } else if let (Some(key), Status::Succeeded | Status::Cancelled) = (key, status) {
-            let ended = EndedOrdered::now(channel.name.as_str(), key);
-            written.to_unblock.push(EndedOrdered { restarts_ages: retried, ..ended });
+            let ended = EndedOrderedDelivery::new(channel.name.as_str(), key);
+            written.to_unblock.push(EndedOrderedDelivery { restarts_ages: retried, ..ended });
         }
     }
     Ok(written)
 }
 
-/// The deliveries, their words in the history, their errors, milliseconds and codes.
-type Columns = (Vec<Uuid>, Vec<&'static str>, Vec<Option<String>>, Vec<i32>, Vec<Option<i16>>);
+/// The deliveries, their outcome names in the history, their errors, milliseconds and codes.
+type OutcomeColumns = (Vec<Uuid>, Vec<&'static str>, Vec<Option<String>>, Vec<i32>, Vec<Option<i16>>);
 
-pub(super) fn columns(outcomes: &[&Ended<Effect>]) -> Columns {
-    let row = |one: &&Ended<Effect>| {
-        let (word, reason) = match one.verdict {
-            Verdict::Succeeded => ("succeeded", one.effect.as_ref().and_then(Effect::why_not_sent)),
+pub(super) fn outcome_columns(outcomes: &[&Ended<Effect>]) -> OutcomeColumns {
+    let row = |outcome: &&Ended<Effect>| {
+        let (name, reason) = match outcome.verdict {
+            Verdict::Succeeded => ("succeeded", outcome.effect.as_ref().and_then(Effect::why_not_sent)),
             Verdict::Failed { reason } => ("failed", Some(reason)),
             Verdict::Cancelled { reason } => ("cancelled", Some(reason)),
             Verdict::Retry { reason, .. } => ("retried", Some(reason)),
             Verdict::Defer { reason, .. } => ("deferred", Some(reason)),
         };
-        let error = reason.map(|reason| match cause_of(one) {
+        let error = reason.map(|reason| match error_cause(outcome) {
             Some(fault) => format!("{reason} {}", fault.as_str()),
             None => reason.to_string(),
         });
-        let took = one.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i32::MAX);
-        (one.delivery.as_uuid(), word, error, took, code_of(one))
+        let took = outcome.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i32::MAX);
+        (outcome.delivery.as_uuid(), name, error, took, response_code(outcome))
     };
     outcomes.iter().map(row).collect()
 }

@@ -8,11 +8,11 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::ordering::cancel::{Ages, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::rows::interval;
 
 /// The most deliveries that one call cancels.
-const ROWS: i64 = 1000;
+const BATCH_SIZE: i64 = 1000;
 
 /// Cancels deliveries that have been due for longer than `age` and than the channel's maximum age, the oldest first. Returns
 /// how many, and whether there may be more.
@@ -42,7 +42,7 @@ pub(in crate::queue) async fn abandon_backlogs(
         return Ok((0, false));
     }
     // `is true` keeps the planner from the index by owner, which would read each whole backlog to find nothing.
-    let oldest = choose(
+    let oldest = select_ids(
         "select d.id from postrider.deliveries d
           where d.channel = $1 and d.status = 'pending' and (d.owner = any ($2)) is true
             and d.status_since < (select pg_catalog.statement_timestamp() - greatest($3, c.max_age)
@@ -54,10 +54,11 @@ pub(in crate::queue) async fn abandon_backlogs(
           limit $4
             for no key update of d skip locked",
     );
-    let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(ROWS);
+    let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(BATCH_SIZE);
     let mut transaction = connection.begin().await?;
-    let cancelled =
-        cancel_and_unblock(&mut transaction, oldest, Some(Reason::Abandoned), Ages::Continue).await?.len() as u64;
+    let cancelled = cancel_and_unblock(&mut transaction, oldest, Some(Reason::Abandoned), SuccessorAges::Continue)
+        .await?
+        .len() as u64;
     transaction.commit().await?;
-    Ok((cancelled, cancelled >= ROWS.unsigned_abs()))
+    Ok((cancelled, cancelled >= BATCH_SIZE.unsigned_abs()))
 }

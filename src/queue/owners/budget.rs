@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 
 /// Takes up to `slots` attempts from the number that the channel may begin now. If there are none, returns how long
 /// until there is one. A negative number of `slots` gives back what was not used.
-pub(in crate::queue) async fn take(
+pub(in crate::queue) async fn take_rate_tokens(
     connection: &mut PgConnection,
     channel: &ChannelName,
     per_second: NonZeroU32,

@@ -5,7 +5,7 @@ use postrider_actors::{ChannelName, ChannelPolicy};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
-use crate::queue::operate::act::note_event;
+use crate::queue::operate::action_log::log_action;
 use crate::queue::operate::single::Operator;
 use crate::queue::rows::interval;
 
@@ -43,7 +43,7 @@ pub(crate) async fn hold_channels(
     by: &Operator,
 ) -> Result<Vec<ChannelName>, sqlx::Error> {
     // A replica that starts locks the rows in this order too.
-    channels.sort_by(|one, other| one.name.cmp(&other.name));
+    channels.sort_by(|policy, other| policy.name.cmp(&other.name));
     let (mut transaction, mut held) = (connection.begin().await?, Vec::new());
     for ChannelPolicy { name, max_age } in channels {
         // `dev` takes any later time of declaration for the start of a real service.
@@ -59,7 +59,7 @@ pub(crate) async fn hold_channels(
     Ok(held)
 }
 
-/// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts under way
+/// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts in flight
 /// continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name. Returns false if
 /// the channel is already held, or if no process has served it yet.
 ///
@@ -72,7 +72,7 @@ pub async fn hold_channel(
 ) -> Result<bool, sqlx::Error> {
     let hold = "update postrider.channels set held_since = pg_catalog.statement_timestamp(), held_by = $2
                  where name = $1 and held_since is null";
-    change(connection, hold, "channel_held", channel, by).await
+    update_hold_and_log(connection, hold, "channel_held", channel, by).await
 }
 
 /// Releases a channel. The maximum age of all deliveries that waited starts over. Records a `channel_released` event with the
@@ -88,10 +88,10 @@ pub async fn release_channel(
     let release = "update postrider.channels
                       set held_since = null, held_by = null, released_at = pg_catalog.statement_timestamp()
                     where name = $1 and held_since is not null and $2 is not null";
-    change(connection, release, "channel_released", channel, by).await
+    update_hold_and_log(connection, release, "channel_released", channel, by).await
 }
 
-async fn change(
+async fn update_hold_and_log(
     connection: &mut PgConnection,
     change: &'static str,
     kind: &str,
@@ -103,7 +103,7 @@ async fn change(
     if changed.rows_affected() == 0 {
         return Ok(false);
     }
-    note_event(&mut transaction, kind, &json!({ "channel": channel.as_str(), "by": by.name() })).await?;
+    log_action(&mut transaction, kind, &json!({ "channel": channel.as_str(), "by": by.name() })).await?;
     transaction.commit().await?;
     Ok(true)
 }

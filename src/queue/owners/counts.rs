@@ -3,7 +3,7 @@
 use postrider_actors::{ChannelName, Status};
 use sqlx::PgConnection;
 
-/// Lists up to `most` owners of a channel that have a pending, failed or cancelled delivery, in sorted order after
+/// Lists up to `limit` owners of a channel that have a pending, failed or cancelled delivery, in sorted order after
 /// `after`. It steps from owner to owner through an index, however many deliveries each has.
 ///
 /// # Errors
@@ -12,7 +12,7 @@ pub async fn owners(
     connection: &mut PgConnection,
     channel: &ChannelName,
     after: Option<&str>,
-    most: u32,
+    limit: u32,
 ) -> Result<Vec<String>, sqlx::Error> {
     sqlx::query_scalar(
         "with recursive step (owner) as (
@@ -33,7 +33,7 @@ pub async fn owners(
     )
     .bind(channel.as_str())
     .bind(after)
-    .bind(i64::from(most))
+    .bind(i64::from(limit))
     .persistent(false)
     .fetch_all(connection)
     .await
@@ -54,8 +54,8 @@ pub struct OwnerCount {
     pub capped: bool,
 }
 
-/// Counts the deliveries of a channel for each of `owners` by status, up to `most` of each. No index finds succeeded
-/// deliveries by owner. Of these, only the latest `most` of the channel are looked at, for all `owners` together.
+/// Counts the deliveries of a channel for each of `owners` by status, up to `limit` of each. No index finds succeeded
+/// deliveries by owner. Of these, only the latest `limit` of the channel are looked at, for all `owners` together.
 /// Owners and statuses without deliveries are left out.
 ///
 /// # Errors
@@ -64,7 +64,7 @@ pub async fn count_by_owner(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: &[String],
-    most: u32,
+    limit: u32,
 ) -> Result<Vec<OwnerCount>, sqlx::Error> {
     let rows: Vec<(String, String, i64, i64, bool)> = sqlx::query_as(
         "select o.owner, s.status, least(counted.deliveries, $3) as deliveries, counted.subjects,
@@ -93,7 +93,7 @@ pub async fn count_by_owner(
     )
     .bind(channel.as_str())
     .bind(owners)
-    .bind(i64::from(most))
+    .bind(i64::from(limit))
     .persistent(false)
     .fetch_all(connection)
     .await?;

@@ -10,10 +10,10 @@ use crate::queue::rows::interval;
 use crate::queue::sql::is_ready;
 
 /// The most deliveries that one call fails.
-const ROWS: i64 = 1000;
+const BATCH_SIZE: i64 = 1000;
 
 /// Fails them without a send, the longest ready first, and returns them.
-pub(in crate::queue) async fn expire(
+pub(in crate::queue) async fn fail_expired(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: Vec<&str>,
@@ -43,7 +43,7 @@ pub(in crate::queue) async fn expire(
     .bind(owners)
     .bind(max_age.map(interval))
     .bind(Reason::Expired.to_string())
-    .bind(ROWS)
+    .bind(BATCH_SIZE)
     .fetch_all(connection)
     .await?;
     Ok(expired.into_iter().map(DeliveryId::from_uuid).collect())

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
 use crate::model::hold::HoldKind;
-use crate::queue::operate::act::{note_event, note_events};
+use crate::queue::operate::action_log::{log_action, log_actions};
 use crate::queue::operate::single::Operator;
 use crate::queue::sql::was_asked_to_wait;
 
@@ -53,7 +53,7 @@ impl Hold {
 }
 
 /// Holds all deliveries of `owner` in `channel`, present and future. No attempt begins after this is committed, and
-/// attempts under way continue. Only a later [test message](crate::receivers::test) passes. MAX_AGE starts over at the
+/// attempts in flight continue. Only a later [test message](crate::receivers::test) passes. MAX_AGE starts over at the
 /// release. Records an `owner_held` event with the operator's name. Returns false if an operator already
 /// holds the owner.
 ///
@@ -65,11 +65,11 @@ pub async fn hold(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    hold_as(connection, channel, owner, HoldKind::Operator, by).await
+    hold_with_kind(connection, channel, owner, HoldKind::Operator, by).await
 }
 
 /// Like [`hold`], for any kind. Each hold replaces one that is probed, and an operator's replaces all others.
-pub(crate) async fn hold_as(
+pub(crate) async fn hold_with_kind(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -77,15 +77,15 @@ pub(crate) async fn hold_as(
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    if hold_all(&mut transaction, channel, &[owner.to_owned()], kind, by).await?.is_empty() {
+    if hold_owners(&mut transaction, channel, &[owner.to_owned()], kind, by).await?.is_empty() {
         return Ok(false);
     }
     transaction.commit().await?;
     Ok(true)
 }
 
-/// Like [`hold_as`], for several owners in the caller's transaction. Returns those whose hold is new.
-pub(crate) async fn hold_all(
+/// Like [`hold_with_kind`], for several owners in the caller's transaction. Returns those whose hold is new.
+pub(crate) async fn hold_owners(
     transaction: &mut PgConnection,
     channel: &ChannelName,
     owners: &[String],
@@ -110,14 +110,14 @@ pub(crate) async fn hold_all(
     .fetch_all(&mut *transaction)
     .await?;
     if !held.is_empty() {
-        let acts: Vec<Value> = held.iter().map(|owner| act_on(channel, owner, by)).collect();
-        note_events(transaction, "owner_held", &acts).await?;
+        let actions: Vec<Value> = held.iter().map(|owner| action_payload(channel, owner, by)).collect();
+        log_actions(transaction, "owner_held", &actions).await?;
     }
     Ok(held)
 }
 
 /// Lets a test message have one attempt although its owner is held. Does nothing if the owner is not held.
-pub(crate) async fn let_test_pass(
+pub(crate) async fn exempt_test_from_hold(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -175,7 +175,7 @@ pub async fn release(
     let mut transaction = connection.begin().await?;
     let was_held = end_hold(&mut transaction, channel, owner).await?;
     if was_held {
-        note(&mut transaction, "owner_released", channel, owner, by).await?;
+        log_hold_action(&mut transaction, "owner_released", channel, owner, by).await?;
     }
     transaction.commit().await?;
     Ok(was_held)
@@ -210,7 +210,7 @@ pub async fn holds(
     .await
 }
 
-/// Gives an owner a rate of its own, or takes it away. This is an operator's act, so it replaces a customer's choice.
+/// Gives an owner a rate of its own, or takes it away. This is an operator's action, so it replaces a customer's choice.
 pub(crate) async fn set_owner_rate(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -225,14 +225,14 @@ pub(crate) async fn set_owner_rate(
     )
     .bind(channel.as_str())
     .bind(owner)
-    .bind(per_second.map(|most| i32::try_from(most.get()).unwrap_or(i32::MAX)))
+    .bind(per_second.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX)))
     .execute(connection)
     .await
     .map(drop)
 }
 
 /// Deletes the hold, the pause and the rate of an owner that no longer exists, so that no list or alert names it.
-pub(crate) async fn forget_owner(
+pub(crate) async fn delete_owner_state(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -243,16 +243,16 @@ pub(crate) async fn forget_owner(
     set_owner_rate(connection, channel, owner, None).await
 }
 
-async fn note(
+async fn log_hold_action(
     connection: &mut PgConnection,
     kind: &str,
     channel: &ChannelName,
     owner: &str,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    note_event(connection, kind, &act_on(channel, owner, by)).await
+    log_action(connection, kind, &action_payload(channel, owner, by)).await
 }
 
-fn act_on(channel: &ChannelName, owner: &str, by: &Operator) -> Value {
+fn action_payload(channel: &ChannelName, owner: &str, by: &Operator) -> Value {
     json!({ "channel": channel.as_str(), "owner": owner, "by": by.name() })
 }

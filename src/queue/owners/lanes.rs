@@ -7,13 +7,13 @@ use postrider_actors::ChannelName;
 use sqlx::postgres::PgRow;
 use sqlx::{PgConnection, Row};
 
-use crate::queue::rows::{from_micros, interval, unsigned};
-use crate::queue::scheduler::{Lane, LaneState, Turn};
-use crate::queue::sql::marked_attempts;
+use crate::queue::rows::{from_micros, interval, to_unsigned};
+use crate::queue::scheduler::{Lane, LaneState, LaneUpdate};
+use crate::queue::sql::count_in_flight;
 
 /// Locks lanes in the transaction of a claim, and leaves out those that another session has locked. An owner without a lane gets
 /// the values of a new one. One transaction of a channel does this at a time, because such an owner has no row to lock.
-pub(in crate::queue) async fn ask(
+pub(in crate::queue) async fn lock_and_read(
     transaction: &mut PgConnection,
     channel: &ChannelName,
     owners: Vec<&str>,
@@ -35,7 +35,7 @@ pub(in crate::queue) async fn ask(
                       where d.id = any (h.tests)
                         -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
                         and (d.status = 'pending' and d.attempt = 0 and d.due_at <= statement_timestamp()) is true) end as tests,
-                case when $3 then ", marked_attempts!("$1", "o.owner"), "::integer else 0 end as under_way
+                case when $3 then ", count_in_flight!("$1", "o.owner"), "::integer else 0 end as under_way
            from unnest($2::text[]) as o (owner)
            left join lateral (
                 select l.owner, postrider.lane_state(l) as state, l.turn_at, l.resumed_at, l.begun, l.tokens,
@@ -48,11 +48,17 @@ pub(in crate::queue) async fn ask(
           where l.owner is not null
              or (select true from postrider.delivery_lanes locked where locked.channel = $1 and locked.owner = o.owner) is null",
     ));
-    lanes.bind(channel.as_str()).bind(owners).bind(is_counted).try_map(|row| lane(&row)).fetch_all(transaction).await
+    lanes
+        .bind(channel.as_str())
+        .bind(owners)
+        .bind(is_counted)
+        .try_map(|row| lane_from_row(&row))
+        .fetch_all(transaction)
+        .await
 }
 
-fn lane(row: &PgRow) -> Result<Lane, sqlx::Error> {
-    let count = |column| row.try_get(column).map(unsigned);
+fn lane_from_row(row: &PgRow) -> Result<Lane, sqlx::Error> {
+    let count = |column| row.try_get(column).map(to_unsigned);
     Ok(Lane {
         owner: row.try_get::<&str, _>("owner")?.into(),
         state: match row.try_get("state")? {
@@ -64,29 +70,29 @@ fn lane(row: &PgRow) -> Result<Lane, sqlx::Error> {
             _ => LaneState::Free,
         },
         until_turn: from_micros(row.try_get("until_turn")?),
-        resumed: row.try_get("resumed")?,
+        seconds_since_resume: row.try_get("resumed")?,
         begun: count("begun")?,
         tokens: row.try_get("tokens")?,
-        counted: row.try_get("counted")?,
+        seconds_since_refill: row.try_get("counted")?,
         probes: count("probes")?,
         per_second: NonZeroU32::new(count("per_second")?),
         only_lowers: row.try_get("only_lowers")?,
-        under_way: count("under_way")?,
+        in_flight: count("under_way")?,
         tests: row.try_get("tests")?,
     })
 }
 
-pub(in crate::queue) async fn write(
+pub(in crate::queue) async fn write_updates(
     transaction: &mut PgConnection,
     channel: &ChannelName,
-    turns: &[(Arc<str>, Turn)],
+    updates: &[(Arc<str>, LaneUpdate)],
 ) -> Result<(), sqlx::Error> {
-    let columns = turns
-        .iter()
-        .map(|(owner, turn)| (&**owner, interval(turn.wait), turn.stands, turn.resumes, i64::from(turn.begun)));
+    let columns = updates.iter().map(|(owner, update)| {
+        (&**owner, interval(update.wait), update.is_stopped, update.resumes, i64::from(update.begun))
+    });
     let (owners, waits, stands, resumes, begun): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = columns.collect();
     let (tokens, probes): (Vec<_>, Vec<_>) =
-        turns.iter().map(|(_, turn)| (turn.tokens, i64::from(turn.probes))).unzip();
+        updates.iter().map(|(_, update)| (update.tokens, i64::from(update.probes))).unzip();
     let write = sqlx::query(
         "insert into postrider.delivery_lanes as l
                 (channel, owner, turn_at, stands, resumed_at, begun, tokens, probes)
@@ -107,7 +113,7 @@ pub(in crate::queue) async fn write(
 /// Deletes the lanes that have nothing left to remember. A lane stays while its owner has pending deliveries, because their
 /// age may count from the end of a hold. A pause, a count of failures and a probed hold last until nothing is unfinished: an
 /// answer can begin them at the moment when their receiver is removed.
-pub(in crate::queue) async fn forget_idle(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+pub(in crate::queue) async fn delete_idle(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     sqlx::query(
         "with idle as materialized (
              select l.channel, l.owner

@@ -4,7 +4,6 @@
 //! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 
 pub(super) mod abandon;
-pub(super) mod answers;
 pub(super) mod budget;
 pub(super) mod channel_holds;
 pub(super) mod counts;
@@ -13,3 +12,4 @@ pub(super) mod holds;
 pub(super) mod lanes;
 pub(super) mod probes;
 pub(super) mod search;
+pub(super) mod signals;

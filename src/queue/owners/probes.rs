@@ -6,22 +6,22 @@ use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
-use crate::queue::scheduler::Probe;
+use crate::queue::scheduler::ProbeChoice;
 use crate::queue::sql::is_ready;
 
 /// A probe is chosen among this many deliveries at each end of the owner's line.
-const LOOKED_AT: i64 = 32;
+const CANDIDATE_SCAN_LIMIT: i64 = 32;
 /// The most deliveries of the channel past their maximum age that one claim looks at.
-const MOST_EXPIRED: i64 = 256;
+const EXPIRED_SCAN_LIMIT: i64 = 256;
 
-/// Chooses the probes of `owners`. A delivery that was [put first](put_first) goes first. Next is the newest that was never
-/// tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the longest due.
-pub(in crate::queue) async fn probes(
+/// Chooses the probes of `owners`. A delivery that was [made the next probe](make_next_probe) goes first. Next is the newest that
+/// was never tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the longest due.
+pub(in crate::queue) async fn choose_probes(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: Vec<&str>,
     max_age: Option<Duration>,
-) -> Result<Vec<Probe>, sqlx::Error> {
+) -> Result<Vec<ProbeChoice>, sqlx::Error> {
     // A retry goes to the end of the line, so it can expire far from the front.
     let probes = sqlx::query_as(concat!(
         "with oldest as materialized (
@@ -67,19 +67,19 @@ pub(in crate::queue) async fn probes(
     .bind(channel.as_str())
     .bind(owners)
     .bind(max_age.map(interval))
-    .bind(LOOKED_AT)
-    .bind(MOST_EXPIRED);
+    .bind(CANDIDATE_SCAN_LIMIT)
+    .bind(EXPIRED_SCAN_LIMIT);
     Ok(probes
         .fetch_all(connection)
         .await?
         .into_iter()
-        .map(|(owner, from, expired)| Probe { owner, from, expired })
+        .map(|(owner, from, expired)| ProbeChoice { owner, from, expired })
         .collect())
 }
 
 /// Makes a due delivery the next probe, if its owner is paused, and returns whether it did. The caller has locked it. It is then
 /// ready before it is due, which tells it from the backlog.
-pub(crate) async fn put_first(connection: &mut PgConnection, id: DeliveryId) -> Result<bool, sqlx::Error> {
+pub(crate) async fn make_next_probe(connection: &mut PgConnection, id: DeliveryId) -> Result<bool, sqlx::Error> {
     sqlx::query(concat!(
         "update postrider.deliveries chosen
             set ready_at = (select least(d.ready_at, chosen.due_at) - interval '1 microsecond'

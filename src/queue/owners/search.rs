@@ -1,23 +1,23 @@
 //! Finds the owners that have due deliveries. Each search reads a bounded number of rows and writes none.
 //!
-//! [`newest`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can hide other owners from
-//! that search. A [`sweep`] then steps from owner to owner, at a cost that does not depend on the backlog's size.
+//! [`find_newest_due`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can hide other owners from
+//! that search. A [`sweep_owners`] then steps from owner to owner, at a cost that does not depend on the backlog's size.
 
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
 use sqlx::{FromRow, PgConnection, Row};
 
-use crate::queue::rows::unsigned;
-use crate::queue::scheduler::{ChannelFacts, Found, Newest, Position, ROWS};
+use crate::queue::rows::to_unsigned;
+use crate::queue::scheduler::{ChannelFacts, DueOwner, NewestDueOwners, QueuePosition, SEARCH_LIMIT};
 use crate::queue::sql::{channel_facts, is_paced, is_ready};
 
-pub(in crate::queue) async fn newest(
+pub(in crate::queue) async fn find_newest_due(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    from: Position,
-    most: usize,
-    largest: Option<i32>,
-) -> Result<Newest, sqlx::Error> {
+    from: QueuePosition,
+    limit: usize,
+    max_body_bytes: Option<i32>,
+) -> Result<NewestDueOwners, sqlx::Error> {
     let newest = sqlx::query(concat! {
         "with channel as materialized ", channel_facts!("$1"), "
          select o.owner, o.first, o.last, o.seen, channel.has_lanes and ", is_paced!("$1", "o.owner"), ",
@@ -38,24 +38,30 @@ pub(in crate::queue) async fn newest(
                                limit $3) due
                        group by due.owner) o on true"
     });
-    let most = i64::try_from(most).unwrap_or(i64::MAX);
-    let rows = newest.bind(channel.as_str()).bind(from).bind(most).bind(largest).fetch_all(connection).await?;
+    let limit = i64::try_from(limit).unwrap_or(i64::MAX);
+    let rows = newest.bind(channel.as_str()).bind(from).bind(limit).bind(max_body_bytes).fetch_all(connection).await?;
     let beside = rows.first().ok_or(sqlx::Error::RowNotFound)?;
-    let one = |(owner, first, last, seen, is_paced)| Found { owner, first, last, seen: unsigned(seen), is_paced };
+    let due_owner = |(owner, first_ready_at, last_recorded_at, seen, is_paced)| DueOwner {
+        owner,
+        first_ready_at,
+        last_recorded_at,
+        seen: to_unsigned(seen),
+        is_paced,
+    };
     let found = match beside.try_get::<Option<&str>, _>(0)? {
-        Some(_) => rows.iter().map(|row| FromRow::from_row(row).map(one)).collect::<Result<_, _>>()?,
+        Some(_) => rows.iter().map(|row| FromRow::from_row(row).map(due_owner)).collect::<Result<_, _>>()?,
         None => Vec::new(),
     };
     let facts = ChannelFacts { has_lanes: beside.try_get(6)?, has_postponed: beside.try_get(7)? };
-    Ok(Newest { found, at: beside.try_get(5)?, facts })
+    Ok(NewestDueOwners { owners: found, at: beside.try_get(5)?, facts })
 }
 
-pub(in crate::queue) async fn sweep(
+pub(in crate::queue) async fn sweep_owners(
     connection: &mut PgConnection,
     channel: &ChannelName,
     after: &str,
-    largest: Option<i32>,
-) -> Result<(Vec<Found>, Option<String>), sqlx::Error> {
+    max_body_bytes: Option<i32>,
+) -> Result<(Vec<DueOwner>, Option<String>), sqlx::Error> {
     let sweep = sqlx::query_as(concat!(
         "with recursive step (owner, ready_at) as (
              select $2::text, null::timestamptz
@@ -78,11 +84,16 @@ pub(in crate::queue) async fn sweep(
         " end
            from step offset 1 limit $3"
     ));
-    let visited: Vec<(String, DateTime<Utc>, Option<bool>)> =
-        sweep.bind(channel.as_str()).bind(after).bind(ROWS as i64).bind(largest).fetch_all(connection).await?;
-    let last = visited.get(ROWS - 1).map(|(owner, ..)| owner.clone());
-    let due = |(owner, first, is_paced): (_, _, Option<bool>)| {
-        Some(Found { owner, first, last: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })
+    let visited: Vec<(String, DateTime<Utc>, Option<bool>)> = sweep
+        .bind(channel.as_str())
+        .bind(after)
+        .bind(SEARCH_LIMIT as i64)
+        .bind(max_body_bytes)
+        .fetch_all(connection)
+        .await?;
+    let last = visited.get(SEARCH_LIMIT - 1).map(|(owner, ..)| owner.clone());
+    let due = |(owner, first_ready_at, is_paced): (_, _, Option<bool>)| {
+        Some(DueOwner { owner, first_ready_at, last_recorded_at: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })
     };
     Ok((visited.into_iter().filter_map(due).collect(), last))
 }

@@ -51,12 +51,12 @@ pub enum SessionError {
 
 impl From<sqlx::Error> for SessionError {
     fn from(error: sqlx::Error) -> Self {
-        refusal(&error).map_or(Self::Unreachable(error), Self::Pooler)
+        parse_pgbouncer_refusal(&error).map_or(Self::Unreachable(error), Self::Pooler)
     }
 }
 
 /// Recognizes PgBouncer's refusals by their message, because their code is only "protocol violation".
-fn refusal(error: &sqlx::Error) -> Option<PoolerError> {
+fn parse_pgbouncer_refusal(error: &sqlx::Error) -> Option<PoolerError> {
     let message = error.as_database_error()?.message();
     if let Some((_, parameter)) = message.split_once("unsupported startup parameter") {
         // "unsupported startup parameter: options", "unsupported startup parameter in options: geqo"

@@ -12,7 +12,7 @@ use crate::queue::pooler::statement;
 use crate::queue::rows::interval_text;
 
 /// The most deliveries of one call. A larger fan-out takes several, so that no statement grows without bound.
-const ROWS: usize = 1000;
+const BATCH_SIZE: usize = 1000;
 
 pub(crate) struct NewEvent<'a> {
     pub(crate) kind: &'a str,
@@ -22,14 +22,14 @@ pub(crate) struct NewEvent<'a> {
 
 /// The row that stands for a delivery: a new one, or one with the same dedup key that was already waiting.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Placed {
+pub(crate) struct InsertedDelivery {
     pub(crate) id: DeliveryId,
     pub(crate) is_new: bool,
 }
 
 /// The fields of `postrider.new_delivery`. They travel as JSON, which needs one plan for any number of deliveries.
 #[derive(Serialize)]
-struct Fields<'a> {
+struct DeliveryFields<'a> {
     id: Uuid,
     channel: &'a str,
     owner: &'a str,
@@ -50,20 +50,22 @@ pub(crate) async fn insert(
     event: Uuid,
     mut new: Option<&NewEvent<'_>>,
     deliveries: &[(ChannelName, NewDelivery)],
-) -> Result<Vec<Placed>, sqlx::Error> {
-    let mut placed = Vec::from_iter(deliveries.iter().map(|_| Placed { id: DeliveryId::generate(), is_new: true }));
+) -> Result<Vec<InsertedDelivery>, sqlx::Error> {
+    let mut inserted =
+        Vec::from_iter(deliveries.iter().map(|_| InsertedDelivery { id: DeliveryId::generate(), is_new: true }));
     let mut order: Vec<usize> = (0..deliveries.len()).collect();
-    if deliveries.len() > ROWS {
+    if deliveries.len() > BATCH_SIZE {
         // Several calls must lock the keys in the same order as a single call.
         order.sort_by_key(|nth| {
             let (channel, delivery) = &deliveries[*nth];
             (delivery.dedup_key.is_some(), channel.as_str(), &delivery.ordering_key, &delivery.dedup_key)
         });
     }
-    let mut calls = order.chunks(ROWS);
+    let mut calls = order.chunks(BATCH_SIZE);
     // An event is recorded without deliveries too.
     for call in [calls.next().unwrap_or_default()].into_iter().chain(calls) {
-        let fields = call.iter().map(|nth| fields(placed[*nth].id, &deliveries[*nth])).collect::<Result<Vec<_>, _>>();
+        let fields =
+            call.iter().map(|nth| delivery_fields(inserted[*nth].id, &deliveries[*nth])).collect::<Result<Vec<_>, _>>();
         let fields =
             fields.and_then(|all| serde_json::to_string(&all)).map_err(|error| sqlx::Error::Encode(error.into()))?;
         let ids: Vec<Uuid> = statement::query_scalar(
@@ -79,14 +81,17 @@ pub(crate) async fn insert(
         .fetch_one(&mut *connection)
         .await?;
         for (nth, id) in call.iter().zip(ids.into_iter().map(DeliveryId::from_uuid)) {
-            placed[*nth] = Placed { id, is_new: id == placed[*nth].id };
+            inserted[*nth] = InsertedDelivery { id, is_new: id == inserted[*nth].id };
         }
     }
-    Ok(placed)
+    Ok(inserted)
 }
 
-fn fields(id: DeliveryId, (channel, delivery): &(ChannelName, NewDelivery)) -> serde_json::Result<Fields<'_>> {
-    Ok(Fields {
+fn delivery_fields(
+    id: DeliveryId,
+    (channel, delivery): &(ChannelName, NewDelivery),
+) -> serde_json::Result<DeliveryFields<'_>> {
+    Ok(DeliveryFields {
         id: id.as_uuid(),
         channel: channel.as_str(),
         owner: &delivery.owner,

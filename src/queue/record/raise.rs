@@ -6,8 +6,8 @@
 use postrider_actors::DeliveryId;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use super::refusal::{Diagnostics, Refusal};
-use super::savepoint::NO_TRANSACTION;
+use super::refusal::{Refusal, SqlDiagnostics};
+use super::savepoint::NO_TRANSACTION_SQLSTATE;
 use super::statement::Statement;
 use crate::model::sqlstate::has_code;
 
@@ -16,24 +16,24 @@ pub(crate) async fn run_or_raise(
     connection: &mut PgConnection,
     statement: Result<Statement, Refusal>,
 ) -> Result<Vec<DeliveryId>, sqlx::Error> {
-    let answer = match statement {
+    let result = match statement {
         Ok(statement) => statement.run(connection).await?,
         Err(refusal) => Err(refusal),
     };
-    match answer {
+    match result {
         Ok(ids) => Ok(ids),
         Err(refusal) => {
-            raise(connection, &refusal.0).await?;
+            raise_on_server(connection, &refusal.0).await?;
             Err(sqlx::Error::Protocol(refusal.to_string()))
         }
     }
 }
 
-async fn raise(connection: &mut PgConnection, diagnostics: &Diagnostics) -> Result<(), sqlx::Error> {
-    let block = block_that_raises(diagnostics);
+async fn raise_on_server(connection: &mut PgConnection, diagnostics: &SqlDiagnostics) -> Result<(), sqlx::Error> {
+    let block = build_raise_block(diagnostics);
     let raised = execute(connection, format!("savepoint postrider_refusal; {block}")).await;
     let Err(error) = &raised else { return raised };
-    if has_code(error, &[NO_TRANSACTION]) {
+    if has_code(error, &[NO_TRANSACTION_SQLSTATE]) {
         return execute(connection, block).await;
     }
     if has_code(error, &[diagnostics.code.as_str()]) {
@@ -46,14 +46,14 @@ async fn execute(connection: &mut PgConnection, sql: String) -> Result<(), sqlx:
     sqlx::raw_sql(AssertSqlSafe(sql)).execute(connection).await.map(drop)
 }
 
-fn block_that_raises(Diagnostics { code, message, detail, hint }: &Diagnostics) -> String {
+fn build_raise_block(SqlDiagnostics { code, message, detail, hint }: &SqlDiagnostics) -> String {
     let options = [("errcode", code), ("message", message), ("detail", detail), ("hint", hint)];
     let given = options.into_iter().filter(|(_, text)| !text.is_empty());
-    let given = Vec::from_iter(given.map(|(name, text)| format!("{name} = {}", literal(text))));
-    format!("do {}", literal(&format!("begin raise using {}; end", given.join(", "))))
+    let given = Vec::from_iter(given.map(|(name, text)| format!("{name} = {}", quote_literal(text))));
+    format!("do {}", quote_literal(&format!("begin raise using {}; end", given.join(", "))))
 }
 
 /// A block takes no parameters. This form does not depend on `standard_conforming_strings`.
-fn literal(text: &str) -> String {
+fn quote_literal(text: &str) -> String {
     format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''"))
 }

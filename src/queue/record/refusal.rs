@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Deserialize;
 
-const REMOVE_NUL: &str = "PostgreSQL cannot store a NUL character. Remove it.";
+const REMOVE_NUL_HINT: &str = "PostgreSQL cannot store a NUL character. Remove it.";
 
 /// The reason why a message was not recorded. Your transaction is still usable, so you can commit the rest.
 ///
@@ -17,11 +17,11 @@ const REMOVE_NUL: &str = "PostgreSQL cannot store a NUL character. Remove it.";
 /// }
 /// ```
 #[derive(Clone, PartialEq, Eq)]
-pub struct Refusal(pub(super) Diagnostics);
+pub struct Refusal(pub(super) SqlDiagnostics);
 
 /// An error as `postrider.try_call` returns it. A missing part is empty.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
-pub(super) struct Diagnostics {
+pub(super) struct SqlDiagnostics {
     pub(super) code: String,
     pub(super) message: String,
     pub(super) detail: String,
@@ -30,23 +30,28 @@ pub(super) struct Diagnostics {
 
 impl Refusal {
     /// SQLSTATE `invalid_parameter_value`.
-    pub(crate) const INVALID: &'static str = "22023";
+    pub(crate) const INVALID_SQLSTATE: &'static str = "22023";
     /// SQLSTATE `program_limit_exceeded`.
-    pub(crate) const TOO_LARGE: &'static str = "54000";
+    pub(crate) const TOO_LARGE_SQLSTATE: &'static str = "54000";
 
     /// A refusal by Rust, with the code that the SQL functions have for such a mistake.
     pub(crate) fn new(code: &str, rule: &str) -> Self {
         let (detail, hint) = Default::default();
-        Self(Diagnostics { code: code.to_owned(), message: format!("postrider: {rule}"), detail, hint })
+        Self(SqlDiagnostics { code: code.to_owned(), message: format!("postrider: {rule}"), detail, hint })
     }
 
     /// Refuses a NUL as PostgreSQL does in a parameter of the type `text`. Inside JSON it would get another code.
-    pub(crate) fn check_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<(), Self> {
+    pub(crate) fn check_no_nul<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<(), Self> {
         if !texts.into_iter().any(|text| text.contains('\0')) {
             return Ok(());
         }
         let message = r#"invalid byte sequence for encoding "UTF8": 0x00"#.to_owned();
-        Err(Self(Diagnostics { code: "22021".to_owned(), message, detail: String::new(), hint: REMOVE_NUL.to_owned() }))
+        Err(Self(SqlDiagnostics {
+            code: "22021".to_owned(),
+            message,
+            detail: String::new(),
+            hint: REMOVE_NUL_HINT.to_owned(),
+        }))
     }
 
     /// PostgreSQL's SQLSTATE, such as `22023` for an invalid value or `54000` for a message that is too large.
@@ -62,7 +67,7 @@ impl Refusal {
     /// Says what to do, unless the message already does.
     pub fn hint(&self) -> Option<&str> {
         match self.0.hint.as_str() {
-            "" => self.0.detail.starts_with(r"\u0000").then_some(REMOVE_NUL),
+            "" => self.0.detail.starts_with(r"\u0000").then_some(REMOVE_NUL_HINT),
             hint => Some(hint),
         }
     }

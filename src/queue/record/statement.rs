@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::refusal::{Diagnostics, Refusal};
+use super::refusal::{Refusal, SqlDiagnostics};
 use crate::model::boxed::BoxFuture;
 use crate::queue::pooler::statement::query_scalar;
 
 /// Far above the limits of the functions, which say the exact size. PostgreSQL ends a session that sends a gigabyte.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_PARAMETER_BYTES: usize = 64 << 20;
 /// SQLSTATE `protocol_violation`.
-const UNREADABLE: &str = "08P01";
+const UNREADABLE_RESULT_SQLSTATE: &str = "08P01";
 
 /// A message as SQL for any driver. Run [`sql`](Self::sql) with its one [`parameter`](Self::parameter) in your transaction,
 /// and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
@@ -42,19 +42,19 @@ pub struct Statement {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Answer {
+enum TryCallResult {
     Value(Vec<Uuid>),
-    Error(Diagnostics),
+    Error(SqlDiagnostics),
 }
 
 impl Statement {
-    /// `sql` must return the answer of `try_call`, with a list of ids as its value.
+    /// `sql` must return the result of `try_call`, with a list of ids as its value.
     pub(crate) fn new(sql: &'static str, arguments: &impl Serialize) -> Result<Self, Refusal> {
         let parameter = serde_json::to_string(arguments)
-            .map_err(|_| Refusal::new(Refusal::INVALID, "the message cannot be written as JSON"))?;
-        if parameter.len() > MOST_BYTES {
+            .map_err(|_| Refusal::new(Refusal::INVALID_SQLSTATE, "the message cannot be written as JSON"))?;
+        if parameter.len() > MAX_PARAMETER_BYTES {
             let rule = format!("the message has {} bytes: send a link to the content", parameter.len());
-            return Err(Refusal::new(Refusal::TOO_LARGE, &rule));
+            return Err(Refusal::new(Refusal::TOO_LARGE_SQLSTATE, &rule));
         }
         Ok(Self { sql, parameter, awaits_reading: AtomicBool::new(false) })
     }
@@ -78,10 +78,10 @@ impl Statement {
     pub fn read(&self, result: &str) -> Result<Vec<DeliveryId>, Refusal> {
         self.awaits_reading.store(false, Ordering::Relaxed);
         match serde_json::from_str(result) {
-            Ok(Answer::Value(ids)) => Ok(ids.into_iter().map(DeliveryId::from_uuid).collect()),
-            Ok(Answer::Error(diagnostics)) => Err(Refusal(diagnostics)),
+            Ok(TryCallResult::Value(ids)) => Ok(ids.into_iter().map(DeliveryId::from_uuid).collect()),
+            Ok(TryCallResult::Error(diagnostics)) => Err(Refusal(diagnostics)),
             Err(_) => Err(Refusal::new(
-                UNREADABLE,
+                UNREADABLE_RESULT_SQLSTATE,
                 "this text is not the statement's result, so the message may be recorded: pass the column `result` unchanged",
             )),
         }

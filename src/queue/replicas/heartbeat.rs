@@ -12,8 +12,8 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::vitals::{PROGRAM, StoredActor, host_name};
-use super::{GONE_AFTER, Replica, Replicas};
+use super::vitals::{PROGRAM_NAME, StoredActor, host_name};
+use super::{HEARTBEAT_TIMEOUT, Replica, Replicas};
 use crate::model::directory::DirectoryTables;
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::ChannelServingState;
@@ -21,13 +21,13 @@ use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::rows::interval;
 use crate::queue::{PgQueue, Reads, declared};
 
-const INTERVAL: Duration = Duration::from_secs(3);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// If the row cannot be deleted in this time, the replica is shown as silent.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A locked channel must delay neither the next heartbeat nor the leaving for long.
 const DECLARE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for which a process claims nothing after it has met a delivery that a running host must send.
-const HOSTS_TURN: Duration = Duration::from_secs(3);
+const YIELD_TO_HOST_DURATION: Duration = Duration::from_secs(3);
 
 /// This process's entry in the list.
 #[derive(Debug, Default)]
@@ -39,11 +39,11 @@ pub(in crate::queue) struct Membership {
     /// The time at which its row was inserted, as of the last heartbeat.
     started_at: Mutex<Option<DateTime<Utc>>>,
     /// The channels that it leaves to others, as of the last heartbeat.
-    left: Mutex<HashSet<String>>,
+    left_to_others: Mutex<HashSet<String>>,
     /// The channels in which a replica with the host's own tables sends, as of the last heartbeat.
     sent_by_host: Mutex<HashSet<String>>,
-    /// The end of [`HOSTS_TURN`], by channel.
-    hosts_turns: Mutex<HashMap<String, Instant>>,
+    /// The end of [`YIELD_TO_HOST_DURATION`], by channel.
+    yields_until: Mutex<HashMap<String, Instant>>,
     /// The faults that the next heartbeat reports, by channel.
     faults: Mutex<HashMap<String, String>>,
     /// The actors that the next heartbeat reports.
@@ -58,15 +58,15 @@ impl Membership {
         Self { services, declarations, ..Self::default() }
     }
 
-    pub(in crate::queue) fn claims_in(&self, channel: &ChannelName) -> bool {
+    pub(in crate::queue) fn can_claim_in(&self, channel: &ChannelName) -> bool {
         self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
-            && !self.left.locked().contains(channel.as_str())
-            && self.hosts_turns.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
+            && !self.left_to_others.locked().contains(channel.as_str())
+            && self.yields_until.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
     }
 
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
         let replicas = match self.is_registered.load(Ordering::Relaxed) {
-            true => self.beat(&mut *connection, id).await?,
+            true => self.write_heartbeat(&mut *connection, id).await?,
             false => self.register(&mut *connection, id).await?,
         };
         self.is_registered.store(true, Ordering::Relaxed);
@@ -76,16 +76,16 @@ impl Membership {
             self.is_declared.store(false, Ordering::Relaxed);
         }
         *self.sent_by_host.locked() =
-            self.services.keys().filter(|channel| replicas.host_sends_in(channel)).cloned().collect();
+            self.services.keys().filter(|channel| replicas.is_served_by_host(channel)).cloned().collect();
         let mut left = BTreeMap::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
             if let Some(why) = replicas.why_idle(own, channel)
-                && (service.lacks.is_none() || was_served(&mut *connection, channel).await?)
+                && (service.lacks.is_none() || was_ever_served(&mut *connection, channel).await?)
             {
                 left.insert(channel.clone(), why);
             }
         }
-        let mut before = self.left.locked();
+        let mut before = self.left_to_others.locked();
         for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
             tracing::warn!(%channel, "this process leaves the channel to others: {why}");
         }
@@ -127,13 +127,13 @@ impl Membership {
         .bind(tables)
         .execute(&mut *transaction)
         .await?;
-        let replicas = self.beat(&mut transaction, id).await?;
+        let replicas = self.write_heartbeat(&mut transaction, id).await?;
         transaction.commit().await?;
         Ok(replicas)
     }
 
     /// The others are judged at the time of this process's last heartbeat, because an outage of the database silences all.
-    async fn beat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
+    async fn write_heartbeat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
             service.fault = self.faults.locked().get(channel).cloned();
@@ -158,9 +158,9 @@ impl Membership {
         .bind(id)
         .bind(env!("CARGO_PKG_VERSION"))
         .bind(Json(services))
-        .bind(interval(GONE_AFTER))
+        .bind(interval(HEARTBEAT_TIMEOUT))
         .bind(host_name())
-        .bind(PROGRAM.as_deref())
+        .bind(PROGRAM_NAME.as_deref())
         .bind(i64::from(std::process::id()))
         .bind(Json(actors))
         .fetch_all(connection)
@@ -170,7 +170,7 @@ impl Membership {
 }
 
 /// Whether a process that could send in `channel` has ever run on this database.
-pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> Result<bool, sqlx::Error> {
+pub(crate) async fn was_ever_served(connection: &mut PgConnection, channel: &str) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar(
         "select exists (select from postrider.channels c where c.name = $1 and c.first_served_at is not null)",
     )
@@ -180,7 +180,7 @@ pub(crate) async fn was_served(connection: &mut PgConnection, channel: &str) -> 
 }
 
 /// Whether a process whose directory reads `tables` could ever send in `channel`.
-pub(crate) async fn was_served_from(
+pub(crate) async fn was_ever_served_from(
     connection: &mut PgConnection,
     channel: &ChannelName,
     tables: DirectoryTables,
@@ -196,46 +196,50 @@ pub(crate) async fn was_served_from(
 
 impl Reads {
     /// Whether a replica with the host's own tables sent in `channel` at the last heartbeat.
-    pub(crate) fn host_sends_in(&self, channel: &ChannelName) -> bool {
+    pub(crate) fn is_served_by_host(&self, channel: &ChannelName) -> bool {
         self.queue().membership.sent_by_host.locked().contains(channel.as_str())
     }
 
     /// Stops this process's claims in `channel` for a moment. Deferring is faster than sending, so this process would otherwise
     /// keep a backlog from the host.
-    pub(crate) fn give_way_to_host(&self, channel: &ChannelName) {
-        self.queue().membership.hosts_turns.locked().insert(channel.to_string(), Instant::now() + HOSTS_TURN);
+    pub(crate) fn yield_to_host(&self, channel: &ChannelName) {
+        self.queue()
+            .membership
+            .yields_until
+            .locked()
+            .insert(channel.to_string(), Instant::now() + YIELD_TO_HOST_DURATION);
     }
 }
 
 impl PgQueue {
     /// Stores what the channels declare, unless the database has it. Operators' tools read it, and `enqueue` refuses a channel
     /// without it.
-    pub(crate) async fn declare(&self) -> Result<(), QueueError> {
+    pub(crate) async fn declare_channels(&self) -> Result<(), QueueError> {
         if self.membership.is_declared.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let mut held = self.connection("declaring channels").await?;
-        let answer = declared::declare(held.get()?, &self.membership.declarations).await;
-        self.membership.is_declared.store(answer.is_ok(), Ordering::Relaxed);
-        if answer.is_ok() {
+        let mut guard = self.acquire_for_upkeep("declaring channels").await?;
+        let result = declared::store_declarations(guard.get()?, &self.membership.declarations).await;
+        self.membership.is_declared.store(result.is_ok(), Ordering::Relaxed);
+        if result.is_ok() {
             // Registering notes in each channel's row who serves it, and those rows may be new.
             self.membership.is_registered.store(false, Ordering::Relaxed);
         }
-        held.end(answer)
+        guard.finish(result)
     }
 
     /// Makes one heartbeat. Call it once before the first claim.
     pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
         retry_on_deadlock(|| async {
-            let mut held = self.connection("registering this process").await?;
-            let answer = self.membership.renew(held.get()?, &self.replica).await;
-            held.end(answer)
+            let mut guard = self.acquire_for_upkeep("registering this process").await?;
+            let result = self.membership.renew(guard.get()?, &self.replica).await;
+            guard.finish(result)
         })
         .await
     }
 
     /// Makes heartbeats until the `end`, and then leaves the list. Each reports the `faults` and the `tree` of that moment.
-    pub(crate) async fn stay_registered(
+    pub(crate) async fn run_heartbeats(
         &self,
         faults: impl Fn() -> HashMap<String, String>,
         tree: impl Fn() -> TreeHealth,
@@ -243,21 +247,21 @@ impl PgQueue {
     ) {
         let beating = async {
             // A heartbeat is not cut off at the end, because it could write the row again after its deletion.
-            while end.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
+            while end.run_until_cancelled(sleep(HEARTBEAT_INTERVAL)).await.is_some() {
                 *self.membership.faults.locked() = faults();
                 *self.membership.actors.locked() = tree().actors.iter().map(StoredActor::from).collect();
                 // The actors report an unreachable database.
-                if let Ok(Err(error)) = timeout(GONE_AFTER, self.heartbeat()).await {
+                if let Ok(Err(error)) = timeout(HEARTBEAT_TIMEOUT, self.heartbeat()).await {
                     tracing::debug!(%error, "cannot renew this process's entry among the replicas");
                 }
-                if let Ok(Err(error)) = timeout(DECLARE_TIMEOUT, self.declare()).await {
+                if let Ok(Err(error)) = timeout(DECLARE_TIMEOUT, self.declare_channels()).await {
                     tracing::debug!(%error, "cannot store the channels' settings");
                 }
             }
-            let mut held = self.connection("leaving the replicas").await?;
+            let mut guard = self.acquire_for_upkeep("leaving the replicas").await?;
             let delete = sqlx::query("delete from postrider.replicas r where r.id = $1").bind(&*self.replica);
-            let answer = delete.execute(held.get()?).await;
-            held.end(answer)
+            let result = delete.execute(guard.get()?).await;
+            guard.finish(result)
         };
         let is_overdue = async {
             end.cancelled().await;

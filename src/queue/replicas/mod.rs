@@ -18,7 +18,7 @@ use crate::model::service::ChannelServingState;
 use crate::queue::rows::interval;
 
 /// A process without a heartbeat for this long is silent, and the others no longer count on it.
-const GONE_AFTER: Duration = Duration::from_secs(15);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A process that delivers, or one set of actors in it.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -39,7 +39,7 @@ impl Replica {
         self.channels.keys().map(String::as_str)
     }
 
-    fn fault(&self, channel: &str) -> Option<String> {
+    fn describe_fault(&self, channel: &str) -> Option<String> {
         let fault = self.channels.get(channel)?.fault.as_ref()?;
         Some(format!("replica {} {CANNOT_SEND_MESSAGE}: {fault}", self.id))
     }
@@ -60,16 +60,16 @@ pub async fn replicas(connection: &mut PgConnection) -> Result<Replicas, sqlx::E
           where r.seen_at > pg_catalog.statement_timestamp() - $1
           order by r.started_at, r.id",
     );
-    Ok(Replicas(running.bind(interval(GONE_AFTER)).fetch_all(connection).await?))
+    Ok(Replicas(running.bind(interval(HEARTBEAT_TIMEOUT)).fetch_all(connection).await?))
 }
 
 /// A replica whose settings for a channel differ from those of the oldest one that can send there.
-pub(in crate::queue) struct Disagreement<'a> {
+pub(in crate::queue) struct SettingsMismatch<'a> {
     pub(in crate::queue) replica: &'a Replica,
     pub(in crate::queue) channel: &'a str,
     /// The younger replica sends nothing in the channel.
-    waits: bool,
-    pub(in crate::queue) words: String,
+    blocks_sending: bool,
+    pub(in crate::queue) message: String,
 }
 
 impl Replicas {
@@ -84,13 +84,18 @@ impl Replicas {
         match &service.lacks {
             _ if service.is_off => Some(format!("replica {} runs with {SEND_OFF_FLAG}", replica.id)),
             Some(lacks) => Some(format!("replica {} lacks {lacks}", replica.id)),
-            None => self.disagreement(replica, channel).filter(|one| one.waits).map(|one| one.words),
+            None => self
+                .settings_mismatch(replica, channel)
+                .filter(|mismatch| mismatch.blocks_sending)
+                .map(|mismatch| mismatch.message),
         }
     }
 
     /// Says which replicas could not claim or record at their last heartbeat, and why: a full disk, for example.
     pub fn faults(&self) -> BTreeSet<String> {
-        self.iter().flat_map(|replica| replica.channels().filter_map(|channel| replica.fault(channel))).collect()
+        self.iter()
+            .flat_map(|replica| replica.channels().filter_map(|channel| replica.describe_fault(channel)))
+            .collect()
     }
 
     /// Says why no replica sends in `channel`. `None` if one does.
@@ -108,7 +113,7 @@ impl Replicas {
             let (cause, reason) = match self.why_idle(replica, channel) {
                 Some(reason) if service.is_off => (UnservedCause::SwitchedOff, reason),
                 Some(reason) => (UnservedCause::NoSender, reason),
-                None => (UnservedCause::DatabaseFault, replica.fault(channel)?),
+                None => (UnservedCause::DatabaseFault, replica.describe_fault(channel)?),
             };
             causes.push(cause);
             reasons.push(reason);
@@ -124,46 +129,51 @@ impl Replicas {
     }
 
     /// Whether a replica that reads the host's own tables sends in `channel`.
-    pub(crate) fn host_sends_in(&self, channel: &str) -> bool {
+    pub(crate) fn is_served_by_host(&self, channel: &str) -> bool {
         let senders = self.iter().filter(|replica| self.why_idle(replica, channel).is_none());
         let mut services = senders.filter_map(|replica| replica.channels.get(channel));
         services.any(|service| service.reads_host_tables && service.fault.is_none())
     }
 
     /// Whether each replica that sends in `channel` has `value` for the setting `flag`. `None` if none sends.
-    pub(crate) fn all_have(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
+    pub(crate) fn all_have_setting(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
         let senders = self.iter().filter(|replica| self.why_idle(replica, channel).is_none());
-        let settings = senders.filter_map(|replica| replica.channels.get(channel)).flat_map(|one| &one.settings);
-        let have = settings.filter(|one| one.flag == flag).map(|one| one.values.iter().any(|its| its == value));
-        have.reduce(|all, one| all && one)
+        let settings =
+            senders.filter_map(|replica| replica.channels.get(channel)).flat_map(|service| &service.settings);
+        let have = settings
+            .filter(|setting| setting.flag == flag)
+            .map(|setting| setting.values.iter().any(|its| its == value));
+        have.reduce(|all, next| all && next)
     }
 
     /// Whether a replica of `channel` has `value` for the setting `flag`. `None` if the channel has no replica.
-    pub(crate) fn any_has(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
+    pub(crate) fn any_has_setting(&self, channel: &str, flag: &str, value: &str) -> Option<bool> {
         let has = |service: &ChannelServingState| {
-            service.settings.iter().any(|one| one.flag == flag && one.values.iter().any(|its| its == value))
+            service.settings.iter().any(|setting| setting.flag == flag && setting.values.iter().any(|its| its == value))
         };
-        self.iter().filter_map(|replica| replica.channels.get(channel)).map(has).reduce(|any, one| any || one)
+        self.iter().filter_map(|replica| replica.channels.get(channel)).map(has).reduce(|any, next| any || next)
     }
 
-    pub(in crate::queue) fn disagreements(&self) -> impl Iterator<Item = Disagreement<'_>> {
-        self.iter().flat_map(|replica| replica.channels().filter_map(|channel| self.disagreement(replica, channel)))
+    pub(in crate::queue) fn settings_mismatches(&self) -> impl Iterator<Item = SettingsMismatch<'_>> {
+        self.iter()
+            .flat_map(|replica| replica.channels().filter_map(|channel| self.settings_mismatch(replica, channel)))
     }
 
     fn oldest_sender(&self, channel: &str) -> Option<(&Replica, &ChannelServingState)> {
-        self.iter().find_map(|replica| Some((replica, replica.channels.get(channel).filter(|one| one.can_send())?)))
+        self.iter()
+            .find_map(|replica| Some((replica, replica.channels.get(channel).filter(|service| service.can_send())?)))
     }
 
-    fn disagreement<'a>(&self, replica: &'a Replica, channel: &'a str) -> Option<Disagreement<'a>> {
+    fn settings_mismatch<'a>(&self, replica: &'a Replica, channel: &'a str) -> Option<SettingsMismatch<'a>> {
         let service = replica.channels.get(channel).filter(|service| service.can_send())?;
         let (oldest, standard) = self.oldest_sender(channel)?;
         let (own, theirs) = service.conflicting_settings(standard).max_by_key(|(own, _)| own.is_binding)?;
-        let (id, flag, waits) = (&replica.id, &own.flag, own.is_binding);
+        let (id, flag, blocks_sending) = (&replica.id, &own.flag, own.is_binding);
         let (own, theirs) = (own.values.join(", "), theirs.values.join(", "));
-        let mut words = format!("{flag} is {own} in replica {id}, but {theirs} in the older replica {}", oldest.id);
-        if waits {
-            words += &format!(", so {id} sends nothing here until that one ends");
+        let mut message = format!("{flag} is {own} in replica {id}, but {theirs} in the older replica {}", oldest.id);
+        if blocks_sending {
+            message += &format!(", so {id} sends nothing here until that one ends");
         }
-        Some(Disagreement { replica, channel, waits, words })
+        Some(SettingsMismatch { replica, channel, blocks_sending, message })
     }
 }

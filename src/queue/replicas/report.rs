@@ -1,4 +1,4 @@
-//! Reads the last heartbeat of every replica for operators, and judges which replicas and actors are in trouble.
+//! Reads the last heartbeat of every replica for operators, and judges which replicas and actors have problems.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,17 +10,17 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 
 use super::vitals::StoredActor;
-use super::{GONE_AFTER, Replica, Replicas};
+use super::{HEARTBEAT_TIMEOUT, Replica, Replicas};
 use crate::queue::inspect::messages::ago;
 use crate::queue::rows::interval;
 
-/// A restart or a silence counts as trouble for this long. Most restarts are over before the next heartbeat, and a crashed
+/// A restart or a silence counts as a problem for this long. Most restarts are over before the next heartbeat, and a crashed
 /// process never comes back under its id.
-const RECENT: TimeDelta = TimeDelta::minutes(10);
+const RECENT_PROBLEM_WINDOW: TimeDelta = TimeDelta::minutes(10);
 /// Only the latest silent replicas are read, because a process that keeps crashing leaves a row each time.
-pub(crate) const MOST_SILENT: u8 = 20;
+pub(crate) const MAX_SILENT_REPLICAS: u8 = 20;
 /// The most actors that the problems of one replica name.
-const MOST_NAMED: usize = 5;
+const MAX_NAMED_ACTORS: usize = 5;
 
 /// The state of a replica. It is `silent` after 15 s without a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -101,7 +101,7 @@ pub struct ReplicaTrouble {
 }
 
 #[derive(sqlx::FromRow)]
-struct Row {
+struct ReplicaRow {
     #[sqlx(flatten)]
     replica: Replica,
     host: Option<String>,
@@ -119,12 +119,12 @@ struct Row {
 /// The database failed.
 #[doc(hidden)]
 pub async fn replicas_in_trouble(connection: &mut PgConnection) -> Result<Vec<ReplicaTrouble>, sqlx::Error> {
-    Ok(replica_reports(connection).await?.iter().filter_map(ReplicaReport::trouble).collect())
+    Ok(replica_reports(connection).await?.iter().filter_map(ReplicaReport::problem_report).collect())
 }
 
 /// Reads the running replicas and those that fell silent within a day. Those with problems come first.
 pub(crate) async fn replica_reports(connection: &mut PgConnection) -> Result<Vec<ReplicaReport>, sqlx::Error> {
-    let rows: Vec<Row> = sqlx::query_as(
+    let rows: Vec<ReplicaRow> = sqlx::query_as(
         "select r.id, r.release, r.started_at, r.channels, r.host, r.program, r.pid, r.actors,
                 least(r.seen_at, t.now) as seen_at, r.seen_at <= t.now - $1 as is_silent, t.now
            from postrider.replicas r, pg_catalog.statement_timestamp() as t (now)
@@ -136,34 +136,40 @@ pub(crate) async fn replica_reports(connection: &mut PgConnection) -> Result<Vec
                           limit $2)
           order by r.started_at, r.id",
     )
-    .bind(interval(GONE_AFTER))
-    .bind(i64::from(MOST_SILENT))
+    .bind(interval(HEARTBEAT_TIMEOUT))
+    .bind(i64::from(MAX_SILENT_REPLICAS))
     .fetch_all(connection)
     .await?;
     let running = Replicas(rows.iter().filter(|row| !row.is_silent).map(|row| row.replica.clone()).collect());
     let mut reports: Vec<_> = rows.into_iter().map(|row| ReplicaReport::new(row, &running)).collect();
-    reports.sort_by_cached_key(|one| {
-        let silent_since = (one.state == ReplicaState::Silent).then_some(Reverse(one.seen_at));
-        (one.problems.is_empty(), one.is_healing(), silent_since, one.host.is_none(), one.host.clone())
+    reports.sort_by_cached_key(|report| {
+        let silent_since = (report.state == ReplicaState::Silent).then_some(Reverse(report.seen_at));
+        (
+            report.problems.is_empty(),
+            report.has_only_restarts(),
+            silent_since,
+            report.host.is_none(),
+            report.host.clone(),
+        )
     });
     Ok(reports)
 }
 
 impl ReplicaReport {
-    fn new(row: Row, running: &Replicas) -> Self {
-        let Row { replica, host, program, pid, actors, seen_at, is_silent, now } = row;
+    fn new(row: ReplicaRow, running: &Replicas) -> Self {
+        let ReplicaRow { replica, host, program, pid, actors, seen_at, is_silent, now } = row;
         let is_starting = actors.as_ref().is_some_and(|actors| actors.is_empty());
         let stored = actors.into_iter().flat_map(|actors| actors.0);
         let actors: Vec<_> = stored.map(|actor| ActorReport::new(actor, seen_at)).collect();
         let problems = if is_silent {
-            let words = format!("silent: its last heartbeat was {}", ago(seen_at, now));
-            Vec::from_iter((now - seen_at < RECENT).then_some(words))
+            let message = format!("silent: its last heartbeat was {}", ago(seen_at, now));
+            Vec::from_iter((now - seen_at < RECENT_PROBLEM_WINDOW).then_some(message))
         } else if actors.is_empty() {
             // Release 0.3.0 reports only these faults.
-            let faulty = replica.channels().filter(|channel| replica.fault(channel).is_some());
+            let faulty = replica.channels().filter(|channel| replica.describe_fault(channel).is_some());
             faulty.map(|channel| format!("{channel} cannot use the database")).collect()
         } else {
-            problems_of(&actors, now)
+            describe_actor_problems(&actors, now)
         };
         let state = if is_silent {
             ReplicaState::Silent
@@ -171,31 +177,30 @@ impl ReplicaReport {
             ReplicaState::InTrouble
         } else if is_starting {
             ReplicaState::Starting
-        } else if actors.iter().any(|actor| actor.is(ActorState::Draining)) {
+        } else if actors.iter().any(|actor| actor.has_state(ActorState::Draining)) {
             ReplicaState::Draining
         } else {
             ReplicaState::Running
         };
-        let why_idle = |channel| running.why_idle(&replica, channel).or_else(|| replica.fault(channel));
+        let why_idle = |channel| running.why_idle(&replica, channel).or_else(|| replica.describe_fault(channel));
         let channels =
             replica.channels().map(|name| (name.to_owned(), why_idle(name).filter(|_| !is_silent))).collect();
         let Replica { id, release, started_at, .. } = replica;
         Self { id, host, program, pid, release, state, started_at, seen_at, problems, actors, channels }
     }
 
-    /// Whether the only trouble is restarts within the limit.
-    pub(crate) fn is_healing(&self) -> bool {
+    /// Whether the only problem is restarts within the limit.
+    pub(crate) fn has_only_restarts(&self) -> bool {
         self.state == ReplicaState::InTrouble
             && !self.actors.is_empty()
             && !self.actors.iter().any(ActorReport::is_broken)
     }
 
-    /// Sums up the replica's trouble.
-    pub(crate) fn in_short(&self) -> &'static str {
+    pub(crate) fn problem_summary(&self) -> &'static str {
         let any = |is_so: fn(&ActorReport) -> bool| self.actors.iter().any(|actor| actor.in_trouble && is_so(actor));
         if self.state == ReplicaState::Silent {
             "The replica has stopped reporting."
-        } else if self.actors.is_empty() || any(|actor| actor.is(ActorState::DatabaseUnreachable)) {
+        } else if self.actors.is_empty() || any(|actor| actor.has_state(ActorState::DatabaseUnreachable)) {
             "The replica cannot use the database."
         } else if any(|actor| actor.restarts > 1) {
             "An actor keeps dying."
@@ -204,7 +209,7 @@ impl ReplicaReport {
         }
     }
 
-    pub(crate) fn trouble(&self) -> Option<ReplicaTrouble> {
+    pub(crate) fn problem_report(&self) -> Option<ReplicaTrouble> {
         if self.problems.is_empty() {
             return None;
         }
@@ -224,45 +229,46 @@ impl ReplicaReport {
 
 /// The health of a channel's actors, over all replicas that send in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ChannelActors {
+pub(crate) enum ChannelActorHealth {
     /// No replica sends in the channel.
     Absent,
     Running,
     /// Some are down, or have restarted lately.
-    Troubled,
+    Degraded,
     /// In every replica, the claimer or all senders are down. A restart within the limit is over too soon to count.
     Stopped,
 }
 
-impl ChannelActors {
-    pub(crate) fn of(replicas: &[ReplicaReport], channel: &str) -> Self {
-        let sends =
-            |one: &&ReplicaReport| one.state != ReplicaState::Silent && one.channels.get(channel) == Some(&None);
+impl ChannelActorHealth {
+    pub(crate) fn from_reports(replicas: &[ReplicaReport], channel: &str) -> Self {
+        let sends = |report: &&ReplicaReport| {
+            report.state != ReplicaState::Silent && report.channels.get(channel) == Some(&None)
+        };
         let health = |replica: &ReplicaReport| {
-            let own = || replica.actors.iter().filter(|actor| actor.position().0 == Some(channel));
+            let own = || replica.actors.iter().filter(|actor| actor.channel_and_name().0 == Some(channel));
             let (senders, claimers): (Vec<_>, Vec<_>) =
-                own().partition(|actor| actor.position().1.starts_with("sender"));
+                own().partition(|actor| actor.channel_and_name().1.starts_with("sender"));
             let are_down = |actors: &[&ActorReport]| !actors.is_empty() && actors.iter().all(|actor| actor.is_broken());
             if are_down(&senders) || are_down(&claimers) {
                 Self::Stopped
             } else if own().any(|actor| actor.in_trouble) {
-                Self::Troubled
+                Self::Degraded
             } else {
                 Self::Running
             }
         };
-        let both = |one, other| if one == other { one } else { Self::Troubled };
+        let both = |one, other| if one == other { one } else { Self::Degraded };
         replicas.iter().filter(sends).map(health).reduce(both).unwrap_or(Self::Absent)
     }
 }
 
-fn problems_of(actors: &[ActorReport], now: DateTime<Utc>) -> Vec<String> {
+fn describe_actor_problems(actors: &[ActorReport], now: DateTime<Utc>) -> Vec<String> {
     let mut troubled: Vec<_> = actors.iter().filter(|actor| actor.in_trouble).collect();
-    troubled.sort_by_key(|actor| (actor.works(), Reverse(actor.restarts)));
+    troubled.sort_by_key(|actor| (actor.is_working(), Reverse(actor.restarts)));
     let mut problems: Vec<_> =
-        troubled.iter().take(MOST_NAMED).map(|actor| format!("{} {}", actor.name, actor.in_words(now))).collect();
-    if troubled.len() > MOST_NAMED {
-        problems.push(format!("and {} more of its actors", troubled.len() - MOST_NAMED));
+        troubled.iter().take(MAX_NAMED_ACTORS).map(|actor| format!("{} {}", actor.name, actor.describe(now))).collect();
+    if troubled.len() > MAX_NAMED_ACTORS {
+        problems.push(format!("and {} more of its actors", troubled.len() - MAX_NAMED_ACTORS));
     }
     problems
 }
@@ -274,27 +280,27 @@ impl ActorReport {
         let age = seconds_since_restart.map(|seconds| TimeDelta::seconds(seconds.into()));
         let last_restart_at = age.map(|age| seen_at - age);
         let actor = Self { name, state, in_trouble: false, in_flight, restarts, last_cause, last_restart_at };
-        Self { in_trouble: !actor.works() || age.is_some_and(|age| age < RECENT), ..actor }
+        Self { in_trouble: !actor.is_working() || age.is_some_and(|age| age < RECENT_PROBLEM_WINDOW), ..actor }
     }
 
     /// The actor's channel, and its name within the channel.
-    pub(crate) fn position(&self) -> (Option<&str>, &str) {
+    pub(crate) fn channel_and_name(&self) -> (Option<&str>, &str) {
         self.name.rsplit_once('/').map_or((None, self.name.as_str()), |(channel, name)| (Some(channel), name))
     }
 
-    pub(crate) fn is(&self, state: ActorState) -> bool {
+    pub(crate) fn has_state(&self, state: ActorState) -> bool {
         self.state == state.as_str()
     }
 
     pub(crate) fn is_broken(&self) -> bool {
-        !self.works() && !self.is(ActorState::Restarting)
+        !self.is_working() && !self.has_state(ActorState::Restarting)
     }
 
-    fn works(&self) -> bool {
-        self.is(ActorState::Running) || self.is(ActorState::Draining)
+    fn is_working(&self) -> bool {
+        self.has_state(ActorState::Running) || self.has_state(ActorState::Draining)
     }
 
-    fn restarts_in_words(&self, now: DateTime<Utc>) -> Option<String> {
+    fn describe_restarts(&self, now: DateTime<Utc>) -> Option<String> {
         let (cause, when) = (self.last_cause.as_ref()?, ago(self.last_restart_at?.min(now), now));
         Some(match self.restarts {
             1 => format!("1 restart, {cause} {when}"),
@@ -303,15 +309,15 @@ impl ActorReport {
     }
 
     /// Such as "is down (3 restarts, last stuck 12s ago)".
-    pub(crate) fn in_words(&self, now: DateTime<Utc>) -> String {
-        let state = if self.is(ActorState::DatabaseUnreachable) {
+    pub(crate) fn describe(&self, now: DateTime<Utc>) -> String {
+        let state = if self.has_state(ActorState::DatabaseUnreachable) {
             "cannot use the database".to_owned()
-        } else if self.is(ActorState::Running) {
+        } else if self.has_state(ActorState::Running) {
             "is running again".to_owned()
         } else {
             format!("is {}", self.state)
         };
-        let restarts = self.restarts_in_words(now).map(|words| format!(" ({words})")).unwrap_or_default();
+        let restarts = self.describe_restarts(now).map(|message| format!(" ({message})")).unwrap_or_default();
         state + &restarts
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The file name of the executable, which tells a host's service from `postrider`. It is read once, because an upgrade can
 /// replace the file.
-pub(super) static PROGRAM: LazyLock<Option<String>> =
+pub(super) static PROGRAM_NAME: LazyLock<Option<String>> =
     LazyLock::new(|| Some(std::env::current_exe().ok()?.file_name()?.to_string_lossy().into_owned()));
 
 #[cfg(unix)]

@@ -1,11 +1,11 @@
 //! Decides which deliveries of a channel go next. A [`Scheduler`] holds all that this process knows of one channel. It reads no
 //! clock and runs no SQL, so a seeded simulation can drive it.
 //!
-//! A claim repeats three steps: the scheduler [plans](Scheduler::plan) a statement, the caller runs the statement, and the caller
-//! [reports](Scheduler::report) the result. Losing the scheduler's state loses no delivery, because a full search finds the
-//! deliveries again.
+//! A claim repeats three steps: the scheduler [plans](Scheduler::next_statement) a statement, the caller runs the statement, and
+//! the caller [reports](Scheduler::apply_result) the result. Losing the scheduler's state loses no delivery, because a full
+//! search finds the deliveries again.
 
-mod attention;
+mod busy_polling;
 mod lane;
 mod outages;
 mod plan;
@@ -25,31 +25,31 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{ClaimToken, DeliveryId, Ended, Lease, Reason, Settled, Verdict};
 
-use self::attention::Attention;
-pub(super) use self::attention::PROMISE;
-pub(super) use self::lane::{BETWEEN_PROBES, FIRST_PROBE, Lane, LaneState, Turn};
-pub(super) use self::outages::{EndedOutages, Recovered};
-pub(super) use self::plan::Claim;
-use self::positions::Cursors;
-pub(super) use self::receiver::{Change, FAILURES, Heard};
-use self::retry_after::wait_of_delivery;
-pub(super) use self::retry_after::wait_of_owner;
+use self::busy_polling::BusyPolling;
+pub(super) use self::busy_polling::POLLING_PROMISE_DURATION;
+pub(super) use self::lane::{FIRST_PROBE_DELAY, Lane, LaneState, LaneUpdate, PROBE_INTERVAL};
+pub(super) use self::outages::{EndedOutages, OutageScope};
+pub(super) use self::plan::ClaimProgress;
+use self::positions::ClaimCursors;
+pub(super) use self::receiver::{FAILURES_BEFORE_PAUSE, PauseChange, SignalSummary};
+use self::retry_after::cap_delivery_wait;
+pub(super) use self::retry_after::cap_owner_wait;
 pub(super) use self::statement::*;
-use self::turns::{Prefer, Turns};
-use self::window::Began;
+use self::turns::{OwnerPreference, SlotAllocator};
+use self::window::WindowSnapshot;
 use crate::model::limits::Limits;
 use crate::model::outage::OutageDetector;
-use crate::queue::outcome::effect::{Effect, answer_of};
+use crate::queue::outcome::effect::{Effect, receiver_signal};
 
 /// A body with more bytes is large. The first byte is not content.
-pub(super) const LARGE: i32 = (1 << 20) + 1;
-/// No further large body begins while this many are under way, or this many bytes of them. The others stay in the database.
-const MOST_LARGE: usize = 4;
-const MOST_BYTES: i64 = 24 << 20;
+pub(super) const LARGE_BODY_BYTES: i32 = (1 << 20) + 1;
+/// No further large body begins while this many are in flight, or this many bytes of them. The others stay in the database.
+const MAX_LARGE_IN_FLIGHT: usize = 4;
+const MAX_LARGE_BYTES_IN_FLIGHT: i64 = 24 << 20;
 
 /// The part of a channel's policy that decides when its deliveries go.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Policy {
+pub(super) struct SchedulerPolicy {
     pub(super) limits: Limits,
     /// `None` for a channel that is not registered here.
     pub(super) max_age: Option<Duration>,
@@ -57,29 +57,29 @@ pub(super) struct Policy {
     pub(super) slots: u32,
     /// The host has chosen their number, so one receiver may grow into all of them.
     pub(super) are_slots_set: bool,
-    /// Each owner is a receiver, whose window and pause follow its answers.
-    pub(super) adapts: bool,
+    /// Each owner is a receiver, whose window and pause follow its responses.
+    pub(super) is_adaptive: bool,
     /// Each owner is a person: `postrider.earlier_mail` keeps the order, and the latest mail passes a backlog.
-    pub(super) is_for_people: bool,
+    pub(super) is_mail: bool,
     /// All deliveries go to the mail relays, or to the provider of a simple channel.
     pub(super) has_one_provider: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    policy: Policy,
-    attempts: HashMap<ClaimToken, Attempt>,
-    /// The suspect that is under way. It may be the reason why processes end, so there is one at a time.
+    policy: SchedulerPolicy,
+    attempts: HashMap<ClaimToken, InFlightAttempt>,
+    /// The suspect that is in flight. It may be the reason why processes end, so there is one at a time.
     suspect: Option<(DeliveryId, ClaimToken)>,
-    turns: Turns,
-    cursors: Cursors,
+    turns: SlotAllocator,
+    cursors: ClaimCursors,
     /// As the last statement saw them.
     facts: ChannelFacts,
     /// The time from which a claim may prefer the latest mail. `None` unless the last claim left a backlog.
-    latest_from: Option<Instant>,
-    latest_rests_until: Option<Instant>,
-    look_at: Option<Instant>,
-    attention: Attention,
+    prefer_latest_from: Option<Instant>,
+    latest_cooldown_until: Option<Instant>,
+    next_poll_at: Option<Instant>,
+    busy_polling: BusyPolling,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
     provider_outage: OutageDetector,
     ended_outages: EndedOutages,
@@ -87,47 +87,47 @@ pub(super) struct Scheduler {
 
 /// An attempt whose outcome is not written yet.
 #[derive(Debug)]
-struct Attempt {
+struct InFlightAttempt {
     owner: Arc<str>,
     /// It counts from 1, since the recording or an operator's retry.
     number: u32,
     /// `None` once its owner's slot is free again.
-    began: Option<Began>,
-    /// An attempt whose outcome is never recorded counts until then.
+    window_at_start: Option<WindowSnapshot>,
+    /// An attempt whose outcome is never stored counts until then.
     lease_ends: Instant,
     claimed_at: Instant,
-    facts: RowFacts,
+    facts: ClaimedRowFacts,
     /// Its transport allows no retry sooner.
-    least_wait: Duration,
+    min_retry_delay: Duration,
 }
 
 impl Scheduler {
-    pub(super) fn new(policy: Policy) -> Self {
-        Self { policy, turns: Turns::new(policy), ..Self::default() }
+    pub(super) fn new(policy: SchedulerPolicy) -> Self {
+        Self { policy, turns: SlotAllocator::new(policy), ..Self::default() }
     }
 
     /// Counts leases that a claim or a handover has committed.
-    fn begin_attempts(&mut self, claimed: Vec<Claimed>, lease: Duration, now: Instant) -> Vec<Lease> {
-        if let Some(wait) = self.attention.claimed(claimed.len(), now) {
-            self.look_in(wait, now);
+    fn begin_attempts(&mut self, claimed: Vec<ClaimedDelivery>, lease: Duration, now: Instant) -> Vec<Lease> {
+        if let Some(wait) = self.busy_polling.observe_claim(claimed.len(), now) {
+            self.poll_after(wait, now);
         }
         // All of them count first, so that each sees how much of its window is in use.
-        let owners: Vec<_> = claimed.iter().map(|one| self.turns.add_attempt(&one.lease.delivery.owner)).collect();
-        let begin = |(Claimed { lease: mut granted, facts }, owner): (Claimed, Arc<str>)| {
-            let began = self.turns.begin(&owner);
-            if self.turns.receiver(&owner).is_some_and(|receiver| receiver.is_paused) {
+        let owners: Vec<_> = claimed.iter().map(|row| self.turns.add_attempt(&row.lease.delivery.owner)).collect();
+        let begin = |(ClaimedDelivery { lease: mut granted, facts }, owner): (ClaimedDelivery, Arc<str>)| {
+            let window_at_start = self.turns.begin_attempt(&owner);
+            if self.turns.receiver_mut(&owner).is_some_and(|receiver| receiver.is_paused) {
                 // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
                 granted.waited = Duration::ZERO;
             }
             self.suspect = facts.is_suspect.then_some((granted.delivery.id, granted.token)).or(self.suspect);
-            let attempt = Attempt {
+            let attempt = InFlightAttempt {
                 owner,
                 number: granted.attempt_since_retry,
-                began,
+                window_at_start,
                 lease_ends: now + lease,
                 claimed_at: now,
                 facts,
-                least_wait: Duration::ZERO,
+                min_retry_delay: Duration::ZERO,
             };
             self.attempts.insert(granted.token, attempt);
             granted
@@ -135,69 +135,72 @@ impl Scheduler {
         claimed.into_iter().zip(owners).map(begin).collect()
     }
 
-    /// Learns from the answers whose outcomes are recorded. Returns what the lanes of their owners must be told.
-    pub(super) fn hear<'a>(
+    /// Learns from the responses whose outcomes are stored. Returns the signals for their owners' lanes.
+    pub(super) fn observe_outcomes<'a>(
         &mut self,
         ended: &'a [Ended<Effect>],
         settled: &[Settled],
         now: Instant,
-    ) -> BTreeMap<&'a str, Heard> {
-        let mut heard = BTreeMap::<_, Heard>::new();
-        for (one, _) in ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_))) {
-            self.watch_for_outage(one);
-            let answer = answer_of(one);
-            let receiver = self.turns.receiver(&one.owner).filter(|receiver| self.policy.adapts || receiver.is_paused);
-            let change = receiver.and_then(|receiver| receiver.hear(answer, now));
-            let asked = if let Verdict::Retry { owner_waits, .. } = one.verdict { owner_waits } else { None };
-            if asked.is_some() || change.is_some() || self.policy.limits.hold_after.is_some() {
-                heard.entry(one.owner.as_str()).or_default().add(answer, asked, change);
+    ) -> BTreeMap<&'a str, SignalSummary> {
+        let mut signals = BTreeMap::<_, SignalSummary>::new();
+        for (outcome, _) in ended.iter().zip(settled).filter(|(_, settled)| matches!(settled, Settled::Recorded(_))) {
+            self.track_outage(outcome);
+            let signal = receiver_signal(outcome);
+            let receiver = self
+                .turns
+                .receiver_mut(&outcome.owner)
+                .filter(|receiver| self.policy.is_adaptive || receiver.is_paused);
+            let change = receiver.and_then(|receiver| receiver.observe(signal, now));
+            let retry_after = if let Verdict::Retry { owner_waits, .. } = outcome.verdict { owner_waits } else { None };
+            if retry_after.is_some() || change.is_some() || self.policy.limits.hold_after.is_some() {
+                signals.entry(outcome.owner.as_str()).or_default().add(signal, retry_after, change);
             }
         }
-        heard
+        signals
     }
 
-    /// Frees the slots of attempts that have ended, after their lanes were told. Returns the leases of their `successors`.
-    pub(super) fn end(
+    /// Frees the slots of attempts that have ended, after their lanes were updated. Returns the leases of their `successors`.
+    pub(super) fn end_attempts(
         &mut self,
         ended: &[Ended<Effect>],
         settled: &[Settled],
-        successors: Vec<Claimed>,
+        successors: Vec<ClaimedDelivery>,
         lease: Duration,
         now: Instant,
     ) -> Vec<Lease> {
-        for (one, settled) in ended.iter().zip(settled) {
+        for (outcome, settled) in ended.iter().zip(settled) {
             if let (Verdict::Retry { reason: Reason::SENDER_DIED, .. }, Some(attempt)) =
-                (one.verdict, self.attempts.get(&one.token))
+                (outcome.verdict, self.attempts.get(&outcome.token))
             {
-                // The delivery has kept its place. A claim that is under way may deal its slot, so the owners go back at once.
-                self.cursors.go_back(Some(attempt.facts.ready_at), true);
-                self.turns.go_back(Some(attempt.facts.ready_at));
+                // The delivery has kept its place. A claim that is in flight may allocate its slot, so the owners rewind at once.
+                self.cursors.request_rewind(Some(attempt.facts.ready_at), true);
+                self.turns.rewind(Some(attempt.facts.ready_at));
             }
-            self.free_slot(one.token, Some(one), now);
+            self.free_slot(outcome.token, Some(outcome), now);
             // No sooner, because the next suspect may end this process before the outcome is written.
             if *settled != Settled::Unrecorded {
-                self.forget(one.token, now);
+                self.remove_attempt(outcome.token, now);
             }
         }
         let leases = if successors.is_empty() { Vec::new() } else { self.begin_attempts(successors, lease, now) };
-        self.look_at_next_turn(now);
+        self.poll_at_next_turn(now);
         leases
     }
 
-    /// Frees the slot of a success before it is recorded, unless other deliveries or replicas wait for that recording, as a
+    /// Frees the slot of a success before it is stored, unless other deliveries or replicas wait for that write, as a
     /// person's next mail would.
-    pub(super) fn lets_wait(&mut self, ended: &Ended<Effect>, now: Instant) -> bool {
-        let Policy { limits, adapts, .. } = self.policy;
-        let waits = adapts
+    pub(super) fn try_free_slot_early(&mut self, ended: &Ended<Effect>, now: Instant) -> bool {
+        let SchedulerPolicy { limits, is_adaptive, .. } = self.policy;
+        let waits = is_adaptive
             && limits.owner_in_flight.or(limits.hold_after).is_none()
             && ended.verdict == Verdict::Succeeded
             && !ended.ordered
             && self.attempts.get(&ended.token).is_some_and(|attempt| !attempt.facts.is_suspect)
-            && !self.turns.receiver(&ended.owner).is_some_and(|receiver| receiver.is_paused);
+            && !self.turns.receiver_mut(&ended.owner).is_some_and(|receiver| receiver.is_paused);
         if waits {
             self.free_slot(ended.token, Some(ended), now);
             if self.turns.must_yield(&ended.owner) {
-                self.look_in(Duration::ZERO, now);
+                self.poll_after(Duration::ZERO, now);
             }
         }
         waits
@@ -205,49 +208,49 @@ impl Scheduler {
 
     /// Gives an attempt's slot to another delivery of its owner. Without an outcome, the window keeps its size.
     pub(super) fn free_slot(&mut self, token: ClaimToken, ended: Option<&Ended<Effect>>, now: Instant) {
-        if let Some(Attempt { owner, began, .. }) = self.attempts.get_mut(&token)
-            && let Some(began) = began.take()
+        if let Some(InFlightAttempt { owner, window_at_start, .. }) = self.attempts.get_mut(&token)
+            && let Some(window_at_start) = window_at_start.take()
         {
-            let end = ended.map(|ended| (answer_of(ended), ended.timing.sent_in.unwrap_or_default()));
-            self.turns.end(owner, began, end, now);
+            let end = ended.map(|ended| (receiver_signal(ended), ended.timing.sent_in.unwrap_or_default()));
+            self.turns.end_attempt(owner, window_at_start, end, now);
         }
     }
 
     /// Forgets an attempt whose outcome is written, or which never began. Deliveries that waited for it may go now.
-    pub(super) fn forget(&mut self, token: ClaimToken, now: Instant) {
+    pub(super) fn remove_attempt(&mut self, token: ClaimToken, now: Instant) {
         self.free_slot(token, None, now);
-        if let Some(Attempt { facts, .. }) = self.attempts.remove(&token).filter(|_| self.policy.is_for_people) {
+        if let Some(InFlightAttempt { facts, .. }) = self.attempts.remove(&token).filter(|_| self.policy.is_mail) {
             // A small mail never waits for a large one.
-            self.cursors.go_back(Some(facts.ready_at), facts.body_bytes <= LARGE);
-            self.look_in(Duration::ZERO, now);
+            self.cursors.request_rewind(Some(facts.ready_at), facts.body_bytes <= LARGE_BODY_BYTES);
+            self.poll_after(Duration::ZERO, now);
         }
         if self.suspect.take_if(|(_, suspects)| *suspects == token).is_some() {
-            self.go_back(None);
-            self.look_in(Duration::ZERO, now);
+            self.rewind_cursors(None);
+            self.poll_after(Duration::ZERO, now);
         }
     }
 
-    pub(super) fn renew(&mut self, token: ClaimToken, lease: Duration, now: Instant) {
+    pub(super) fn renew_lease(&mut self, token: ClaimToken, lease: Duration, now: Instant) {
         self.attempts.entry(token).and_modify(|attempt| attempt.lease_ends = attempt.lease_ends.max(now + lease));
     }
 
-    /// The facts of a delivery under way, and the time of its claim by this process's clock.
-    pub(super) fn facts_of(&self, token: ClaimToken) -> Option<(RowFacts, Instant)> {
+    /// The facts of a delivery in flight, and the time of its claim by this process's clock.
+    pub(super) fn claim_facts(&self, token: ClaimToken) -> Option<(ClaimedRowFacts, Instant)> {
         self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
     }
 
-    pub(super) fn note_least_wait(&mut self, token: ClaimToken, wait: Duration) {
-        self.attempts.entry(token).and_modify(|attempt| attempt.least_wait = wait);
+    pub(super) fn set_min_retry_delay(&mut self, token: ClaimToken, wait: Duration) {
+        self.attempts.entry(token).and_modify(|attempt| attempt.min_retry_delay = wait);
     }
 
     /// The time until the next attempt of a delivery.
-    pub(super) fn wait_after(&self, ended: &Ended<Effect>, max_age: Duration, now: Instant) -> Duration {
+    pub(super) fn retry_delay(&self, ended: &Ended<Effect>, max_age: Duration, now: Instant) -> Duration {
         // Without senders, the caller of the queue has chosen the wait, and it is no backoff.
         let has_senders = self.policy.slots > 0;
         match (ended.verdict, self.attempts.get(&ended.token)) {
             (Verdict::Retry { wait, owner_waits, .. }, Some(attempt)) if has_senders || owner_waits.is_some() => {
                 let left = attempt.facts.time_left(max_age).saturating_sub(now - attempt.claimed_at);
-                wait_of_delivery(wait, owner_waits.unwrap_or_default(), left).max(attempt.least_wait)
+                cap_delivery_wait(wait, owner_waits.unwrap_or_default(), left).max(attempt.min_retry_delay)
             }
             (Verdict::Retry { wait, .. } | Verdict::Defer { wait, .. }, _) => wait,
             _ => Duration::ZERO,
@@ -260,12 +263,12 @@ impl Scheduler {
     }
 
     /// Makes the next claim begin no later than `to`, or at the front.
-    pub(super) fn go_back(&mut self, to: Option<DateTime<Utc>>) {
-        self.cursors.go_back(to, true);
+    pub(super) fn rewind_cursors(&mut self, to: Option<DateTime<Utc>>) {
+        self.cursors.request_rewind(to, true);
     }
 
     /// The scheduler's knowledge of the channel's rows. Other statements than a claim's add to it.
-    pub(super) fn facts(&mut self) -> &mut ChannelFacts {
+    pub(super) fn channel_facts_mut(&mut self) -> &mut ChannelFacts {
         &mut self.facts
     }
 
@@ -274,48 +277,52 @@ impl Scheduler {
     }
 
     /// Whether claims go by owner. If not, they take the longest due of the whole channel.
-    pub(super) fn takes_turns(&self) -> bool {
-        self.facts.has_lanes || self.turns.are_needed()
+    pub(super) fn is_claiming_by_owner(&self) -> bool {
+        self.facts.has_lanes || self.turns.is_needed()
     }
 
-    /// Large bodies are limited only if the owners are people. They leave at least one slot to other mail.
+    /// Large bodies are limited only in a mail channel. They leave at least one slot to other mail.
     fn has_room_for_large(&self, now: Instant) -> bool {
-        if !self.policy.is_for_people {
+        if !self.policy.is_mail {
             return true;
         }
         let running = self.attempts.values().filter(|attempt| attempt.lease_ends > now);
-        let large = running.map(|attempt| attempt.facts.body_bytes).filter(|bytes| *bytes > LARGE);
-        let most = (self.policy.slots as usize).saturating_sub(1).clamp(1, MOST_LARGE);
-        large.clone().count() < most && large.map(i64::from).sum::<i64>() < MOST_BYTES
+        let large = running.map(|attempt| attempt.facts.body_bytes).filter(|bytes| *bytes > LARGE_BODY_BYTES);
+        let limit = (self.policy.slots as usize).saturating_sub(1).clamp(1, MAX_LARGE_IN_FLIGHT);
+        large.clone().count() < limit && large.map(i64::from).sum::<i64>() < MAX_LARGE_BYTES_IN_FLIGHT
     }
 
-    fn prefers(&self, now: Instant) -> Prefer {
-        if self.latest_from.is_some_and(|from| from <= now) { Prefer::Latest } else { Prefer::LongestWaiting }
-    }
-
-    pub(super) fn look_in(&mut self, wait: Duration, now: Instant) {
-        self.look_at = self.look_at.into_iter().chain([now + wait]).min();
-    }
-
-    fn look_at_next_turn(&mut self, now: Instant) {
-        if let Some(wait) = self.takes_turns().then(|| self.turns.next_turn(now)).flatten() {
-            self.look_in(wait, now);
+    fn owner_preference(&self, now: Instant) -> OwnerPreference {
+        if self.prefer_latest_from.is_some_and(|from| from <= now) {
+            OwnerPreference::Latest
+        } else {
+            OwnerPreference::LongestWaiting
         }
     }
 
-    /// Notes that a claim begins, which will decide when to look again.
-    pub(super) fn forget_next_look(&mut self) {
-        self.look_at = None;
+    pub(super) fn poll_after(&mut self, wait: Duration, now: Instant) {
+        self.next_poll_at = self.next_poll_at.into_iter().chain([now + wait]).min();
+    }
+
+    fn poll_at_next_turn(&mut self, now: Instant) {
+        if let Some(wait) = self.is_claiming_by_owner().then(|| self.turns.time_until_next_turn(now)).flatten() {
+            self.poll_after(wait, now);
+        }
+    }
+
+    /// Notes that a claim begins, which will decide when to poll again.
+    pub(super) fn clear_next_poll(&mut self) {
+        self.next_poll_at = None;
     }
 
     /// How long until another claim is worthwhile.
-    pub(super) fn next_look(&self, now: Instant) -> Option<Duration> {
-        self.look_at.map(|at| at.saturating_duration_since(now))
+    pub(super) fn time_until_next_poll(&self, now: Instant) -> Option<Duration> {
+        self.next_poll_at.map(|at| at.saturating_duration_since(now))
     }
 
-    /// Whether to [promise](attention) hosts now that this process looks for deliveries by itself.
-    pub(super) fn takes_promise(&mut self, now: Instant) -> bool {
-        self.attention.takes_promise(now)
+    /// Whether to [promise](busy_polling) hosts now that this process polls for deliveries by itself.
+    pub(super) fn renew_promise_if_due(&mut self, now: Instant) -> bool {
+        self.busy_polling.renew_promise_if_due(now)
     }
 }
 
@@ -323,95 +330,107 @@ impl Scheduler {
 mod tests {
     use super::*;
 
-    const LEASE: Duration = Duration::from_secs(3600);
+    const LEASE_DURATION: Duration = Duration::from_secs(3600);
 
-    fn for_people(slots: u32) -> Scheduler {
-        Scheduler::new(Policy { slots, is_for_people: true, ..Policy::default() })
+    fn mail_scheduler(slots: u32) -> Scheduler {
+        Scheduler::new(SchedulerPolicy { slots, is_mail: true, ..SchedulerPolicy::default() })
     }
 
     /// Begins attempts with bodies of this size while there is room, 10 at most.
-    fn fill(scheduler: &mut Scheduler, body_bytes: i32, now: Instant) -> Vec<ClaimToken> {
+    fn begin_attempts_until_full(scheduler: &mut Scheduler, body_bytes: i32, now: Instant) -> Vec<ClaimToken> {
         let begin = |_| {
             let (lease, facts) = (
-                simulation::lease(0, 0, uuid::Uuid::new_v4().as_u128()),
-                RowFacts { body_bytes, ..RowFacts::default() },
+                simulation::fake_lease(0, 0, uuid::Uuid::new_v4().as_u128()),
+                ClaimedRowFacts { body_bytes, ..ClaimedRowFacts::default() },
             );
             scheduler
                 .has_room_for_large(now)
-                .then(|| scheduler.begin_attempts(vec![Claimed { lease, facts }], LEASE, now)[0].token)
+                .then(|| scheduler.begin_attempts(vec![ClaimedDelivery { lease, facts }], LEASE_DURATION, now)[0].token)
         };
         (0..10).map_while(begin).collect()
     }
 
     #[test]
     fn large_bodies_are_limited_by_their_number_their_bytes_and_the_slots() {
-        for (slots, bytes, most) in [(32, LARGE, 10), (32, LARGE + 1, 4), (32, 16 << 20, 2), (2, LARGE + 1, 1)] {
-            assert_eq!(fill(&mut for_people(slots), bytes, Instant::now()).len(), most, "{slots} slots, {bytes} bytes");
+        for (slots, bytes, limit) in
+            [(32, LARGE_BODY_BYTES, 10), (32, LARGE_BODY_BYTES + 1, 4), (32, 16 << 20, 2), (2, LARGE_BODY_BYTES + 1, 1)]
+        {
+            assert_eq!(
+                begin_attempts_until_full(&mut mail_scheduler(slots), bytes, Instant::now()).len(),
+                limit,
+                "{slots} slots, {bytes} bytes"
+            );
         }
     }
 
     #[test]
     fn a_large_body_counts_until_its_attempt_or_its_renewed_lease_ends() {
-        let (scheduler, now) = (&mut for_people(32), Instant::now());
-        let tokens = fill(scheduler, LARGE + 1, now);
-        scheduler.forget(tokens[0], now);
-        assert_eq!(fill(scheduler, LARGE + 1, now).len(), 1);
-        scheduler.renew(tokens[1], 2 * LEASE, now);
-        assert_eq!(fill(scheduler, LARGE + 1, now + LEASE).len(), 3);
+        let (scheduler, now) = (&mut mail_scheduler(32), Instant::now());
+        let tokens = begin_attempts_until_full(scheduler, LARGE_BODY_BYTES + 1, now);
+        scheduler.remove_attempt(tokens[0], now);
+        assert_eq!(begin_attempts_until_full(scheduler, LARGE_BODY_BYTES + 1, now).len(), 1);
+        scheduler.renew_lease(tokens[1], 2 * LEASE_DURATION, now);
+        assert_eq!(begin_attempts_until_full(scheduler, LARGE_BODY_BYTES + 1, now + LEASE_DURATION).len(), 3);
     }
 
-    fn for_receivers() -> Scheduler {
-        Scheduler::new(Policy { slots: 32, adapts: true, ..Policy::default() })
+    fn adaptive_scheduler() -> Scheduler {
+        Scheduler::new(SchedulerPolicy { slots: 32, is_adaptive: true, ..SchedulerPolicy::default() })
     }
 
     /// Begins an attempt, and returns its outcome.
-    fn attempt(scheduler: &mut Scheduler, verdict: Verdict) -> Ended<Effect> {
-        let claimed = Claimed { lease: simulation::lease(0, 0, 1), facts: RowFacts::default() };
-        scheduler.begin_attempts(vec![claimed], LEASE, Instant::now())[0].ended(verdict)
+    fn ended_attempt(scheduler: &mut Scheduler, verdict: Verdict) -> Ended<Effect> {
+        let claimed = ClaimedDelivery { lease: simulation::fake_lease(0, 0, 1), facts: ClaimedRowFacts::default() };
+        scheduler.begin_attempts(vec![claimed], LEASE_DURATION, Instant::now())[0].ended(verdict)
     }
 
     #[test]
-    fn only_an_unordered_success_at_a_receiver_may_wait_for_its_recording() {
+    fn only_an_unordered_success_at_a_receiver_frees_its_slot_early() {
         let may_wait = |mut scheduler: Scheduler, verdict, ordered| {
-            let mut ended = attempt(&mut scheduler, verdict);
+            let mut ended = ended_attempt(&mut scheduler, verdict);
             ended.ordered = ordered;
-            scheduler.lets_wait(&ended, Instant::now())
+            scheduler.try_free_slot_early(&ended, Instant::now())
         };
-        assert!(may_wait(for_receivers(), Verdict::Succeeded, false));
-        assert!(!may_wait(for_receivers(), Verdict::Succeeded, true));
-        assert!(!may_wait(for_receivers(), Verdict::Failed { reason: Reason::Connection }, false));
-        assert!(!may_wait(for_people(32), Verdict::Succeeded, false));
+        assert!(may_wait(adaptive_scheduler(), Verdict::Succeeded, false));
+        assert!(!may_wait(adaptive_scheduler(), Verdict::Succeeded, true));
+        assert!(!may_wait(adaptive_scheduler(), Verdict::Failed { reason: Reason::Connection }, false));
+        assert!(!may_wait(mail_scheduler(32), Verdict::Succeeded, false));
     }
 
     #[test]
     fn the_end_of_an_outage_brings_no_retry_before_its_retry_after() {
-        let mut scheduler = for_receivers();
-        let asked = Some(Duration::from_secs(30));
-        let ended =
-            attempt(&mut scheduler, Verdict::Retry { reason: Reason::Timeout, wait: LEASE, owner_waits: asked });
-        assert_eq!(scheduler.least_wait_after(&ended), asked);
+        let mut scheduler = adaptive_scheduler();
+        let retry_after = Some(Duration::from_secs(30));
+        let ended = ended_attempt(
+            &mut scheduler,
+            Verdict::Retry { reason: Reason::Timeout, wait: LEASE_DURATION, owner_waits: retry_after },
+        );
+        assert_eq!(scheduler.min_retry_delay(&ended), retry_after);
     }
 
     #[test]
     fn a_suspect_without_an_outcome_gives_way_when_its_lease_has_ended() {
-        let mut scheduler = for_receivers();
+        let mut scheduler = adaptive_scheduler();
         let now = Instant::now();
-        let facts = RowFacts { is_suspect: true, ..RowFacts::default() };
-        scheduler.begin_attempts(vec![Claimed { lease: simulation::lease(0, 0, 1), facts }], LEASE, now);
-        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE / 2);
+        let facts = ClaimedRowFacts { is_suspect: true, ..ClaimedRowFacts::default() };
+        scheduler.begin_attempts(
+            vec![ClaimedDelivery { lease: simulation::fake_lease(0, 0, 1), facts }],
+            LEASE_DURATION,
+            now,
+        );
+        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE_DURATION / 2);
         assert!(scheduler.suspect.is_some());
-        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE);
+        scheduler.begin_claim(32, postrider_actors::Search::All, now + LEASE_DURATION);
         assert!(scheduler.suspect.is_none());
         assert!(scheduler.attempts.is_empty());
     }
 
     #[test]
     fn without_a_backlog_the_longest_waiting_mail_goes_first() {
-        let mut scheduler = for_people(32);
+        let mut scheduler = mail_scheduler(32);
         let now = Instant::now();
         let claim = scheduler.begin_claim(32, postrider_actors::Search::All, now);
-        scheduler.finish(claim, LEASE, now);
-        assert_eq!(scheduler.prefers(now), Prefer::LongestWaiting);
-        assert_eq!(scheduler.next_look(now), None, "an empty claim asks for no other");
+        scheduler.finish_claim(claim, LEASE_DURATION, now);
+        assert_eq!(scheduler.owner_preference(now), OwnerPreference::LongestWaiting);
+        assert_eq!(scheduler.time_until_next_poll(now), None, "an empty claim asks for no other");
     }
 }

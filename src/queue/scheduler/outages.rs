@@ -9,17 +9,17 @@ use postrider_actors::{Ended, Verdict};
 use super::Scheduler;
 use crate::model::outage::EndedAttempt;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::queue::outcome::effect::{Effect, answer_of};
+use crate::queue::outcome::effect::{Effect, receiver_signal};
 
 /// The receiver that had an outage.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::queue) enum Recovered {
+pub(in crate::queue) enum OutageScope {
     /// The provider that all deliveries of the channel share.
     Provider,
     Owner(String),
 }
 
-impl Recovered {
+impl OutageScope {
     pub(in crate::queue) fn owner(&self) -> Option<&str> {
         match self {
             Self::Provider => None,
@@ -29,53 +29,58 @@ impl Recovered {
 }
 
 /// For each receiver, the time of its last success before the outage.
-pub(in crate::queue) type EndedOutages = BTreeMap<Recovered, DateTime<Utc>>;
+pub(in crate::queue) type EndedOutages = BTreeMap<OutageScope, DateTime<Utc>>;
 
 impl Scheduler {
-    /// Learns from an attempt whose outcome is recorded.
-    pub(super) fn watch_for_outage(&mut self, ended: &Ended<Effect>) {
+    /// Learns from an attempt whose outcome is stored.
+    pub(super) fn track_outage(&mut self, ended: &Ended<Effect>) {
         let Some(attempt) = self.attempts.get(&ended.token) else { return };
         let claimed_at = attempt.facts.claimed_at;
         let attempt = EndedAttempt { number: attempt.number, recorded_at: claimed_at - attempt.facts.age, claimed_at };
-        let outage = match self.turns.receiver(&ended.owner) {
+        let outage = match self.turns.receiver_mut(&ended.owner) {
             _ if self.policy.has_one_provider => &mut self.provider_outage,
-            Some(receiver) if self.policy.adapts => &mut receiver.outage,
+            Some(receiver) if self.policy.is_adaptive => &mut receiver.outage,
             _ => return,
         };
         let was_sent = ended.effect.as_ref().and_then(Effect::why_not_sent).is_none();
         let since = match ended.verdict {
             Verdict::Succeeded if was_sent => outage.on_success(attempt),
-            Verdict::Retry { .. } if answer_of(ended) != ReceiverSignal::NotContacted => outage.on_failure(attempt),
+            Verdict::Retry { .. } if receiver_signal(ended) != ReceiverSignal::NotContacted => {
+                outage.on_failure(attempt)
+            }
             _ => None,
         };
         if let Some(since) = since {
-            let receiver =
-                if self.policy.has_one_provider { Recovered::Provider } else { Recovered::Owner(ended.owner.clone()) };
+            let receiver = if self.policy.has_one_provider {
+                OutageScope::Provider
+            } else {
+                OutageScope::Owner(ended.owner.clone())
+            };
             self.ended_outages.entry(receiver).or_insert(since);
         }
     }
 
     /// The end of an outage may shorten the wait after this attempt to this time. `None` if it may not shorten it.
-    pub(in crate::queue) fn least_wait_after(&self, ended: &Ended<Effect>) -> Option<Duration> {
+    pub(in crate::queue) fn min_retry_delay(&self, ended: &Ended<Effect>) -> Option<Duration> {
         let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
-        if answer_of(ended) == ReceiverSignal::NotContacted {
+        if receiver_signal(ended) == ReceiverSignal::NotContacted {
             return None;
         }
-        if self.policy.is_for_people {
+        if self.policy.is_mail {
             // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only one try.
             return Some(Duration::ZERO);
         }
         let attempt = self.attempts.get(&ended.token)?;
-        Some(owner_waits.unwrap_or_default().max(attempt.least_wait))
+        Some(owner_waits.unwrap_or_default().max(attempt.min_retry_delay))
     }
 
     pub(in crate::queue) fn take_ended_outages(&mut self) -> EndedOutages {
         std::mem::take(&mut self.ended_outages)
     }
 
-    /// Notes that retries are due now. The next recording goes on with the `unfinished` outages.
-    pub(in crate::queue) fn brought_forward(&mut self, unfinished: EndedOutages, now: Instant) {
+    /// Notes that retries are due now. The next write of outcomes goes on with the `unfinished` outages.
+    pub(in crate::queue) fn on_retries_brought_forward(&mut self, unfinished: EndedOutages, now: Instant) {
         self.ended_outages.extend(unfinished);
-        self.look_in(Duration::ZERO, now);
+        self.poll_after(Duration::ZERO, now);
     }
 }

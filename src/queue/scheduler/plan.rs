@@ -1,8 +1,8 @@
 //! Plans the statements of one claim, and learns from their results.
 //!
-//! [`Scheduler::begin_claim`] chooses one of three lists of steps. [`Scheduler::plan`] turns the next step into a statement, and
-//! skips the steps that have nothing to do. The caller runs the statement and passes its result to [`Scheduler::report`]. After the
-//! commit, [`Scheduler::finish`] counts the new attempts.
+//! [`Scheduler::begin_claim`] chooses one of three lists of steps. [`Scheduler::next_statement`] turns the next step into a statement, and
+//! skips the steps that have nothing to do. The caller runs the statement and passes its result to [`Scheduler::apply_result`]. After the
+//! commit, [`Scheduler::finish_claim`] counts the new attempts.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -12,112 +12,119 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Lease, Search};
 
-use super::attention::A_MOMENT;
-use super::lane::{Allowance, Lane, LaneState, Turn};
+use super::busy_polling::FAST_POLL_INTERVAL;
+use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
-use super::turns::{Prefer, Served};
-use super::{LARGE, Scheduler};
+use super::turns::{ClaimedShare, OwnerPreference};
+use super::{LARGE_BODY_BYTES, Scheduler};
 
 /// The wait between claims while they find something. Deliveries that failed together become due little by little. This sends
 /// each one when it is due, and not all of them at the next poll.
-const WHILE_SOME_ARE_DUE: Duration = Duration::from_millis(100);
+const ACTIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A claim asks so many more lanes than it has slots, because some allow nothing. Likewise for the rows of the latest mail.
-const SPARE: usize = 64;
+const EXTRA_CANDIDATES: usize = 64;
 
 /// The steps if owners need not take turns.
-const LONGEST_DUE_FIRST: &[Step] = &[Step::TakeLongestDue];
+const LONGEST_DUE_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::LeaseLongestDue];
 /// The steps of every second claim in a backlog of mail, if owners need not take turns. They let a new mail pass the backlog.
-const LATEST_FIRST: &[Step] = &[Step::Find, Step::TakeLatest];
-/// The steps if owners take turns. Usually only `Find` and `TakeShares` have something to do.
-const IN_TURNS: &[Step] =
-    &[Step::Find, Step::Sweep, Step::AskLanes, Step::Expire, Step::Probe, Step::TakeShares, Step::WriteLanes];
+const LATEST_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::Find, ClaimStep::LeaseLatest];
+/// The steps if owners take turns. Usually only `Find` and `LeaseShares` have something to do.
+const BY_OWNER_STEPS: &[ClaimStep] = &[
+    ClaimStep::Find,
+    ClaimStep::Sweep,
+    ClaimStep::LockLanes,
+    ClaimStep::Expire,
+    ClaimStep::Probe,
+    ClaimStep::LeaseShares,
+    ClaimStep::WriteLanes,
+];
 
-/// Each step plans one [`Statement`] at most.
+/// Each step plans one [`ClaimStatement`] at most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum ClaimStep {
     /// Finds the owners of the newest due deliveries.
     Find,
     /// Finds the owners that a backlog hides.
     Sweep,
     /// Asks how many attempts each paced owner may begin.
-    AskLanes,
+    LockLanes,
     /// Fails the expired deliveries of owners that are held automatically.
     Expire,
     /// Chooses the delivery that tests each paused owner.
     Probe,
     /// Leases the longest due deliveries of the whole channel.
-    TakeLongestDue,
+    LeaseLongestDue,
     /// Leases one delivery for each of the people with the latest mail.
-    TakeLatest,
-    /// Deals the slots to the owners in line, and leases each owner's share.
-    TakeShares,
+    LeaseLatest,
+    /// Allocates the slots to the owners in line, and leases each owner's share.
+    LeaseShares,
     /// Tells the lanes how many attempts have begun.
     WriteLanes,
 }
 
-/// The state of a claim that is under way.
+/// The state of a claim that is in flight.
 #[derive(Debug)]
-pub(in crate::queue) struct Claim {
+pub(in crate::queue) struct ClaimProgress {
     began: Instant,
     slots: usize,
     in_turns: bool,
-    prefer: Prefer,
+    preference: OwnerPreference,
     /// The position at which it searches.
-    from: Position,
+    from: QueuePosition,
     /// The process has no room for another large body.
     only_small: bool,
 
     /// The step that was planned last.
-    step: Step,
+    step: ClaimStep,
     step_began: Instant,
-    steps_left: &'static [Step],
+    steps_left: &'static [ClaimStep],
 
-    /// The owners whose lanes were asked, with the answer of each lane.
-    asked: BTreeMap<Arc<str>, Allowance>,
-    shares: Vec<Share>,
-    claimed: Vec<Claimed>,
+    /// The owners whose lanes were asked, with the allowance of each lane.
+    allowances: BTreeMap<Arc<str>, LaneAllowance>,
+    shares: Vec<OwnerShare>,
+    claimed: Vec<ClaimedDelivery>,
     /// The deliveries that it has failed for their age.
     pub(in crate::queue) expired: Vec<DeliveryId>,
 }
 
 impl Scheduler {
     /// Begins a claim for this many free slots.
-    pub(in crate::queue) fn begin_claim(&mut self, slots: usize, search: Search, now: Instant) -> Claim {
-        let in_turns = self.takes_turns();
-        let prefer = self.prefers(now);
+    pub(in crate::queue) fn begin_claim(&mut self, slots: usize, search: Search, now: Instant) -> ClaimProgress {
+        let in_turns = self.is_claiming_by_owner();
+        let preference = self.owner_preference(now);
         let steps = if in_turns {
-            IN_TURNS
-        } else if prefer == Prefer::Latest {
-            LATEST_FIRST
+            BY_OWNER_STEPS
+        } else if preference == OwnerPreference::Latest {
+            LATEST_FIRST_STEPS
         } else {
-            LONGEST_DUE_FIRST
+            LONGEST_DUE_FIRST_STEPS
         };
 
         let is_full_search = search == Search::All;
         if is_full_search {
-            self.forget_lapsed_attempts(now);
+            self.remove_lapsed_attempts(now);
         }
-        if let Some(to) = self.cursors.catch_up() {
-            self.turns.go_back(to);
+        if let Some(to) = self.cursors.apply_rewind() {
+            self.turns.rewind(to);
         }
         let only_small = !self.has_room_for_large(now);
-        let cursor = self.cursors.of(only_small && !in_turns);
-        if is_full_search && prefer == Prefer::Latest {
+        let cursor = self.cursors.get_mut(only_small && !in_turns);
+        if is_full_search && preference == OwnerPreference::Latest {
             // This claim reads only the latest mail, so the next one must search from the front.
             cursor.position = None;
         }
 
-        Claim {
+        ClaimProgress {
             began: now,
             slots,
             in_turns,
-            prefer,
+            preference,
             from: if is_full_search { None } else { cursor.position },
             only_small,
             step: steps[0],
             step_began: now,
             steps_left: steps,
-            asked: BTreeMap::new(),
+            allowances: BTreeMap::new(),
             shares: Vec::new(),
             claimed: Vec::new(),
             expired: Vec::new(),
@@ -125,16 +132,20 @@ impl Scheduler {
     }
 
     /// Frees the slots of attempts whose lease ran out without an outcome.
-    fn forget_lapsed_attempts(&mut self, now: Instant) {
+    fn remove_lapsed_attempts(&mut self, now: Instant) {
         let lapsed = self.attempts.iter().filter(|(_, attempt)| attempt.lease_ends <= now);
         let tokens: Vec<_> = lapsed.map(|(token, _)| *token).collect();
         for token in tokens {
-            self.forget(token, now);
+            self.remove_attempt(token, now);
         }
     }
 
-    /// The next statement of a claim. After the last one, commit and [finish](Self::finish).
-    pub(in crate::queue) fn plan(&mut self, claim: &mut Claim, now: Instant) -> Option<Statement> {
+    /// The next statement of a claim. After the last one, commit and [finish](Self::finish_claim).
+    pub(in crate::queue) fn next_statement(
+        &mut self,
+        claim: &mut ClaimProgress,
+        now: Instant,
+    ) -> Option<ClaimStatement> {
         while let [step, rest @ ..] = claim.steps_left {
             claim.step = *step;
             claim.step_began = now;
@@ -147,140 +158,150 @@ impl Scheduler {
     }
 
     /// `None` if the claim's present step has nothing to do.
-    fn plan_step(&mut self, claim: &mut Claim, now: Instant) -> Option<Statement> {
-        let largest = claim.only_small.then_some(LARGE);
+    fn plan_step(&mut self, claim: &mut ClaimProgress, now: Instant) -> Option<ClaimStatement> {
+        let max_body_bytes = claim.only_small.then_some(LARGE_BODY_BYTES);
         match claim.step {
-            Step::Find => Some(Statement::Find { from: claim.from, rows: claim.rows_to_find(), largest }),
-            Step::Sweep => self.turns.next_sweep(now).map(|after| Statement::Sweep { after, largest }),
-            Step::AskLanes => self.choose_lanes(claim, now).map(Statement::AskLanes),
-            Step::Expire => claim.asked_owners(LaneState::Probed).map(Statement::Expire),
-            Step::Probe => claim.asked_owners(LaneState::Paused).map(Statement::Probe),
-            Step::TakeLongestDue => Some(Statement::Take(self.take_longest_due(claim))),
-            Step::TakeLatest => Some(Statement::Take(self.take_by_owner(claim))),
-            Step::TakeShares => self.take_in_turns(claim, now).map(Statement::Take),
-            Step::WriteLanes => claim.changed_lanes().map(Statement::WriteLanes),
+            ClaimStep::Find => {
+                Some(ClaimStatement::Find { from: claim.from, rows: claim.rows_to_find(), max_body_bytes })
+            }
+            ClaimStep::Sweep => {
+                self.turns.begin_sweep_step(now).map(|after| ClaimStatement::Sweep { after, max_body_bytes })
+            }
+            ClaimStep::LockLanes => self.choose_lanes(claim, now).map(ClaimStatement::LockLanes),
+            ClaimStep::Expire => claim.owners_in_lane_state(LaneState::Probed).map(ClaimStatement::Expire),
+            ClaimStep::Probe => claim.owners_in_lane_state(LaneState::Paused).map(ClaimStatement::Probe),
+            ClaimStep::LeaseLongestDue => Some(ClaimStatement::Lease(self.plan_lease_longest_due(claim))),
+            ClaimStep::LeaseLatest => Some(ClaimStatement::Lease(self.plan_lease_by_owner(claim))),
+            ClaimStep::LeaseShares => self.plan_lease_in_turns(claim, now).map(ClaimStatement::Lease),
+            ClaimStep::WriteLanes => claim.changed_lanes().map(ClaimStatement::WriteLanes),
         }
     }
 
     /// Chooses the paced owners whose lanes the claim asks.
-    fn choose_lanes(&mut self, claim: &mut Claim, now: Instant) -> Option<Vec<Arc<str>>> {
-        let owners = non_empty(self.turns.paced(claim.prefer, claim.slots.saturating_add(SPARE), now))?;
+    fn choose_lanes(&mut self, claim: &mut ClaimProgress, now: Instant) -> Option<Vec<Arc<str>>> {
+        let owners = non_empty(self.turns.next_paced_owners(
+            claim.preference,
+            claim.slots.saturating_add(EXTRA_CANDIDATES),
+            now,
+        ))?;
         for owner in &owners {
-            // The lane's answer replaces this. A lane that another session has locked gives none.
-            claim.asked.insert(Arc::clone(owner), Allowance::none(A_MOMENT));
+            // The lane's allowance replaces this. A lane that another session has locked gives none.
+            claim.allowances.insert(Arc::clone(owner), LaneAllowance::none(FAST_POLL_INTERVAL));
         }
         Some(owners)
     }
 
     /// Takes the claim's shares in their order, until the slots are full.
-    fn take_by_owner(&self, claim: &Claim) -> Take {
-        Take {
+    fn plan_lease_by_owner(&self, claim: &ClaimProgress) -> LeaseRequest {
+        LeaseRequest {
             shares: claim.shares.clone(),
             slots: claim.slots,
             is_by_owner: true,
-            listed: Vec::new(),
+            exempt: Vec::new(),
             is_counted: false,
             suspect: self.suspect,
-            is_for_people: self.policy.is_for_people,
+            is_mail: self.policy.is_mail,
             has_room_for_large: !claim.only_small,
         }
     }
 
-    fn take_longest_due(&self, claim: &Claim) -> Take {
-        let most = claim.slots.try_into().unwrap_or(u32::MAX);
-        let whole_channel = Share { most, from: claim.from, ..Share::default() };
-        Take { shares: vec![whole_channel], is_by_owner: false, ..self.take_by_owner(claim) }
+    fn plan_lease_longest_due(&self, claim: &ClaimProgress) -> LeaseRequest {
+        let slots = claim.slots.try_into().unwrap_or(u32::MAX);
+        let whole_channel = OwnerShare { slots, from: claim.from, ..OwnerShare::default() };
+        LeaseRequest { shares: vec![whole_channel], is_by_owner: false, ..self.plan_lease_by_owner(claim) }
     }
 
-    /// Deals the slots to the owners in line. `None` if no delivery may begin.
-    fn take_in_turns(&mut self, claim: &mut Claim, now: Instant) -> Option<Take> {
+    /// Allocates the slots to the owners in line. `None` if no delivery may begin.
+    fn plan_lease_in_turns(&mut self, claim: &mut ClaimProgress, now: Instant) -> Option<LeaseRequest> {
         // Deliveries that need no turn get up to half of the slots. The other half is for probes and for other owners.
-        let passing = claim.asked.values().flat_map(|allowance| &allowance.passing);
-        let listed: Vec<_> = passing.copied().take(claim.slots.div_ceil(2)).collect();
-        for (owner, allowance) in &claim.asked {
-            if allowance.most == 0 {
-                self.turns.rest(owner, claim.began, now + allowance.wait);
+        let all_exempt = claim.allowances.values().flat_map(|allowance| &allowance.exempt);
+        let exempt: Vec<_> = all_exempt.copied().take(claim.slots.div_ceil(2)).collect();
+        for (owner, allowance) in &claim.allowances {
+            if allowance.max_attempts == 0 {
+                self.turns.begin_cooldown(owner, claim.began, now + allowance.wait);
             }
         }
-        claim.shares = self.turns.deal(claim.prefer, claim.slots - listed.len(), &claim.asked, now);
-        if claim.shares.is_empty() && listed.is_empty() {
+        claim.shares = self.turns.allocate(claim.preference, claim.slots - exempt.len(), &claim.allowances, now);
+        if claim.shares.is_empty() && exempt.is_empty() {
             return None;
         }
         let is_counted = self.policy.limits.owner_in_flight.is_some();
-        Some(Take { listed, is_counted, ..self.take_by_owner(claim) })
+        Some(LeaseRequest { exempt, is_counted, ..self.plan_lease_by_owner(claim) })
     }
 
     /// Learns from the result of the statement that was planned last.
-    pub(in crate::queue) fn report(&mut self, claim: &mut Claim, report: Report, now: Instant) {
-        match report {
-            Report::Found(newest) => self.note_found(claim, newest, now),
-            Report::Swept(found, last) => self.turns.swept(&found, last, now - claim.step_began, now),
-            Report::Lanes(lanes) => self.note_lanes(claim, lanes),
-            Report::Expired(ids) => claim.expired = ids,
-            Report::Probes(probes) => self.note_probes(claim, probes),
-            Report::Taken(taken) => self.note_taken(claim, taken, now),
-            Report::Written => {}
+    pub(in crate::queue) fn apply_result(&mut self, claim: &mut ClaimProgress, result: StatementResult, now: Instant) {
+        match result {
+            StatementResult::Found(newest) => self.apply_due_owners(claim, newest, now),
+            StatementResult::Swept(found, last) => {
+                self.turns.finish_sweep_step(&found, last, now - claim.step_began, now)
+            }
+            StatementResult::Lanes(lanes) => self.apply_lanes(claim, lanes),
+            StatementResult::Expired(ids) => claim.expired = ids,
+            StatementResult::Probes(probes) => self.apply_probes(claim, probes),
+            StatementResult::Leased(leased) => self.apply_leases(claim, leased, now),
+            StatementResult::Written => {}
         }
     }
 
-    fn note_found(&mut self, claim: &mut Claim, newest: Newest, now: Instant) {
+    fn apply_due_owners(&mut self, claim: &mut ClaimProgress, newest: NewestDueOwners, now: Instant) {
         self.facts = newest.facts;
-        let mut found = newest.found;
+        let mut found = newest.owners;
         if claim.in_turns {
-            self.cursors.of_any_size().advance(newest.at, None);
-            found.sort_by_key(|one| one.first);
-            let seen: usize = found.iter().map(|one| one.seen as usize).sum();
+            self.cursors.for_any_size().advance(newest.at, None);
+            found.sort_by_key(|owner| owner.first_ready_at);
+            let seen: usize = found.iter().map(|owner| owner.seen as usize).sum();
             let is_complete = seen < claim.rows_to_find();
-            self.turns.found(&found, claim.from, is_complete, now);
+            self.turns.add_due_owners(&found, claim.from, is_complete, now);
         } else {
             // Each owner is offered one slot, for its longest due delivery. There may be more shares than slots, because the very
             // latest mail may have to wait for an earlier one, and must not keep the slots from the others.
-            found.sort_by_key(|one| Reverse(one.last));
-            let share = |one: Found| Share { owner: one.owner.into(), most: 1, ..Share::default() };
+            found.sort_by_key(|owner| Reverse(owner.last_recorded_at));
+            let share = |owner: DueOwner| OwnerShare { owner: owner.owner.into(), slots: 1, ..OwnerShare::default() };
             claim.shares = found.into_iter().map(share).collect();
         }
     }
 
-    fn note_lanes(&mut self, claim: &mut Claim, lanes: Vec<Lane>) {
+    fn apply_lanes(&mut self, claim: &mut ClaimProgress, lanes: Vec<Lane>) {
         for lane in lanes {
-            if let Some(receiver) = self.turns.receiver(&lane.owner) {
-                receiver.note_lane(lane.state);
+            if let Some(receiver) = self.turns.receiver_mut(&lane.owner) {
+                receiver.observe_lane_state(lane.state);
             }
-            claim.asked.insert(Arc::clone(&lane.owner), lane.allowance(&self.policy.limits));
+            claim.allowances.insert(Arc::clone(&lane.owner), lane.allowance(&self.policy.limits));
         }
     }
 
-    fn note_probes(&self, claim: &mut Claim, probes: Vec<Probe>) {
+    fn apply_probes(&self, claim: &mut ClaimProgress, probes: Vec<ProbeChoice>) {
         for probe in probes {
-            let Some(allowance) = claim.asked.get_mut(probe.owner.as_str()) else { continue };
+            let Some(allowance) = claim.allowances.get_mut(probe.owner.as_str()) else { continue };
             // A person's deliveries go in their order, so the probe comes from the front.
-            let from = if self.policy.is_for_people { None } else { probe.from };
+            let from = if self.policy.is_mail { None } else { probe.from };
             allowance.probe_from = Some(from);
-            allowance.passing = probe.expired;
+            allowance.exempt = probe.expired;
         }
     }
 
-    fn note_taken(&mut self, claim: &mut Claim, taken: Taken, now: Instant) {
-        self.facts = taken.facts;
-        claim.claimed = taken.claimed;
+    fn apply_leases(&mut self, claim: &mut ClaimProgress, leased: LeaseResult, now: Instant) {
+        self.facts = leased.facts;
+        claim.claimed = leased.claimed;
         // The next search begins at the last of these. A suspect has left its place, so it is sorted first.
-        claim.claimed.sort_by_key(|one| (!one.facts.is_suspect, one.facts.ready_at));
+        claim.claimed.sort_by_key(|row| (!row.facts.is_suspect, row.facts.ready_at));
 
-        if taken.singles_left {
+        if leased.singles_left {
             // The suspects or large bodies that were left out took up slots, and other deliveries may be behind them.
-            self.cursors.go_back(None, claim.only_small);
-            self.look_in(Duration::ZERO, now);
-        } else if claim.step == Step::TakeLongestDue {
-            self.advance_cursor(claim, taken.searched_at);
-        } else if claim.step == Step::TakeLatest && !claim.is_full() {
+            self.cursors.request_rewind(None, claim.only_small);
+            self.poll_after(Duration::ZERO, now);
+        } else if claim.step == ClaimStep::LeaseLongestDue {
+            self.advance_cursor(claim, leased.searched_at);
+        } else if claim.step == ClaimStep::LeaseLatest && !claim.is_full() {
             // The backlog can fill the other slots.
-            self.look_in(Duration::ZERO, now);
+            self.poll_after(Duration::ZERO, now);
         }
     }
 
     /// Moves the cursor past the deliveries that a search for the longest due has read.
-    fn advance_cursor(&mut self, claim: &Claim, searched_at: Option<DateTime<Utc>>) {
-        let cursor = self.cursors.of(claim.only_small);
+    fn advance_cursor(&mut self, claim: &ClaimProgress, searched_at: Option<DateTime<Utc>>) {
+        let cursor = self.cursors.get_mut(claim.only_small);
         if let Some(last) = claim.claimed.last()
             && !last.facts.is_suspect
         {
@@ -295,35 +316,35 @@ impl Scheduler {
     }
 
     /// Counts the attempts of a claim that has committed, and returns their leases.
-    pub(in crate::queue) fn finish(&mut self, claim: Claim, lease: Duration, now: Instant) -> Vec<Lease> {
+    pub(in crate::queue) fn finish_claim(&mut self, claim: ClaimProgress, lease: Duration, now: Instant) -> Vec<Lease> {
         if claim.in_turns {
-            self.turns.served(&claim.shares, &claim.served(), now);
+            self.turns.requeue_served_owners(&claim.shares, &claim.claimed_by_owner(), now);
         }
         self.choose_next_preference(&claim, now);
         if !claim.claimed.is_empty() {
-            self.look_in(WHILE_SOME_ARE_DUE, now);
+            self.poll_after(ACTIVE_POLL_INTERVAL, now);
         }
         let leases = self.begin_attempts(claim.claimed, lease, now);
-        self.look_at_next_turn(now);
+        self.poll_at_next_turn(now);
         leases
     }
 
     /// In a backlog of mail, every second claim prefers the latest. That search slows down as finished deliveries gather there, so it
-    /// then rests for as long as it took.
-    fn choose_next_preference(&mut self, claim: &Claim, now: Instant) {
-        self.latest_from = None;
-        if claim.prefer == Prefer::Latest {
+    /// then cools down for as long as it took.
+    fn choose_next_preference(&mut self, claim: &ClaimProgress, now: Instant) {
+        self.prefer_latest_from = None;
+        if claim.preference == OwnerPreference::Latest {
             let took = now - claim.began;
-            self.latest_rests_until = Some(now + took);
-        } else if self.policy.is_for_people && claim.is_full() {
-            self.latest_from = Some(self.latest_rests_until.unwrap_or(now));
+            self.latest_cooldown_until = Some(now + took);
+        } else if self.policy.is_mail && claim.is_full() {
+            self.prefer_latest_from = Some(self.latest_cooldown_until.unwrap_or(now));
         }
     }
 }
 
-impl Claim {
+impl ClaimProgress {
     fn rows_to_find(&self) -> usize {
-        if self.in_turns { ROWS } else { self.slots.saturating_add(SPARE) }
+        if self.in_turns { SEARCH_LIMIT } else { self.slots.saturating_add(EXTRA_CANDIDATES) }
     }
 
     /// Whether every slot got a delivery, so that more may be due.
@@ -332,30 +353,30 @@ impl Claim {
     }
 
     /// The owners whose lanes have this state, and whose turn it is.
-    fn asked_owners(&self, state: LaneState) -> Option<Vec<Arc<str>>> {
-        let in_state = self.asked.iter().filter(|(_, allowance)| allowance.state == state);
+    fn owners_in_lane_state(&self, state: LaneState) -> Option<Vec<Arc<str>>> {
+        let in_state = self.allowances.iter().filter(|(_, allowance)| allowance.state == state);
         non_empty(in_state.map(|(owner, _)| Arc::clone(owner)))
     }
 
     /// The new values of the lanes that this claim changes.
-    fn changed_lanes(&self) -> Option<Vec<(Arc<str>, Turn)>> {
-        let served = self.served();
+    fn changed_lanes(&self) -> Option<Vec<(Arc<str>, LaneUpdate)>> {
+        let served = self.claimed_by_owner();
         let mut changed = Vec::new();
-        for (owner, allowance) in &self.asked {
-            let took = served.get(&**owner).map_or(0, |served| served.took);
-            if let Some(turn) = allowance.after(took) {
-                changed.push((Arc::clone(owner), turn));
+        for (owner, allowance) in &self.allowances {
+            let count = served.get(&**owner).map_or(0, |served| served.count);
+            if let Some(update) = allowance.update_after_claim(count) {
+                changed.push((Arc::clone(owner), update));
             }
         }
         non_empty(changed)
     }
 
-    fn served(&self) -> HashMap<&str, Served> {
-        let mut by_owner = HashMap::<_, Served>::new();
-        for one in &self.claimed {
-            let served = by_owner.entry(one.lease.delivery.owner.as_str()).or_default();
-            served.took += 1;
-            served.last = Some(one.facts.ready_at);
+    fn claimed_by_owner(&self) -> HashMap<&str, ClaimedShare> {
+        let mut by_owner = HashMap::<_, ClaimedShare>::new();
+        for row in &self.claimed {
+            let served = by_owner.entry(row.lease.delivery.owner.as_str()).or_default();
+            served.count += 1;
+            served.last = Some(row.facts.ready_at);
         }
         by_owner
     }
@@ -370,22 +391,29 @@ fn non_empty<T>(items: impl IntoIterator<Item = T>) -> Option<Vec<T>> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::queue::scheduler::Policy;
+    use crate::queue::scheduler::SchedulerPolicy;
 
     #[test]
     fn the_test_message_of_a_held_owner_takes_one_of_the_claims_slots() {
-        let mut scheduler = Scheduler::new(Policy { slots: 32, adapts: true, ..Policy::default() });
+        let mut scheduler =
+            Scheduler::new(SchedulerPolicy { slots: 32, is_adaptive: true, ..SchedulerPolicy::default() });
         let now = Instant::now();
         let since = DateTime::UNIX_EPOCH;
-        let busy = Found { owner: "busy".into(), first: since, last: since, seen: 100, is_paced: false };
-        scheduler.turns.found(&[busy], None, true, now);
+        let busy = DueOwner {
+            owner: "busy".into(),
+            first_ready_at: since,
+            last_recorded_at: since,
+            seen: 100,
+            is_paced: false,
+        };
+        scheduler.turns.add_due_owners(&[busy], None, true, now);
         let mut claim = scheduler.begin_claim(2, Search::All, now);
         let tests = vec![uuid::Uuid::nil()];
         let held = Lane { owner: "held".into(), state: LaneState::Held, tests, ..Lane::default() };
-        scheduler.note_lanes(&mut claim, vec![held]);
+        scheduler.apply_lanes(&mut claim, vec![held]);
 
-        let take = scheduler.take_in_turns(&mut claim, now).unwrap();
-        assert_eq!(take.listed.len(), 1);
-        assert_eq!(take.shares.iter().map(|share| share.most).sum::<u32>(), 1);
+        let request = scheduler.plan_lease_in_turns(&mut claim, now).unwrap();
+        assert_eq!(request.exempt.len(), 1);
+        assert_eq!(request.shares.iter().map(|share| share.slots).sum::<u32>(), 1);
     }
 }

@@ -8,94 +8,94 @@ use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 
-use super::statement::Position;
+use super::statement::QueuePosition;
 
 /// A delivery may be committed this long after the time at which it was ready. A cursor stays this far behind.
-pub(super) const LATE_COMMIT: Duration = Duration::from_secs(2);
-/// The rest after a sweep, as a multiple of its duration.
-const RESTS: u32 = 20;
-/// A sweep rests no longer than this, unless sweeps would then take more than a third of the time. An owner that is held or at its
-/// limit rests as long.
-pub(super) const LONGEST_REST: Duration = Duration::from_secs(1);
+pub(super) const LATE_COMMIT_MARGIN: Duration = Duration::from_secs(2);
+/// The cooldown after a sweep, as a multiple of its duration.
+const SWEEP_COOLDOWN_FACTOR: u32 = 20;
+/// A sweep waits no longer than this, unless sweeps would then take more than a third of the time. An owner that is held or at its
+/// limit waits as long.
+pub(super) const MAX_COOLDOWN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(super) struct Cursor {
-    pub(super) position: Position,
+pub(super) struct ClaimCursor {
+    pub(super) position: QueuePosition,
 }
 
-impl Cursor {
+impl ClaimCursor {
     /// Follows a search that was made `at` this time, even if the database's clock was set back. `more_from` is the position of
     /// the last delivery that it took, if more may follow.
     pub(super) fn advance(&mut self, at: DateTime<Utc>, more_from: Option<DateTime<Utc>>) {
-        self.position = more_from.into_iter().chain([at - LATE_COMMIT]).min();
+        self.position = more_from.into_iter().chain([at - LATE_COMMIT_MARGIN]).min();
     }
 }
 
 /// A channel's cursors. A claim without room for a large body has its own, so that it does not read those again and again.
 #[derive(Debug, Default)]
-pub(super) struct Cursors {
+pub(super) struct ClaimCursors {
     /// For any delivery, and for small ones.
-    now: [Cursor; 2],
-    /// These wait for the next claim, because one that is under way would move the cursors forward again.
-    back_to: [Option<Position>; 2],
+    current: [ClaimCursor; 2],
+    /// These wait for the next claim, because one that is in flight would move the cursors forward again.
+    rewind_to: [Option<QueuePosition>; 2],
 }
 
-impl Cursors {
-    pub(super) fn of(&mut self, only_small: bool) -> &mut Cursor {
-        &mut self.now[usize::from(only_small)]
+impl ClaimCursors {
+    pub(super) fn get_mut(&mut self, only_small: bool) -> &mut ClaimCursor {
+        &mut self.current[usize::from(only_small)]
     }
 
-    pub(super) fn of_any_size(&mut self) -> &mut Cursor {
-        self.of(false)
+    pub(super) fn for_any_size(&mut self) -> &mut ClaimCursor {
+        self.get_mut(false)
     }
 
-    pub(super) fn go_back(&mut self, to: Position, for_small_too: bool) {
-        for known in &mut self.back_to[..=usize::from(for_small_too)] {
+    pub(super) fn request_rewind(&mut self, to: QueuePosition, for_small_too: bool) {
+        for known in &mut self.rewind_to[..=usize::from(for_small_too)] {
             *known = Some(known.map_or(to, |known| known.min(to)));
         }
     }
 
     /// Moves the cursors back as was asked. Returns the position, if it was.
-    pub(super) fn catch_up(&mut self) -> Option<Position> {
-        let back_to = std::mem::take(&mut self.back_to);
-        for (cursor, to) in self.now.iter_mut().zip(back_to) {
+    pub(super) fn apply_rewind(&mut self) -> Option<QueuePosition> {
+        let rewind_to = std::mem::take(&mut self.rewind_to);
+        for (cursor, to) in self.current.iter_mut().zip(rewind_to) {
             cursor.position = cursor.position.min(to.unwrap_or(cursor.position));
         }
-        back_to[0]
+        rewind_to[0]
     }
 }
 
 /// A walk over all owners of a channel, one step for each claim. It finds those that a backlog hides.
 #[derive(Debug, Default)]
-pub(super) struct Sweep {
+pub(super) struct OwnerSweep {
     /// Another sweep must follow.
     pub(super) is_wanted: bool,
-    /// The last owner of the sweep under way.
+    /// The last owner of the sweep in flight.
     after: Option<String>,
     /// The time of its steps so far.
     took: Duration,
-    rests_until: Option<Instant>,
+    cooldown_until: Option<Instant>,
 }
 
-impl Sweep {
+impl OwnerSweep {
     /// How long until the next step, if one is needed.
-    pub(super) fn wait(&self, now: Instant) -> Option<Duration> {
-        let rest = self.rests_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
+    pub(super) fn time_until_next_step(&self, now: Instant) -> Option<Duration> {
+        let rest = self.cooldown_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
         (self.is_wanted || self.after.is_some()).then_some(rest)
     }
 
     /// The owner that the next step begins after, if that step is due.
-    pub(super) fn step(&mut self, now: Instant) -> Option<String> {
-        self.wait(now).filter(Duration::is_zero)?;
+    pub(super) fn begin_step(&mut self, now: Instant) -> Option<String> {
+        self.time_until_next_step(now).filter(Duration::is_zero)?;
         self.is_wanted &= self.after.is_some();
         Some(self.after.get_or_insert_default().clone())
     }
 
-    pub(super) fn stepped(&mut self, last: Option<String>, took: Duration, now: Instant) {
+    pub(super) fn finish_step(&mut self, last: Option<String>, took: Duration, now: Instant) {
         (self.took, self.after) = (self.took + took, last);
         if self.after.is_none() {
             let took = std::mem::take(&mut self.took);
-            self.rests_until = Some(now + (took * RESTS).min(LONGEST_REST).max(took * 2));
+            self.cooldown_until = Some(now + (took * SWEEP_COOLDOWN_FACTOR).min(MAX_COOLDOWN).max(took * 2));
         }
     }
 }
@@ -106,11 +106,11 @@ mod tests {
 
     #[test]
     fn the_next_claim_goes_back_to_the_earliest_position_that_was_asked_for() {
-        let mut cursors = Cursors::default();
+        let mut cursors = ClaimCursors::default();
         let earliest = DateTime::from_timestamp(10, 0);
-        cursors.go_back(earliest, true);
-        cursors.go_back(DateTime::from_timestamp(20, 0), true);
-        assert_eq!(cursors.catch_up(), Some(earliest));
-        assert_eq!(cursors.catch_up(), None);
+        cursors.request_rewind(earliest, true);
+        cursors.request_rewind(DateTime::from_timestamp(20, 0), true);
+        assert_eq!(cursors.apply_rewind(), Some(earliest));
+        assert_eq!(cursors.apply_rewind(), None);
     }
 }

@@ -5,32 +5,32 @@ use std::time::Duration;
 
 use postrider_actors::internal::{LAST_SECONDS, in_time};
 
-use super::lane::{BETWEEN_PROBES, LONGEST_WAIT};
+use super::lane::{MAX_OWNER_WAIT, PROBE_INTERVAL};
 
 /// With less time left, a backoff is not cut. Each halving costs a dead receiver another try, and these would gain only seconds.
-const LAST_ATTEMPT: Duration = Duration::from_secs(10);
+const MIN_TIME_LEFT_TO_CAP_BACKOFF: Duration = Duration::from_secs(10);
 
-/// The wait of the delivery that got the answer. `wait` is the longer of its backoff and the time that was `asked` for.
-pub(in crate::queue) fn wait_of_delivery(wait: Duration, asked: Duration, left: Duration) -> Duration {
-    if asked > left {
-        in_time(wait, left)
-    } else if left > LAST_ATTEMPT {
-        in_time(wait, left).max(asked)
+/// The wait of the delivery that got the response. `wait` is the longer of its backoff and `retry_after`.
+pub(in crate::queue) fn cap_delivery_wait(wait: Duration, retry_after: Duration, time_left: Duration) -> Duration {
+    if retry_after > time_left {
+        in_time(wait, time_left)
+    } else if time_left > MIN_TIME_LEFT_TO_CAP_BACKOFF {
+        in_time(wait, time_left).max(retry_after)
     } else {
         wait
     }
 }
 
-/// The wait of all deliveries of the owner, if the first of them expires after `left`.
-pub(in crate::queue) fn wait_of_owner(asked: Duration, left: Duration) -> Duration {
-    let asked = asked.min(LONGEST_WAIT);
-    if left <= LAST_SECONDS {
+/// The wait of all deliveries of the owner, if the first of them expires after `time_left`.
+pub(in crate::queue) fn cap_owner_wait(retry_after: Duration, time_left: Duration) -> Duration {
+    let retry_after = retry_after.min(MAX_OWNER_WAIT);
+    if time_left <= LAST_SECONDS {
         // That delivery is beyond help, but it hides the next one.
-        asked.min(BETWEEN_PROBES)
-    } else if asked + LAST_SECONDS > left {
-        in_time(asked, left)
+        retry_after.min(PROBE_INTERVAL)
+    } else if retry_after + LAST_SECONDS > time_left {
+        in_time(retry_after, time_left)
     } else {
-        asked
+        retry_after
     }
 }
 
@@ -40,8 +40,9 @@ mod tests {
 
     #[test]
     fn an_owners_retry_after_is_cut_only_if_it_would_outlast_a_delivery() {
-        let left = Duration::from_secs(100);
-        let waits = [10, 90, 99, 600].map(|asked| wait_of_owner(Duration::from_secs(asked), left).as_secs());
+        let time_left = Duration::from_secs(100);
+        let waits =
+            [10, 90, 99, 600].map(|retry_after| cap_owner_wait(Duration::from_secs(retry_after), time_left).as_secs());
         assert_eq!(waits, [10, 90, 50, 50]);
     }
 }

@@ -7,55 +7,55 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ClaimToken, DeliveryId, Lease};
 use uuid::Uuid;
 
-use super::lane::{Lane, Turn};
+use super::lane::{Lane, LaneUpdate};
 
 /// A position in a line, which is a delivery's `ready_at`. `None` is the front.
-pub(in crate::queue) type Position = Option<DateTime<Utc>>;
+pub(in crate::queue) type QueuePosition = Option<DateTime<Utc>>;
 
 /// The deliveries or owners that one search reads.
-pub(in crate::queue) const ROWS: usize = 256;
+pub(in crate::queue) const SEARCH_LIMIT: usize = 256;
 
-/// A claim runs them in this order. Most claims need only `Take`, or `Find` and `Take`.
+/// A claim runs them in this order. Most claims need only `Lease`, or `Find` and `Lease`.
 #[derive(Debug)]
-pub(in crate::queue) enum Statement {
-    /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than `largest`.
+pub(in crate::queue) enum ClaimStatement {
+    /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than `max_body_bytes`.
     Find {
-        from: Position,
+        from: QueuePosition,
         rows: usize,
-        largest: Option<i32>,
+        max_body_bytes: Option<i32>,
     },
     /// Reads the first waiting delivery of the owners that follow `after`.
     Sweep {
         after: String,
-        largest: Option<i32>,
+        max_body_bytes: Option<i32>,
     },
     /// Reads and locks lanes. The rest of the claim is one transaction.
-    AskLanes(Vec<Arc<str>>),
+    LockLanes(Vec<Arc<str>>),
     /// Fails the expired deliveries of owners that are held automatically.
     Expire(Vec<Arc<str>>),
     /// Chooses the probes of paused owners.
     Probe(Vec<Arc<str>>),
     /// Leases deliveries.
-    Take(Take),
-    WriteLanes(Vec<(Arc<str>, Turn)>),
+    Lease(LeaseRequest),
+    WriteLanes(Vec<(Arc<str>, LaneUpdate)>),
 }
 
-impl Statement {
+impl ClaimStatement {
     pub(in crate::queue) fn locks_lanes(&self) -> bool {
-        matches!(self, Self::AskLanes(_))
+        matches!(self, Self::LockLanes(_))
     }
 }
 
 #[derive(Debug)]
-pub(in crate::queue) enum Report {
-    Found(Newest),
+pub(in crate::queue) enum StatementResult {
+    Found(NewestDueOwners),
     /// The owners with a due delivery, and the last of all owners that were read, if more may follow.
-    Swept(Vec<Found>, Option<String>),
+    Swept(Vec<DueOwner>, Option<String>),
     /// A lane is left out if another session has locked it.
     Lanes(Vec<Lane>),
     Expired(Vec<DeliveryId>),
-    Probes(Vec<Probe>),
-    Taken(Taken),
+    Probes(Vec<ProbeChoice>),
+    Leased(LeaseResult),
     Written,
 }
 
@@ -69,63 +69,62 @@ pub(in crate::queue) struct ChannelFacts {
 
 /// The owners of the newest due deliveries.
 #[derive(Debug)]
-pub(in crate::queue) struct Newest {
-    pub(in crate::queue) found: Vec<Found>,
+pub(in crate::queue) struct NewestDueOwners {
+    pub(in crate::queue) owners: Vec<DueOwner>,
     pub(in crate::queue) at: DateTime<Utc>,
     pub(in crate::queue) facts: ChannelFacts,
 }
 
-/// An owner with due deliveries.
 #[derive(Debug)]
-pub(in crate::queue) struct Found {
+pub(in crate::queue) struct DueOwner {
     pub(in crate::queue) owner: String,
     /// When the first of those that were seen became ready.
-    pub(in crate::queue) first: DateTime<Utc>,
+    pub(in crate::queue) first_ready_at: DateTime<Utc>,
     /// When the last of them was recorded. A deferral makes a delivery ready anew, but not late.
-    pub(in crate::queue) last: DateTime<Utc>,
+    pub(in crate::queue) last_recorded_at: DateTime<Utc>,
     pub(in crate::queue) seen: u32,
     pub(in crate::queue) is_paced: bool,
 }
 
 #[derive(Debug)]
-pub(in crate::queue) struct Probe {
+pub(in crate::queue) struct ProbeChoice {
     pub(in crate::queue) owner: String,
-    pub(in crate::queue) from: Position,
+    pub(in crate::queue) from: QueuePosition,
     /// Deliveries past their maximum age. They need no turn: a sender fails them without a send, and tells the observers.
     pub(in crate::queue) expired: Vec<Uuid>,
 }
 
 #[derive(Debug)]
-pub(in crate::queue) struct Take {
+pub(in crate::queue) struct LeaseRequest {
     /// The longest due of each share, in this order, and no more than `slots` together.
-    pub(in crate::queue) shares: Vec<Share>,
+    pub(in crate::queue) shares: Vec<OwnerShare>,
     pub(in crate::queue) slots: usize,
     /// If not, the only share is of the whole channel. It takes nothing if the channel has lanes.
     pub(in crate::queue) is_by_owner: bool,
     /// Deliveries that need no turn.
-    pub(in crate::queue) listed: Vec<Uuid>,
+    pub(in crate::queue) exempt: Vec<Uuid>,
     /// Other replicas count these attempts.
     pub(in crate::queue) is_counted: bool,
     pub(in crate::queue) suspect: Option<(DeliveryId, ClaimToken)>,
     /// The owners are people: each person's mail keeps its order, and large bodies are limited.
-    pub(in crate::queue) is_for_people: bool,
+    pub(in crate::queue) is_mail: bool,
     /// A delivery with a large body may begin.
     pub(in crate::queue) has_room_for_large: bool,
 }
 
 /// The slots that an owner gets in one claim.
 #[derive(Debug, Clone, Default)]
-pub(in crate::queue) struct Share {
+pub(in crate::queue) struct OwnerShare {
     pub(in crate::queue) owner: Arc<str>,
-    pub(in crate::queue) most: u32,
-    pub(in crate::queue) from: Position,
+    pub(in crate::queue) slots: u32,
+    pub(in crate::queue) from: QueuePosition,
     /// The owner's lane was asked, and allows these attempts.
     pub(in crate::queue) is_allowed: bool,
 }
 
 #[derive(Debug)]
-pub(in crate::queue) struct Taken {
-    pub(in crate::queue) claimed: Vec<Claimed>,
+pub(in crate::queue) struct LeaseResult {
+    pub(in crate::queue) claimed: Vec<ClaimedDelivery>,
     pub(in crate::queue) facts: ChannelFacts,
     /// More suspects or large bodies were due. They were left out, but took up slots of other deliveries.
     pub(in crate::queue) singles_left: bool,
@@ -134,14 +133,14 @@ pub(in crate::queue) struct Taken {
 }
 
 #[derive(Debug)]
-pub(in crate::queue) struct Claimed {
+pub(in crate::queue) struct ClaimedDelivery {
     pub(in crate::queue) lease: Lease,
-    pub(in crate::queue) facts: RowFacts,
+    pub(in crate::queue) facts: ClaimedRowFacts,
 }
 
 /// The facts about a claimed delivery that its lease does not carry.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct RowFacts {
+pub(crate) struct ClaimedRowFacts {
     pub(in crate::queue) ready_at: DateTime<Utc>,
     pub(in crate::queue) claimed_at: DateTime<Utc>,
     /// The delivery's last two leases ran out.
@@ -149,7 +148,7 @@ pub(crate) struct RowFacts {
     pub(in crate::queue) age: Duration,
     /// The end of the delivery's own maximum age.
     pub(in crate::queue) expires_at: Option<DateTime<Utc>>,
-    /// The remaining facts are read only if the owners are people.
+    /// The remaining facts are read only in a mail channel.
     pub(in crate::queue) body_bytes: i32,
     /// An earlier attempt may have reached the receiver.
     pub(crate) was_unanswered: bool,
@@ -160,7 +159,7 @@ pub(crate) struct RowFacts {
     pub(crate) delay_seconds: u32,
 }
 
-impl RowFacts {
+impl ClaimedRowFacts {
     /// The time from the claim until the delivery expires, in a channel with this maximum age.
     pub(in crate::queue) fn time_left(&self, max_age: Duration) -> Duration {
         let own = self.expires_at.map_or(max_age, |at| (at - self.claimed_at).to_std().unwrap_or_default());

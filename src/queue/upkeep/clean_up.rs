@@ -10,16 +10,16 @@ use uuid::Uuid;
 
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::search::first_id_at;
-use crate::queue::ordering::abandon::abandon;
-use crate::queue::ordering::postponed::{complete_contended, release};
-use crate::queue::row_security::{self, Access};
+use crate::queue::ordering::abandon::abandon_failed_keys;
+use crate::queue::ordering::postponed::{complete_contended_keys, unblock_postponed_keys};
+use crate::queue::row_security::{self, RowAccess};
 use crate::queue::rows::interval;
-use crate::queue::upkeep::progress::{Place, Progress, Search};
-use crate::queue::upkeep::unpark::unpark;
+use crate::queue::upkeep::progress::{CleanupCursor, CleanupProgress, CleanupScan};
+use crate::queue::upkeep::unpark::unpark_legacy_deliveries;
 use crate::queue::{bodies, owners};
 
 /// The most rows that one pass deletes for a channel and status.
-const BATCH: i64 = 1000;
+const BATCH_SIZE: i64 = 1000;
 
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
 /// may still need.
@@ -27,7 +27,7 @@ const BATCH: i64 = 1000;
 /// Processes without a role do not count. The snapshot of autovacuum holds back deleted rows only during an analyze. That is
 /// usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` shows a starting connection with no role
 /// and no database, so it would otherwise pass for a standby.
-const BEGIN: &str = "
+const BEGIN_PASS_SQL: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text
               from (select coalesce(a.backend_xmin, a.backend_xid)
@@ -44,36 +44,36 @@ pub(in crate::queue) async fn clean_up(
     connection: &mut PgConnection,
     retention: &Retention,
     keep_events: Option<Duration>,
-    progress: &mut Progress,
+    progress: &mut CleanupProgress,
 ) -> Result<CleanedUp, sqlx::Error> {
     let (erased, now, oldest_snapshot): (i64, DateTime<Utc>, Option<String>) =
-        sqlx::query_as(BEGIN).bind(BATCH).fetch_one(&mut *connection).await?;
-    let has_old_snapshot = progress.begin(oldest_snapshot);
+        sqlx::query_as(BEGIN_PASS_SQL).bind(BATCH_SIZE).fetch_one(&mut *connection).await?;
+    let has_old_snapshot = progress.begin_pass(oldest_snapshot);
     // Large bodies may take several passes. No further deliveries are deleted until they are gone.
     let mut done = match progress.events.is_empty() {
         true => clean_up_channels(&mut *connection, retention, now, progress).await?,
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
     // The body of a delivery that row security hides would seem to be unneeded.
-    let hidden = row_security::hidden(&mut *connection, &["deliveries"], Access::Change).await?;
-    let sees_all = hidden.inspect(row_security::warn).is_none()
-        || row_security::hidden(&mut *connection, &["deliveries"], Access::Read).await?.is_none();
+    let hidden = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
+    let sees_all = hidden.inspect(row_security::warn_throttled).is_none()
+        || row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Read).await?.is_none();
     if !sees_all {
         progress.events.clear();
     }
-    bodies::forget(&mut *connection, &mut progress.events).await?;
-    done.more |= erased >= BATCH || !progress.events.is_empty();
+    bodies::delete_unused_in_batches(&mut *connection, &mut progress.events).await?;
+    done.more |= erased >= BATCH_SIZE || !progress.events.is_empty();
     // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
     if sees_all && !has_old_snapshot && progress.events.is_empty() {
-        done.more |= bodies::walk(&mut *connection, &mut progress.next_body).await?;
+        done.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body).await?;
     }
     if let Some(age) = keep_events {
-        done.more |= delete_events(&mut *connection, age, now, progress.place(Search::Events)).await?;
+        done.more |= delete_events(&mut *connection, age, now, progress.cursor_mut(CleanupScan::Events)).await?;
     }
     progress.has_more = done.more;
     if !done.more {
-        owners::lanes::forget_idle(&mut *connection).await?;
-        complete_contended(connection).await?;
+        owners::lanes::delete_idle(&mut *connection).await?;
+        complete_contended_keys(connection).await?;
     }
     Ok(done)
 }
@@ -82,41 +82,42 @@ async fn clean_up_channels(
     connection: &mut PgConnection,
     retention: &Retention,
     now: DateTime<Utc>,
-    progress: &mut Progress,
+    progress: &mut CleanupProgress,
 ) -> Result<CleanedUp, sqlx::Error> {
     let mut done = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
         // No claim does this in a channel that no replica serves.
-        match release(&mut *connection, &channel).await {
+        match unblock_postponed_keys(&mut *connection, &channel).await {
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")
             }
             released => released?,
         }
-        done.more |= unpark(&mut *connection, &channel, BATCH).await? >= BATCH.unsigned_abs();
+        done.more |=
+            unpark_legacy_deliveries(&mut *connection, &channel, BATCH_SIZE).await? >= BATCH_SIZE.unsigned_abs();
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
             (Status::Failed, retention.failed),
             (Status::Cancelled, retention.failed),
         ] {
-            let place = progress.place(Search::Deliveries(channel.clone(), status));
-            let deleted = delete(&mut *connection, &channel, status, age, *place).await?;
-            let last = deleted.iter().map(|row| Place { at: Some(row.status_since), id: row.id }).max();
-            let last = last.filter(|_| deleted.len() as i64 >= BATCH);
-            *place = last.unwrap_or(Place::at_age(age, now));
+            let cursor = progress.cursor_mut(CleanupScan::Deliveries(channel.clone(), status));
+            let deleted = delete_old_deliveries(&mut *connection, &channel, status, age, *cursor).await?;
+            let last = deleted.iter().map(|row| CleanupCursor { at: Some(row.status_since), id: row.id }).max();
+            let last = last.filter(|_| deleted.len() as i64 >= BATCH_SIZE);
+            *cursor = last.unwrap_or(CleanupCursor::at_age(age, now));
             progress.events.extend(deleted.iter().map(|row| row.event_id));
             done.deleted += deleted.len() as u64;
             done.more |= last.is_some();
         }
         let (cancelled, more) = owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed).await?;
         done.more |= more;
-        let place = progress.place(Search::KeysToAbandon(channel.clone()));
-        let abandoned = abandon(&mut *connection, &channel, retention.failed, place.at).await?;
-        place.at = abandoned.oldest.or(Place::at_age(retention.failed, now).at);
+        let cursor = progress.cursor_mut(CleanupScan::KeysToAbandon(channel.clone()));
+        let abandoned = abandon_failed_keys(&mut *connection, &channel, retention.failed, cursor.at).await?;
+        cursor.at = abandoned.oldest_failure_at.or(CleanupCursor::at_age(retention.failed, now).at);
         progress.events.extend(abandoned.events);
         done.abandoned_keys += abandoned.keys;
         done.cancelled += cancelled + abandoned.cancelled;
-        if abandoned.more {
+        if abandoned.has_more {
             // Abandoning may have taken all the time of one pass.
             done.more = true;
             break;
@@ -131,7 +132,7 @@ async fn delete_events(
     connection: &mut PgConnection,
     age: Duration,
     now: DateTime<Utc>,
-    place: &mut Place,
+    cursor: &mut CleanupCursor,
 ) -> Result<bool, sqlx::Error> {
     let deleted = sqlx::query_scalar(
         "delete from postrider.events
@@ -147,14 +148,14 @@ async fn delete_events(
                    for update skip locked))
       returning id",
     );
-    let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(BATCH).bind(place.id).fetch_all(connection).await?;
-    let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= BATCH);
-    place.id = last.or(Place::at_age(age, now).at.map(first_id_at)).unwrap_or_default();
+    let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(BATCH_SIZE).bind(cursor.id).fetch_all(connection).await?;
+    let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= BATCH_SIZE);
+    cursor.id = last.or(CleanupCursor::at_age(age, now).at.map(first_id_at)).unwrap_or_default();
     Ok(last.is_some())
 }
 
 #[derive(sqlx::FromRow)]
-struct Deleted {
+struct DeletedDelivery {
     id: Uuid,
     event_id: Uuid,
     status_since: DateTime<Utc>,
@@ -162,15 +163,15 @@ struct Deleted {
     ordinal: Option<i64>,
 }
 
-/// Deletes old deliveries of a status, `from` a place on. Failures with an ordering key stay: see [`abandon`].
-async fn delete(
+/// Deletes old deliveries of a status, `from` a cursor on. Failures with an ordering key stay: see [`abandon_failed_keys`].
+async fn delete_old_deliveries(
     connection: &mut PgConnection,
     channel: &str,
     status: Status,
     age: Duration,
-    from: Place,
-) -> Result<Vec<Deleted>, sqlx::Error> {
-    let deleted: Vec<Deleted> = sqlx::query_as(
+    from: CleanupCursor,
+) -> Result<Vec<DeletedDelivery>, sqlx::Error> {
+    let deleted: Vec<DeletedDelivery> = sqlx::query_as(
         "delete from postrider.deliveries
           where ctid = any (array(
                 select d.ctid
@@ -186,20 +187,20 @@ async fn delete(
     .bind(channel)
     .bind(status.as_str())
     .bind(interval(age))
-    .bind(BATCH)
+    .bind(BATCH_SIZE)
     .bind(from.at)
     .bind(from.id)
     .fetch_all(&mut *connection)
     .await?;
     let ordered: Vec<(&str, i64)> =
         deleted.iter().filter_map(|row| Some((row.ordering_key.as_deref()?, row.ordinal?))).collect();
-    forget_keys(connection, channel, &ordered).await?;
+    delete_finished_keys(connection, channel, &ordered).await?;
     Ok(deleted)
 }
 
 /// Forgets keys together with their latest delivery. A key stays if it has unfinished deliveries or waits for the end
 /// of a lease. If a host records to a forgotten key, the key begins anew.
-pub(in crate::queue) async fn forget_keys(
+pub(in crate::queue) async fn delete_finished_keys(
     connection: &mut PgConnection,
     channel: &str,
     deleted: &[(&str, i64)],

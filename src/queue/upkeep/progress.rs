@@ -11,16 +11,16 @@ use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::Status;
 use uuid::Uuid;
 
-/// A place in an index by time and id.
+/// A position in an index by time and id.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::queue) struct Place {
+pub(in crate::queue) struct CleanupCursor {
     /// `None` is the start.
     pub(in crate::queue) at: Option<DateTime<Utc>>,
     pub(in crate::queue) id: Uuid,
 }
 
-impl Place {
-    /// The place before all rows that are younger than `age` at this time.
+impl CleanupCursor {
+    /// The position before all rows that are younger than `age` at this time.
     pub(super) fn at_age(age: Duration, now: DateTime<Utc>) -> Self {
         let at = TimeDelta::from_std(age).ok().and_then(|age| now.checked_sub_signed(age));
         Self { at: at.filter(|at| *at > DateTime::UNIX_EPOCH), id: Uuid::nil() }
@@ -29,7 +29,7 @@ impl Place {
 
 /// One of the searches of a pass.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) enum Search {
+pub(super) enum CleanupScan {
     Deliveries(String, Status),
     KeysToAbandon(String),
     Events,
@@ -37,29 +37,29 @@ pub(super) enum Search {
 
 /// The state of cleanup in one process. Losing it only costs time.
 #[derive(Debug, Default)]
-pub(in crate::queue) struct Progress {
-    places: HashMap<Search, Place>,
+pub(in crate::queue) struct CleanupProgress {
+    cursors: HashMap<CleanupScan, CleanupCursor>,
     oldest_snapshot: Option<String>,
     /// Whether the last pass has left work.
     pub(super) has_more: bool,
     /// The events of deleted deliveries, until their bodies are deleted too.
     pub(super) events: Vec<Uuid>,
-    /// The next body that [`walk`](crate::queue::bodies::walk) looks at.
+    /// The next body that [`delete_next_orphans`](crate::queue::bodies::delete_next_orphans) checks.
     pub(super) next_body: Uuid,
 }
 
-impl Progress {
+impl CleanupProgress {
     /// Begins a pass. Returns whether the last pass has seen the same oldest snapshot.
-    pub(super) fn begin(&mut self, oldest_snapshot: Option<String>) -> bool {
+    pub(super) fn begin_pass(&mut self, oldest_snapshot: Option<String>) -> bool {
         let is_same = oldest_snapshot.is_some() && oldest_snapshot == self.oldest_snapshot;
         if !is_same && !self.has_more {
-            self.places.clear();
+            self.cursors.clear();
         }
         self.oldest_snapshot = oldest_snapshot;
         is_same
     }
 
-    pub(super) fn place(&mut self, search: Search) -> &mut Place {
-        self.places.entry(search).or_default()
+    pub(super) fn cursor_mut(&mut self, search: CleanupScan) -> &mut CleanupCursor {
+        self.cursors.entry(search).or_default()
     }
 }

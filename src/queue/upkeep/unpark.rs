@@ -5,8 +5,12 @@
 
 use sqlx::PgConnection;
 
-/// Returns how many it has brought back, `most` at most.
-pub(super) async fn unpark(connection: &mut PgConnection, channel: &str, most: i64) -> Result<u64, sqlx::Error> {
+/// Returns how many it has brought back, `limit` at most.
+pub(super) async fn unpark_legacy_deliveries(
+    connection: &mut PgConnection,
+    channel: &str,
+    limit: i64,
+) -> Result<u64, sqlx::Error> {
     let unparked = sqlx::query(
         "update postrider.deliveries set claimable = true, parked = false
           where id = any (array(
@@ -17,5 +21,5 @@ pub(super) async fn unpark(connection: &mut PgConnection, channel: &str, most: i
                  limit $2
                    for no key update skip locked))",
     );
-    Ok(unparked.bind(channel).bind(most).execute(connection).await?.rows_affected())
+    Ok(unparked.bind(channel).bind(limit).execute(connection).await?.rows_affected())
 }

@@ -66,8 +66,8 @@ pub async fn examine(connection: &mut PgConnection) -> Result<Vec<Check>, sqlx::
         }
     };
     let mut checks = vec![rights, functions(connection).await?, owners, audited];
-    let hidden = row_security::hidden(&mut *connection, &[], row_security::Access::Change).await?;
-    let policy = hidden.or(row_security::conditional(&mut *connection).await?);
+    let hidden = row_security::check_hidden_rows(&mut *connection, &[], row_security::RowAccess::Change).await?;
+    let policy = hidden.or(row_security::check_conditional_policies(&mut *connection).await?);
     checks.extend(policy.map(|policy| Check::warn("row security", policy.problem, policy.fix)));
     checks.extend(judge_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {

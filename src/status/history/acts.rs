@@ -7,7 +7,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::{IS_ACT, OperatorAct, Period, add_batches};
+use crate::queue::{IS_OPERATOR_ACTION_SQL, OperatorAct, Period, merge_action_batches};
 
 /// The most rows that one page reads. Each batch of an act is one. Only the time has an index, so another filter could read all of them.
 const READ: i64 = 10_000;
@@ -155,11 +155,11 @@ pub(super) async fn act_page(
 ) -> Result<ActPage<(Uuid, OperatorAct)>, sqlx::Error> {
     let is_of_sign_ins = filter.topic == Some(ActTopic::SignIns);
     let of_index = match is_of_sign_ins {
-        true => format!("({IS_ACT})"),
+        true => format!("({IS_OPERATOR_ACTION_SQL})"),
         // The condition of events_without_sign_ins.
         false => format!(
             "case when e.kind in ('token_added', 'token_revoked')
-                  then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_ACT} end"
+                  then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_OPERATOR_ACTION_SQL} end"
         ),
     };
     // The first batch that matches stands for its entry, so no other page has that entry again.
@@ -208,7 +208,7 @@ pub(super) async fn act_page(
     let has_more = rows.len() > limit as usize;
     rows.truncate(limit as usize);
     let next = if has_more { rows.last().map(place) } else { cut };
-    add_batches(connection, rows.iter_mut().map(|row| &mut row.act), filter.with_deliveries).await?;
+    merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.act), filter.with_deliveries).await?;
     let acts = rows.into_iter().map(|row| (row.id, row.act)).collect();
     Ok(ActPage { acts, next, is_cut: !has_more && next.is_some() })
 }

@@ -63,7 +63,7 @@ pub fn page<'a>(
             named.extend(removed::named(connection, name).await?.into_iter().map(|receiver| receiver.id));
         }
         let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
-        let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text("owner"))).collect();
+        let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text_field("owner"))).collect();
         let names = receiver_names(connection, &owners).await;
         let names = names.inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"));
         let names = names.unwrap_or_default();
@@ -72,7 +72,7 @@ pub fn page<'a>(
 }
 
 fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>) -> Entry {
-    let owner = act.text("owner");
+    let owner = act.text_field("owner");
     let receiver = (channel(act).to_owned(), owner.to_owned());
     let name = names.get(&receiver);
     // Earlier releases stored no name, and no act stores a person's.
@@ -89,7 +89,7 @@ fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>)
         by: act.by().to_owned(),
         kind: act.kind.clone(),
         words: withdrawal(act).unwrap_or(words),
-        changes: announcement.into_iter().chain(act.changes()).collect(),
+        changes: announcement.into_iter().chain(act.describe_changes()).collect(),
         payload: act.payload().clone(),
         receiver: name.is_some().then_some(receiver),
     }
@@ -111,8 +111,8 @@ fn channel(act: &OperatorAct) -> &str {
         (Streams::NOUN, Streams.channels()),
         (Destinations::NOUN, Destinations.channels()),
     ];
-    let kind = kinds.into_iter().find(|(noun, _)| *noun == act.text("receiver"));
-    kind.and_then(|(_, channels)| channels.first().copied()).unwrap_or_else(|| act.text("channel"))
+    let kind = kinds.into_iter().find(|(noun, _)| *noun == act.text_field("receiver"));
+    kind.and_then(|(_, channels)| channels.first().copied()).unwrap_or_else(|| act.text_field("channel"))
 }
 
 /// Records that an operator has paused, resumed or disabled a stream.
@@ -126,5 +126,5 @@ pub async fn note_stream_status(
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
     let act = json!({ "receiver": Streams::NOUN, "owner": stream, "status": status, "by": by.name() });
-    queue::note_event(transaction, "receiver_changed", &act).await
+    queue::log_action(transaction, "receiver_changed", &act).await
 }

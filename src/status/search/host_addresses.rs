@@ -29,7 +29,7 @@ impl Criteria {
 /// A host that is down is not among the replicas, so the latest mail counts too.
 async fn host_has_addresses(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let running = replicas(connection).await?;
-    if MAIL_CHANNELS.iter().any(|channel| running.host_sends_in(channel)) {
+    if MAIL_CHANNELS.iter().any(|channel| running.is_served_by_host(channel)) {
         return Ok(true);
     }
     sqlx::query_scalar(

@@ -1,21 +1,23 @@
 //! The indexes over payloads and metadata. The planner uses one only if its text is that of the migration `periods`.
 
-use crate::queue::Index;
+use crate::queue::SearchIndex;
 
-pub(super) const REFERENCE: Index =
-    Index { key: "pg_catalog.lower(d.metadata ->> 'reference')", scope: "(d.metadata ? 'reference') is true" };
-
-/// It also has the addresses in security events, for `erase`.
-pub(super) const ADDRESS: Index = Index {
-    key: "pg_catalog.lower(coalesce(d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}'))",
-    scope: "(d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true",
+pub(super) const REFERENCE: SearchIndex = SearchIndex {
+    key: "pg_catalog.lower(d.metadata ->> 'reference')",
+    predicate: "(d.metadata ? 'reference') is true",
 };
 
-pub(super) const MESSAGE_ID: Index = Index {
+/// It also has the addresses in security events, for `erase`.
+pub(super) const ADDRESS: SearchIndex = SearchIndex {
+    key: "pg_catalog.lower(coalesce(d.payload #>> '{message,address}', d.payload #>> '{subject,user,email}'))",
+    predicate: "(d.channel = any ('{email,announcement,ssf_poll,ssf_push}')) is true",
+};
+
+pub(super) const MESSAGE_ID: SearchIndex = SearchIndex {
     key: "pg_catalog.lower(coalesce(d.metadata ->> 'message_id',
               pg_catalog.substring(pg_catalog.split_part(pg_catalog.replace(pg_catalog.encode(pg_catalog.decode(
                   pg_catalog.substring(pg_catalog.left(d.payload #>> '{message,mime}', 8192), '^(?:[A-Za-z0-9+/]{4})*'),
                   'base64'), 'escape'), pg_catalog.chr(13), ''), pg_catalog.repeat(pg_catalog.chr(10), 2), 1),
                   '(?in)^message-id:[[:space:]]*<([^>]+)>')))",
-    scope: "(d.channel = any ('{email,announcement}') and (d.metadata ? 'message_id' or d.payload -> 'message' ? 'mime')) is true",
+    predicate: "(d.channel = any ('{email,announcement}') and (d.metadata ? 'message_id' or d.payload -> 'message' ? 'mime')) is true",
 };

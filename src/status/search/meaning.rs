@@ -7,7 +7,7 @@ use super::typed::{message_id, plain, spellings, unmasked};
 use super::{Criteria, Criterion, IS_MAIL, as_owner, known_as, registered, removed};
 use crate::channels::built_in;
 use crate::model::names::WEBHOOK;
-use crate::queue::{self, DeliverySearch, ShortId, Term, declared};
+use crate::queue::{self, DeliverySearch, SearchTerm, ShortId, declared};
 use crate::receivers::Receiver;
 
 /// A filter and its value.
@@ -35,7 +35,7 @@ impl Names {
 /// Whether the first step of a search by all these filters finds a delivery.
 pub(super) async fn finds(connection: &mut PgConnection, filters: &[Meaning]) -> Result<bool, sqlx::Error> {
     let criteria = Criteria::default().with(filters.iter().map(|(criterion, value)| (*criterion, Some(value))));
-    criteria.search(connection).await?.finds_at_once(connection).await
+    criteria.search(connection).await?.has_match_in_first_step(connection).await
 }
 
 /// Whether a delivery has exactly this text as one of its values. Only recent subjects and keys are seen.
@@ -123,15 +123,15 @@ async fn of_spelling(connection: &mut PgConnection, names: &Names, text: &str) -
 async fn is_key_elsewhere(connection: &mut PgConnection, text: &str, found: &[Meaning]) -> Result<bool, sqlx::Error> {
     let is_key = "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key))
         and pg_catalog.lower($0[1]) <> all (array[pg_catalog.lower(d.owner), pg_catalog.lower(coalesce(d.metadata ->> 'reference', ''))])";
-    let mut term = Term::without_index(is_key, vec![text.to_owned()]);
+    let mut term = SearchTerm::without_index(is_key, vec![text.to_owned()]);
     for (criterion, _) in found {
         term = match criterion {
-            Criterion::To => term.if_also(&format!("not {IS_MAIL}")),
-            Criterion::Customer => term.if_also("d.channel <> 'webhook'"),
+            Criterion::To => term.and_where(&format!("not {IS_MAIL}")),
+            Criterion::Customer => term.and_where("d.channel <> 'webhook'"),
             _ => term,
         };
     }
-    DeliverySearch::default().and(term).finds_at_once(connection).await
+    DeliverySearch::default().with_term(term).has_match_in_first_step(connection).await
 }
 
 async fn deliveries(connection: &mut PgConnection, id: &ShortId) -> Result<Vec<Meaning>, sqlx::Error> {
@@ -163,8 +163,8 @@ async fn receivers(connection: &mut PgConnection, names: &Names, text: &str) -> 
             let gone = gone.into_iter().filter(|one| one.is_whole && (customers.is_empty() || !one.is_endpoint));
             let owners = as_owner(name).into_iter().chain(gone.map(|one| one.id)).collect();
             // The owner of a mail is an account. `To` finds that mail, and also the mail to the account's addresses.
-            let theirs = Term::owners(owners).if_also(&format!("not {IS_MAIL}"));
-            DeliverySearch::default().and(theirs).finds_at_once(connection).await?
+            let theirs = SearchTerm::from_owners(owners).and_where(&format!("not {IS_MAIL}"));
+            DeliverySearch::default().with_term(theirs).has_match_in_first_step(connection).await?
         }
         // An endpoint without a description has the name of its customer.
         found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != WEBHOOK),

@@ -23,7 +23,7 @@ pub use self::selection::{Doubtful, Planning};
 use crate::channels::about::event_type;
 use crate::channels::{logout, scim, ssf, webhook};
 use crate::identity::Recipient;
-use crate::queue::{self, DeliverySearch, Filter, Period, Term};
+use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
 use crate::receivers::{self, Receiver};
 
 /// A filter whose value is a text. Those that narrow a search most come last.
@@ -154,26 +154,35 @@ impl Criteria {
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {
-                Criterion::Text => search.and(of_text(value)),
-                Criterion::EventType => search.and(of_event_type(value)),
+                Criterion::Text => search.with_term(of_text(value)),
+                Criterion::EventType => search.with_term(of_event_type(value)),
                 // A channel of the host may use an endpoint's id as its owner too.
                 Criterion::Customer => search
-                    .and(Term::without_index(IF_GONE_OF_CUSTOMER, [values, gone.clone()].concat()))
-                    .and(Term::owners(endpoints.clone().unwrap_or_default()).if_also("d.channel = 'webhook'")),
-                Criterion::Receiver => search.and(of_receiver(connection, value, endpoints.as_deref()).await?),
-                Criterion::Reference => search.and(Term::keys(&indexes::REFERENCE, values)),
-                Criterion::Announcement => search.and(Term::without_index(OF_ANNOUNCEMENT, values)),
-                Criterion::To | Criterion::MessageId if endpoints.is_some() => search.and(Term::owners(Vec::new())),
-                Criterion::To => search.and(of_recipient(connection, value).await?),
+                    .with_term(SearchTerm::without_index(IF_GONE_OF_CUSTOMER, [values, gone.clone()].concat()))
+                    .with_term(
+                        SearchTerm::from_owners(endpoints.clone().unwrap_or_default())
+                            .and_where("d.channel = 'webhook'"),
+                    ),
+                Criterion::Receiver => search.with_term(of_receiver(connection, value, endpoints.as_deref()).await?),
+                Criterion::Reference => search.with_term(SearchTerm::from_index_keys(&indexes::REFERENCE, values)),
+                Criterion::Announcement => search.with_term(SearchTerm::without_index(OF_ANNOUNCEMENT, values)),
+                Criterion::To | Criterion::MessageId if endpoints.is_some() => {
+                    search.with_term(SearchTerm::from_owners(Vec::new()))
+                }
+                Criterion::To => search.with_term(of_recipient(connection, value).await?),
                 Criterion::MessageId => {
                     let bare = value.trim().trim_start_matches('<').trim_end_matches('>');
                     match delivery_in_message_id(connection, bare).await? {
-                        Some(id) => search.only(id),
-                        None => search.and(Term::keys(&indexes::MESSAGE_ID, vec![bare.to_owned()])),
+                        Some(id) => search.with_id(id),
+                        None => {
+                            search.with_term(SearchTerm::from_index_keys(&indexes::MESSAGE_ID, vec![bare.to_owned()]))
+                        }
                     }
                 }
-                Criterion::Id => search.only(value.parse().unwrap_or_default()),
-                Criterion::Status | Criterion::Channel | Criterion::Error => search.and(Term::owners(Vec::new())),
+                Criterion::Id => search.with_id(value.parse().unwrap_or_default()),
+                Criterion::Status | Criterion::Channel | Criterion::Error => {
+                    search.with_term(SearchTerm::from_owners(Vec::new()))
+                }
             };
         }
         Ok(search)
@@ -208,19 +217,19 @@ const TWO_TEXTS: &str = concat!(
 /// The name of a removed endpoint does not say where its customer's name ends. The subject of each delivery does.
 const IF_GONE_OF_CUSTOMER: &str = "d.owner <> all ($0[2:]) or d.subject = $0[1]";
 
-fn of_text(text: &str) -> Term {
+fn of_text(text: &str) -> SearchTerm {
     let condition: &str = if text.contains(' ') { &format!("{TEXT} or {TWO_TEXTS}") } else { TEXT };
-    Term::without_index(condition, vec![text.to_owned()])
+    SearchTerm::without_index(condition, vec![text.to_owned()])
 }
 
-fn of_event_type(name: &str) -> Term {
+fn of_event_type(name: &str) -> SearchTerm {
     let (condition, name) = match name.strip_suffix('*') {
         Some(start) => {
             (concat!("pg_catalog.starts_with(pg_catalog.lower(", event_type!(), "), pg_catalog.lower($0[1]))"), start)
         }
         None => (concat!("pg_catalog.lower(", event_type!(), ") = pg_catalog.lower($0[1])"), name),
     };
-    Term::without_index(condition, vec![name.to_owned()])
+    SearchTerm::without_index(condition, vec![name.to_owned()])
 }
 
 async fn endpoints_of(connection: &mut PgConnection, customer: &str) -> Result<Vec<String>, sqlx::Error> {
@@ -233,7 +242,7 @@ async fn of_receiver(
     connection: &mut PgConnection,
     text: &str,
     endpoints: Option<&[String]>,
-) -> Result<Term, sqlx::Error> {
+) -> Result<SearchTerm, sqlx::Error> {
     let found = match endpoints {
         Some(ids) => {
             let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
@@ -243,7 +252,7 @@ async fn of_receiver(
     };
     let gone = removed::named(connection, text).await?.into_iter().filter(|one| one.is_whole).map(|one| one.id);
     let owners = found.into_iter().map(|receiver| receiver.id).chain(gone).chain(as_owner(text));
-    Ok(Term::owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
+    Ok(SearchTerm::from_owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
 }
 
 /// The owners that a text names by itself. Channels of the host register no receivers, and removed ones keep their deliveries.
@@ -267,7 +276,7 @@ fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
     receivers
 }
 
-async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, sqlx::Error> {
+async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<SearchTerm, sqlx::Error> {
     let to = &*typed::address(to);
     // The page masks an address as `…@example.com`.
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
@@ -275,7 +284,7 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, s
         let condition = format!(
             "{IS_MAIL} and pg_catalog.split_part({key}, '@', -1) = any ((select postrider.lower_forms(words => $0[1]))::text[])"
         );
-        return Ok(Term::without_index(&condition, vec![domain.to_owned()]));
+        return Ok(SearchTerm::without_index(&condition, vec![domain.to_owned()]));
     }
     let Recipient { addresses, accounts } = Recipient::named(connection, to).await?;
     // An announcement names only its account, and goes to the primary address.
@@ -283,7 +292,9 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<Term, s
         true => "d.channel = 'announcement' and not d.payload ? 'message'",
         false => IS_MAIL,
     };
-    Ok(Term::keys(&indexes::ADDRESS, addresses).if_also(IS_MAIL).or_of_owners(accounts, of_account))
+    Ok(SearchTerm::from_index_keys(&indexes::ADDRESS, addresses)
+        .and_where(IS_MAIL)
+        .or_owners_where(accounts, of_account))
 }
 
 /// Postrider's own `Message-ID` begins with the id of its delivery. Other programs put a UUID there too.

@@ -8,7 +8,9 @@ use sqlx::PgConnection;
 
 use super::Criteria;
 use crate::model::names;
-use crate::queue::{BulkAction, DeliverySearch, Plan, Planner, Remark, Rule, Term, was_cancelled_by_postrider};
+use crate::queue::{
+    BulkAction, BulkPlanner, DeliverySearch, Plan, Remark, Rule, SearchTerm, was_cancelled_by_postrider,
+};
 
 const ERASED: Rule = Rule {
     name: "erased",
@@ -194,10 +196,10 @@ impl Planning<'_> {
         let is_of_announcements = filter.channel.as_ref().is_some_and(|name| name.as_str() == names::ANNOUNCEMENT);
         let names_mail = !texts.is_empty() || filter.owner.is_some() || filter.subject.is_some();
         if self.action == BulkAction::Cancel && is_of_announcements && !names_mail {
-            planner.leaves_out.push(MAY_NOT_BE_BULK);
+            planner.exclusion_rules.push(MAY_NOT_BE_BULK);
         }
         let search = criteria.search(connection).await?;
-        Ok(planner.plan(connection, &search).await?.recording(criteria.recorded(connection).await?))
+        Ok(planner.plan(connection, &search).await?.with_log_fields(criteria.recorded(connection).await?))
     }
 
     /// Plans the act for the deliveries with these ids.
@@ -209,7 +211,7 @@ impl Planning<'_> {
         ids.sort_unstable();
         ids.dedup();
         let named = ids.len();
-        let search = DeliverySearch::default().and(Term::without_index("d.id = any ($0::uuid[])", ids));
+        let search = DeliverySearch::default().with_term(SearchTerm::without_index("d.id = any ($0::uuid[])", ids));
         let mut plan = self.planner(&Status::ALL).plan(connection, &search).await?;
         let found = plan.ids.len() + plan.left_out.iter().map(|remark| remark.count).sum::<usize>();
         if found < named && !plan.more {
@@ -218,7 +220,7 @@ impl Planning<'_> {
         Ok(plan)
     }
 
-    fn planner(&self, statuses: &[Status]) -> Planner {
+    fn planner(&self, statuses: &[Status]) -> BulkPlanner {
         let Self { action, include, within } = *self;
         let doubtful = |is_included: bool| {
             Doubtful::ALL.into_iter().filter(move |kind| include.contains(kind) == is_included).map(Doubtful::rule)
@@ -230,6 +232,6 @@ impl Planning<'_> {
             BulkAction::Cancel => (Vec::new(), vec![SEALED, ORDERED]),
         };
         let statuses = statuses.iter().copied().filter(|status| action.allows(*status, false)).collect();
-        Planner { action, statuses, leaves_out, warns_of, within }
+        BulkPlanner { action, statuses, exclusion_rules: leaves_out, warning_rules: warns_of, time_budget: within }
     }
 }

@@ -90,7 +90,7 @@ async fn plan(visit: &Visit, action: BulkAction, scope: Scope) -> Result<Plan, P
     if scope == Scope::Selected {
         return Ok(planning.of_ids(&mut connection, &visit.query.ids()?).await?);
     }
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     let criteria = visit.query.with_fixed_times(now).criteria()?;
     EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
     action.check(criteria.filter.status).map_err(Problem::NotAllowed)?;
@@ -108,7 +108,7 @@ async fn plan_of_filters(Acting { visit, form, .. }: &Acting) -> Result<Uuid, Pr
     }
     let planning = Planning { action, include: &Doubtful::ALL, within: PLANNING };
     let mut connection = visit.connection().await?;
-    let elapsed = (queue::now(&mut connection).await? - at).to_std().map_err(|_| Problem::Unreadable("at"))?;
+    let elapsed = (queue::database_now(&mut connection).await? - at).to_std().map_err(|_| Problem::Unreadable("at"))?;
     let mut plan = if scope == Scope::Selected {
         planning.of_ids(&mut connection, &form.ids()?).await?
     } else {

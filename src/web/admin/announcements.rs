@@ -23,7 +23,7 @@ pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
 async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let id = Uuid::try_parse(id).map_err(|_| Problem::Unreadable("id"))?;
     let mut connection = visit.connection().await?;
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     // A host with tables of its own has only the deliveries here.
     let sent = sent_announcements::find(&mut connection, id).await?;
     shown(visit, &mut connection, (id, sent.as_ref()), now).await

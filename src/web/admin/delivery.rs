@@ -19,7 +19,7 @@ use super::visit::{Acting, Visit};
 use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
 use crate::model::diagnosis::{AttemptError, Remedy};
 use crate::model::names;
-use crate::queue::inspect::explain::{Explanation, Line, explanation};
+use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
 use crate::queue::{self, Attempt, DeliveryRow};
 use crate::status::search::selection::retry_warning;
 
@@ -36,7 +36,7 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let id = parse(id)?;
     let mut connection = visit.connection().await?;
     let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
-    let explained = explanation(&mut connection, id, &visit.admin.0.policies()).await?;
+    let explained = read_explanation(&mut connection, id, &visit.admin.0.policies()).await?;
     let Explanation { diagnosis, lines, now } = explained.ok_or(Problem::NoDelivery(id))?;
     let attempts = queue::attempt_log(&mut connection, id).await?;
     let about = about(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
@@ -101,7 +101,7 @@ fn done(word: &str, is_held: bool) -> Option<&'static str> {
     }
 }
 
-fn reason(visit: &Visit, line: &Line) -> Value {
+fn reason(visit: &Visit, line: &ExplanationLine) -> Value {
     let sentence = visit.shown(&line.text);
     let other = line.other.map(|other| other.to_string()).unwrap_or_default();
     // The id of the other delivery becomes a link within the sentence.

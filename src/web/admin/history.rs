@@ -30,7 +30,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
     // A filter that is ignored would show acts that the reader takes for matches.
     visit.query.refuse_unknown(&FILTERS, &PARAMETERS)?;
     let mut connection = visit.connection().await?;
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     let fields = visit.query.with_fixed_times(now);
     let period = fields.period()?;
     EmptyRangeError::check_start(period.since, None, now)?;

@@ -26,7 +26,7 @@ pub(super) async fn show(visit: Visit) -> Response {
 
 async fn page(visit: &Visit) -> Result<Value, Problem> {
     let mut connection = visit.connection().await?;
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     let channels = visit.channels(&mut connection).await?;
     let owners = queue::holds(&mut connection, None, None, SHOWN).await?;
     let ids: Vec<_> = owners.iter().map(|Hold { held, .. }| (held.channel.as_str(), held.owner.as_str())).collect();

@@ -19,7 +19,7 @@ use super::visit::Visit;
 use crate::channels::receivers_named;
 use crate::model::diagnosis::to_sentence;
 use crate::model::time::EmptyRangeError;
-use crate::queue::messages::at;
+use crate::queue::messages::format_timestamp;
 use crate::queue::{self, Counted, DeliveryRow, DeliverySearch, SearchPage};
 use crate::status::search::{Criterion, Reading, is_stored, readings};
 
@@ -83,7 +83,7 @@ async fn page(
     readings: &[Reading],
     otherwise: Option<Otherwise>,
 ) -> Result<Value, Problem> {
-    let (now, channels) = (queue::now(connection).await?, visit.channels(connection).await?);
+    let (now, channels) = (queue::database_now(connection).await?, visit.channels(connection).await?);
     // An ending that several ids share has no filter of its own.
     let chosen = readings.first().filter(|reading| of_delivery(reading).is_none());
     let given = visit.query.without(&["q", "id"]).with_fixed_times(now);
@@ -215,7 +215,7 @@ fn labels(visit: &Visit, fields: &Fields, receiver: Option<&str>, announcement: 
     let label = |name: &'static str| {
         let value = fields.get(name)?;
         let shown = match name {
-            "since" | "until" => fields.time(name).ok().flatten().map(at),
+            "since" | "until" => fields.time(name).ok().flatten().map(format_timestamp),
             "age" => value.parse::<u64>().ok().map(|seconds| format!("{seconds}s")),
             "owner" => receiver.map(str::to_owned),
             "announcement" => announcement.map(str::to_owned),
@@ -295,7 +295,7 @@ async fn counts(
         let is_listed = is_first && page.next.is_none() && chosen.is_none_or(|chosen| chosen == status);
         let mut count = Counted::default();
         if !is_listed {
-            count = search.in_status(status).count(connection, COUNTED).await?;
+            count = search.with_status(status).count(connection, COUNTED).await?;
         }
         count.least = count.least.max(listed);
         all = Counted { least: all.least + count.least, more: all.more || count.more };
@@ -317,7 +317,7 @@ async fn dropped(
     let mut ids =
         shown.map(Uuid::parse_str).collect::<Result<Vec<_>, _>>().map_err(|_| Problem::Unreadable("shown"))?;
     ids.retain(|id| page.rows.iter().all(|row| row.id != *id));
-    let rows = if ids.is_empty() { Vec::new() } else { queue::get_all(connection, &ids).await? };
+    let rows = if ids.is_empty() { Vec::new() } else { queue::get_by_ids(connection, &ids).await? };
     let has_left = |row: &&DeliveryRow| {
         page.next.is_none_or(|next| row.id >= next) || status.is_some_and(|status| row.status != status.as_str())
     };

@@ -76,7 +76,7 @@ use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
 use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
-use crate::queue::{Operator, locking_pool};
+use crate::queue::{Operator, pool_with_short_idle_transactions};
 
 /// The time limit for one statement of the page, so that the page cannot burden the queue.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -161,7 +161,7 @@ impl Admin {
         who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
     ) -> Result<Self, BrokenTemplate> {
         Ok(Self(Arc::new(Inner {
-            pool: locking_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
+            pool: pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, CONNECTIONS),
             who: Box::new(who),
             subsystem: None,
             policy: AddressPolicy::default(),

@@ -52,7 +52,8 @@ impl Operations {
             let _place = place;
             let (pool, by) = (&pool, &by);
             while !end.is_cancelled() {
-                let advance = || async move { Ok(StoredPlan::advance(&mut *pool.acquire().await?, plan, by).await?) };
+                let advance =
+                    || async move { Ok(StoredPlan::run_next_batch(&mut *pool.acquire().await?, plan, by).await?) };
                 match despite_locks(advance).await {
                     Ok(Some(StoredPlan { state: PlanState::Running, .. })) => {}
                     Ok(_) => break,

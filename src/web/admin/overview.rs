@@ -12,7 +12,7 @@ use super::visit::Visit;
 use super::wrong_now::wrong_now;
 use super::{announcements, holds};
 use crate::model::diagnosis::DeliveryHealth;
-use crate::queue::{self, ChannelActors, Counted, Filter, Look};
+use crate::queue::{self, ChannelActorHealth, Counted, Filter, QueueSnapshot};
 use crate::status::{share, status};
 
 pub(super) async fn show(visit: Visit) -> Response {
@@ -39,15 +39,15 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "announcements": announcements::going_out(visit, &mut connection, now).await?,
         "channels": channels,
         "unused": all.iter().filter(|name| !status.look.verdicts.contains_key(*name)).collect::<Vec<_>>(),
-        "replicas": tally(&status.look.scene.reports),
+        "replicas": tally(&status.look.context.reports),
         "can_stop_mail": holds::can_stop_mail(visit, &all),
         "chart": chart_with_times(&activity, range, now),
     }))
 }
 
-fn channel(look: &Look, name: &str, pending: Counted) -> Value {
+fn channel(look: &QueueSnapshot, name: &str, pending: Counted) -> Value {
     let verdict = &look.verdicts[name];
-    let (word, mark) = match verdict.flow {
+    let (word, mark) = match verdict.health {
         DeliveryHealth::Held => ("held", "held"),
         DeliveryHealth::Idle => ("no sender", "cancelled"),
         DeliveryHealth::Down => ("down", "failed"),
@@ -55,11 +55,11 @@ fn channel(look: &Look, name: &str, pending: Counted) -> Value {
         DeliveryHealth::Quiet => ("quiet", "cancelled"),
         DeliveryHealth::Sending => ("sending", "succeeded"),
     };
-    let (actors, are_well) = match ChannelActors::of(&look.scene.reports, name) {
-        ChannelActors::Running => ("Its actors are running.", true),
-        ChannelActors::Troubled => ("Some of its actors have died. Others are running.", false),
-        ChannelActors::Stopped => ("Its actors are down.", false),
-        ChannelActors::Absent => ("No replica sends here.", pending.least == 0),
+    let (actors, are_well) = match ChannelActorHealth::from_reports(&look.context.reports, name) {
+        ChannelActorHealth::Running => ("Its actors are running.", true),
+        ChannelActorHealth::Degraded => ("Some of its actors have died. Others are running.", false),
+        ChannelActorHealth::Stopped => ("Its actors are down.", false),
+        ChannelActorHealth::Absent => ("No replica sends here.", pending.least == 0),
     };
     json!({
         "name": name,
@@ -68,6 +68,6 @@ fn channel(look: &Look, name: &str, pending: Counted) -> Value {
         "actors": actors,
         "are_actors_well": are_well,
         "pending": pending.to_string(),
-        "got_out": (verdict.outcomes.due_count() > 0).then(|| share(&verdict.outcomes, look.scene.now)),
+        "got_out": (verdict.outcomes.due_count() > 0).then(|| share(&verdict.outcomes, look.context.now)),
     })
 }

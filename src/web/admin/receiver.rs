@@ -16,7 +16,7 @@ use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page, has_former_customer};
 use crate::model::names;
-use crate::queue::inspect::messages::at;
+use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::{self, Backlog};
 use crate::receivers::{self, Receiver, ReceiverKind, Receivers};
 
@@ -84,7 +84,8 @@ pub(super) async fn parts(
     let mut chart = chart(&activity, range, now, &visit.query.only(&["owner", "addresses"]));
     if let Some(back_to) = back_to.filter(|back_to| *back_to > now - range.length()) {
         let searched = "only the channel's latest 20,000 are searched";
-        chart["limit"] = format!("Successes before {} are missing, because {searched}.", at(back_to)).into();
+        chart["limit"] =
+            format!("Successes before {} are missing, because {searched}.", format_timestamp(back_to)).into();
     }
     let list = |status| {
         Some(format!("/deliveries?{}", query(&[], &[("channel", channel), ("owner", owner), ("status", status)])))

@@ -30,7 +30,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         return Err(Problem::Unreadable("kind"));
     }
     let mut connection = visit.connection().await?;
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     // The cursor is an id, because a name may be masked.
     let after = match visit.query.get("after").and_then(|after| after.split_once(' ')) {
         Some((channel, id)) => registered(&mut connection, channel, id).await,

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::queue::inspect::messages::length;
-use crate::queue::{self, ActorReport, MOST_SILENT, ReplicaReport, ReplicaState};
+use crate::queue::inspect::messages::format_duration;
+use crate::queue::{self, ActorReport, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState};
 
 /// The most trees that are unfolded at first. Among more replicas than this, only those with problems are.
 const UNFOLDED: usize = 4;
@@ -22,7 +22,7 @@ pub(super) async fn show(visit: Visit) -> Response {
 async fn page(visit: &Visit) -> Result<Value, Problem> {
     let mut connection = visit.connection().await?;
     let replicas = queue::replica_reports(&mut connection).await?;
-    let now = queue::now(&mut connection).await?;
+    let now = queue::database_now(&mut connection).await?;
     let subsystem = visit.admin.0.subsystem.as_ref();
     let silent = count(&replicas, ReplicaState::Silent);
     let running = replicas.len() - silent;
@@ -38,7 +38,7 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "tally": tally(&replicas),
         "running": running,
         "replicas": cards.collect::<Value>(),
-        "silent_cut_at": (silent >= usize::from(MOST_SILENT)).then_some(MOST_SILENT),
+        "silent_cut_at": (silent >= usize::from(MAX_SILENT_REPLICAS)).then_some(MAX_SILENT_REPLICAS),
         "actors": subsystem.map(|own| own.health().tree.actors.iter().map(own_actor).collect::<Value>()),
     }))
 }
@@ -55,7 +55,8 @@ pub(super) fn tally(replicas: &[ReplicaReport]) -> String {
         words += &format!(" ({troubled} in trouble)");
     }
     if silent > 0 {
-        words += &format!(", {silent}{} silent", if silent >= usize::from(MOST_SILENT) { " or more" } else { "" });
+        words +=
+            &format!(", {silent}{} silent", if silent >= usize::from(MAX_SILENT_REPLICAS) { " or more" } else { "" });
     }
     words
 }
@@ -64,7 +65,7 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     let (word, mark) = match replica.state {
         ReplicaState::Starting => ("starting", "pending"),
         ReplicaState::Running => ("running", "succeeded"),
-        ReplicaState::InTrouble if replica.is_healing() => ("in trouble", "retrying"),
+        ReplicaState::InTrouble if replica.has_only_restarts() => ("in trouble", "retrying"),
         ReplicaState::InTrouble => ("in trouble", "failed"),
         ReplicaState::Draining => ("draining", "pending"),
         ReplicaState::Silent if replica.problems.is_empty() => ("silent", "cancelled"),
@@ -74,7 +75,7 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     let (roots, children): (Vec<_>, Vec<_>) =
         replica.actors.iter().partition(|actor| actor.name == ChildId::Supervisor.kind());
     let branch = |channel: Option<&str>, idle: Option<&str>| {
-        let actors = children.iter().filter(|actor| actor.position().0 == channel);
+        let actors = children.iter().filter(|actor| actor.channel_and_name().0 == channel);
         let actors: Value = actors.map(|actor| node(actor, is_silent, now)).collect();
         json!({ "channel": channel, "idle": idle, "actors": actors })
     };
@@ -102,17 +103,17 @@ fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
         "failed"
     } else if actor.in_trouble {
         "retrying"
-    } else if actor.is(ActorState::Draining) {
+    } else if actor.has_state(ActorState::Draining) {
         "pending"
     } else {
         "succeeded"
     };
     json!({
-        "name": actor.position().1,
+        "name": actor.channel_and_name().1,
         "mark": mark,
         "state": actor.state.replace('_', " "),
         "in_flight": actor.in_flight,
-        "note": (actor.in_trouble || actor.restarts > 0).then(|| actor.in_words(now)),
+        "note": (actor.in_trouble || actor.restarts > 0).then(|| actor.describe(now)),
     })
 }
 
@@ -129,6 +130,6 @@ fn own_actor(actor: &ActorHealth) -> Value {
         "last_restart": actor.last_restart.map(|reason| reason.as_str()),
         "in_flight": actor.in_flight,
         "mailbox": actor.mailbox_depth,
-        "progress": length(TimeDelta::from_std(actor.since_progress).unwrap_or_default()),
+        "progress": format_duration(TimeDelta::from_std(actor.since_progress).unwrap_or_default()),
     })
 }

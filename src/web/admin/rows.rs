@@ -13,7 +13,7 @@ use super::visit::Visit;
 use crate::channels::{receivers_of, topics};
 use crate::model::diagnosis::{Diagnosis, Party, Severity, StateLabel};
 use crate::queue::inspect::messages::when;
-use crate::queue::inspect::trouble::single::diagnose;
+use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
 
 pub(super) async fn rows(

@@ -27,7 +27,7 @@ pub(super) async fn send(acting: &Acting, kind: &dyn Receivers, receiver: &Recei
     let delivery = receivers::test(kind, &mut transaction, receiver).await?;
     let act =
         json!({ "receiver": kind_of(channel).map(|kind| kind.noun), "owner": receiver.id, "by": acting.by().name() });
-    queue::note_event(&mut transaction, "receiver_tested", &act).await?;
+    queue::log_action(&mut transaction, "receiver_tested", &act).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(channel).is_none();
     transaction.commit().await?;
     // It waits without a connection, so that slow receivers cannot use up the pool.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::Admin;
 use super::visit::Visit;
-use crate::queue::inspect::messages::{ago, at};
+use crate::queue::inspect::messages::{ago, format_timestamp};
 
 // A macro named `file` would replace the one that older releases of tracing call.
 macro_rules! admin_file {
@@ -138,7 +138,7 @@ impl Visit {
 /// Returns a time for the template `time`, both relative to `now` and absolute.
 pub(super) fn time(time: DateTime<Utc>, now: DateTime<Utc>) -> Value {
     let ago = if (now - time).num_seconds() == 0 { "now".to_owned() } else { ago(time, now) };
-    json!({ "iso": time.to_rfc3339_opts(SecondsFormat::Millis, true), "at": at(time), "ago": ago })
+    json!({ "iso": time.to_rfc3339_opts(SecondsFormat::Millis, true), "at": format_timestamp(time), "ago": ago })
 }
 
 /// Like [`time`], for something that has not happened yet, even if its time has passed.

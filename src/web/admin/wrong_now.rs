@@ -9,7 +9,7 @@ use super::view::{time, upcoming};
 use super::visit::Visit;
 use crate::model::diagnosis::{Remedy, Severity, to_sentence};
 use crate::queue::ProblemState;
-use crate::queue::messages::at;
+use crate::queue::messages::format_timestamp;
 use crate::status::{Incident, Reason, Status, total};
 
 /// The incidents that fit a screen of 1,280 by 800 pixels. Further ones are folded.
@@ -78,14 +78,14 @@ fn reason(visit: &Visit, status: &Status, reason: &Reason, owner: Option<&str>, 
     let mut fields = vec![field("channel", &problem.channel)];
     fields.extend(owner.map(|owner| field("owner", owner)));
     fields.extend(problem.error.as_deref().map(|error| field("error", error)));
-    let recent = at(status.recent);
+    let recent = format_timestamp(status.recent);
     let list = match has_failed {
         true => query(&fields, &[("status", "failed"), (if reason.is_old() { "until" } else { "since" }, &recent)]),
         false => query(&fields, &[("status", "pending")]),
     };
     let (event, when) = reason.when();
     json!({
-        "severity": if problem.is_past() { Severity::Notice } else { diagnosis.severity },
+        "severity": if problem.is_stale() { Severity::Notice } else { diagnosis.severity },
         "sentence": visit.shown(&diagnosis.sentence),
         "tally": tally,
         "count": format!("{} {}", problem.count(), if has_failed { "failed" } else { "waiting" }),

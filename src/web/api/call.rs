@@ -58,7 +58,7 @@ impl Call {
 
     /// The author that acts are recorded with.
     pub(super) fn by(&self) -> Operator {
-        Operator::new(format!("token {}", self.token.name)).unwrap_or_else(|| Operator::named("token"))
+        Operator::new(format!("token {}", self.token.name)).unwrap_or_else(|| Operator::from_static("token"))
     }
 
     /// The customer that the token is limited to.

@@ -37,7 +37,7 @@ pub(super) struct Borrowed<C> {
 impl Connections {
     pub(super) fn new(primary: &Primary) -> Self {
         Self {
-            pool: queue::locking_pool(primary, STATEMENT_TIMEOUT, CONNECTIONS),
+            pool: queue::pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, CONNECTIONS),
             of_customer: OneAtATime::default(),
             of_all_customers: Arc::new(Semaphore::new(CONNECTIONS as usize - 1)),
         }

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::problem::Refusal;
 use crate::channels::webhook::has_former_customer;
 use crate::model::names;
-use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, Term};
+use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, SearchTerm};
 use crate::receivers::Receiver;
 use crate::status::search::Criteria;
 
@@ -39,7 +39,7 @@ pub(super) async fn search(
 ) -> Result<DeliverySearch, sqlx::Error> {
     let Some(customer) = call.customer() else { return criteria.search(connection).await };
     let search = criteria.search_with(connection, Vec::new()).await?;
-    Ok(search.and(Term::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()])))
+    Ok(search.with_term(SearchTerm::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()])))
 }
 
 /// Refuses a redirect that would send the token's customer the deliveries of a former one.

@@ -25,7 +25,7 @@ use super::receivers::about_state;
 use crate::channels;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
-use crate::queue::inspect::trouble::single::diagnose;
+use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{self, DeliveryRow, Filter};
 use crate::status::search::{Criteria, Criterion};
 

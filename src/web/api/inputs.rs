@@ -92,7 +92,7 @@ pub(super) async fn period(
     if since.is_none() && until.is_none() {
         return Ok(Period::default());
     }
-    let period = Period::between(since, until, queue::now(connection).await?);
+    let period = Period::between(since, until, queue::database_now(connection).await?);
     period.map_err(|empty| Refusal::new(StatusCode::BAD_REQUEST, empty))
 }
 
@@ -101,7 +101,7 @@ pub(super) async fn why_empty(connection: &mut PgConnection, period: Period) -> 
     if period.since.is_none() {
         return Ok(None);
     }
-    Ok(period.why_empty(None, queue::now(connection).await?).map(|empty| empty.to_string()))
+    Ok(period.why_empty(None, queue::database_now(connection).await?).map(|empty| empty.to_string()))
 }
 
 /// Also reads `300.0`, which is an integer in JSON Schema. Python's `total_seconds()` gives such numbers.

@@ -224,7 +224,7 @@ async fn run(call: Call, Path(id): Path<String>) -> Result<Json<PlanResult>, Ref
     StoredPlan::confirm(&mut *call.connect().await?, id, &by).await?;
     loop {
         let mut transaction = call.begin().await?;
-        let plan = StoredPlan::advance(&mut transaction, id, &by).await?.ok_or_else(missing)?;
+        let plan = StoredPlan::run_next_batch(&mut transaction, id, &by).await?.ok_or_else(missing)?;
         transaction.commit().await?;
         if plan.state != PlanState::Running || began.elapsed() >= WORKING {
             return Ok(Json(plan.into()));

@@ -25,7 +25,7 @@ use super::openapi::Route;
 use super::paging::{Page, Paging};
 use super::problem::Refusal;
 use crate::queue::messages::error_in_words;
-use crate::queue::{self, AttemptOutcome, note_event};
+use crate::queue::{self, AttemptOutcome, log_action};
 use crate::receivers::{self, Change, Listed, Receiver, ReceiverError, Tested};
 
 /// Longer than an attempt takes by default.
@@ -268,7 +268,7 @@ async fn hold<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<K:
     let mut transaction = call.begin().await?;
     let receiver = known::<K>(&call, &mut transaction, &id).await?;
     let kind = if call.customer().is_some() { queue::HoldKind::Customer } else { queue::HoldKind::Operator };
-    queue::hold_as(&mut transaction, &receiver.channel, &receiver.id, kind, &call.by()).await?;
+    queue::hold_with_kind(&mut transaction, &receiver.channel, &receiver.id, kind, &call.by()).await?;
     let held = shown::<K>(&call, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;
     Ok(held)
@@ -310,7 +310,7 @@ async fn test<K: Resource>(call: Call, Path(id): Path<String>) -> Result<Json<Te
     let delivery = receivers::test(&K::default(), &mut transaction, &receiver).await.map_err(about_state)?;
     call.count_message()?;
     let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "by": call.by().name() });
-    note_event(&mut transaction, "receiver_tested", &act).await?;
+    log_action(&mut transaction, "receiver_tested", &act).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(receiver.channel.as_str()).is_none();
     transaction.commit().await?;
     // The message is committed, so no error may make the guard repeat the request.

@@ -12,7 +12,7 @@ use super::holds::{HeldChannel, held_channels};
 use super::openapi::Route;
 use super::problem::Refusal;
 use crate::channels::name_receivers;
-use crate::queue::{self, ChannelOverview, Look, Problem, ReplicaReport};
+use crate::queue::{self, ChannelOverview, Problem, QueueSnapshot, ReplicaReport};
 use crate::status::Headline;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
@@ -68,9 +68,9 @@ async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
     let mut connection = call.connect().await?;
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
-    let look = Look::take(&mut connection, None, None).await?;
+    let look = QueueSnapshot::take(&mut connection, None, None).await?;
     let (headline, mut problems) = (Headline::of(&look), look.problems());
     name_receivers(&mut connection, &mut problems).await?;
     let held_channels = held_channels(&call, &mut connection).await?;
-    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: look.scene.reports }))
+    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: look.context.reports }))
 }

@@ -13,7 +13,7 @@ use crate::channels::webhook::POSTRIDER;
 use crate::identity::directory::TokenDigest;
 use crate::keys::hex;
 use crate::model::delivery::MAX_KEY_BYTES;
-use crate::queue::{Operator, interval, note_event};
+use crate::queue::{Operator, interval, log_action};
 
 /// Lets scanners for leaked secrets recognize a token.
 const PREFIX: &str = "postrider_";
@@ -220,7 +220,7 @@ pub(super) async fn issue(
         "name": name, "customer": customer, "is_read_only": is_read_only, "expires_at": expires_at,
         "permissions": permissions, "is_send_only": is_send_only, "by": by.name(),
     });
-    note_event(&mut transaction, "token_added", &what).await?;
+    log_action(&mut transaction, "token_added", &what).await?;
     transaction.commit().await?;
     Ok((token, text))
 }
@@ -306,7 +306,7 @@ pub async fn revoke(connection: &mut PgConnection, name: &str, by: &Operator) ->
     if delete.execute(&mut *transaction).await?.rows_affected() == 0 {
         return Ok(false);
     }
-    note_event(&mut transaction, "token_revoked", &json!({ "name": name, "by": by.name() })).await?;
+    log_action(&mut transaction, "token_revoked", &json!({ "name": name, "by": by.name() })).await?;
     transaction.commit().await?;
     Ok(true)
 }

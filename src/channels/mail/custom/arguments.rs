@@ -52,7 +52,7 @@ impl Arguments {
         let Self { sender, dedup_key, account, reference, .. } = &self;
         let Parts { subject, text, html, reply_to, template, language, .. } = &self.parts;
         let texts = [subject, text, html, reply_to, template, language, sender, dedup_key, account, reference];
-        Refusal::check_texts(texts.into_iter().flatten().chain(&self.recipients).map(String::as_str))?;
+        Refusal::check_no_nul(texts.into_iter().flatten().chain(&self.recipients).map(String::as_str))?;
         Statement::new(SEND, &self)
     }
 

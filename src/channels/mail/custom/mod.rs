@@ -80,7 +80,7 @@ pub(super) async fn prepare(mailer: &Arc<Mailer>, reads: &Reads, lease: &Lease) 
     };
     let body = match stored.body {
         None => None,
-        Some(id) => match reads.body(id).await? {
+        Some(id) => match reads.read_body(id).await? {
             None => return Ok(Prepared::Message(Err((&ERASED).into()))),
             body => body,
         },

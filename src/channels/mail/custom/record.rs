@@ -199,8 +199,9 @@ impl<'a> Mail<'a> {
     }
 
     pub(crate) fn into_statement(self, default_key: Option<&SealKey>) -> Result<Statement, Refusal> {
-        let refusal =
-            |rule: &str| Refusal::new(if rule == TOO_LARGE { Refusal::TOO_LARGE } else { Refusal::INVALID }, rule);
+        let refusal = |rule: &str| {
+            Refusal::new(if rule == TOO_LARGE { Refusal::TOO_LARGE_SQLSTATE } else { Refusal::INVALID_SQLSTATE }, rule)
+        };
         self.into_arguments(default_key).map_err(refusal)?.into_statement()
     }
 

@@ -108,8 +108,9 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     };
     match (message, &transport.linking) {
         (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
-            let found =
-                transport.reads.run(async |connection| directory.verification(connection, account, address).await);
+            let found = transport
+                .reads
+                .with_connection(async |connection| directory.verification(connection, account, address).await);
             let Some(to) = found.await? else {
                 let prepared =
                     transport.without_recipient(lease, directory.tables(), &VERIFICATION_ENDED, move |connection| {
@@ -123,7 +124,9 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
             Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
         }
         (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
-            let found = transport.reads.run(async |connection| directory.recovery(connection, recovery, address).await);
+            let found = transport
+                .reads
+                .with_connection(async |connection| directory.recovery(connection, recovery, address).await);
             let Some(found) = found.await? else {
                 let prepared =
                     transport.without_recipient(lease, directory.tables(), &RECOVERY_ENDED, move |connection| {

@@ -18,7 +18,7 @@ use super::session::Session;
 use super::term::Term;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
-use crate::queue::UNTIL_READABLE;
+use crate::queue::READ_RETRY_DELAY;
 use crate::telemetry::metrics;
 
 /// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
@@ -99,7 +99,7 @@ impl Visit<'_> {
             match shared.count_bulk(reads, most).await {
                 Ok(Some(hour)) => counted = Some((reads, hour)),
                 Ok(None) => return Tried::Waits(Reason::declared(&BULK_LIMIT), None, WHILE_CAPPED),
-                Err(reason) => return Tried::Waits(reason, None, UNTIL_READABLE),
+                Err(reason) => return Tried::Waits(reason, None, READ_RETRY_DELAY),
             }
         }
         let tried = self.wait_and_offer().await;
@@ -122,7 +122,7 @@ impl Visit<'_> {
             Ok(false) => {
                 Err(Tried::Waits(Reason::declared(&RELAY_BUSY), Some(ErrorCause::ConfiguredRateLimit), WHILE_BUSY))
             }
-            Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, UNTIL_READABLE)),
+            Err(reason) if !self.mail.is_urgent() => Err(Tried::Waits(reason, None, READ_RETRY_DELAY)),
             Ok(true) | Err(_) => Ok(()),
         }
     }

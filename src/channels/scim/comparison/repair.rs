@@ -15,7 +15,7 @@ use crate::channels::scim::synchronise::synchronise_others;
 use crate::channels::scim::{Destinations, Scim, Synchronised};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::ids::DestinationId;
-use crate::queue::note_event;
+use crate::queue::log_action;
 use crate::receivers::ReceiverKind;
 
 /// The number of differences in one transaction.
@@ -89,7 +89,7 @@ async fn correct_links(
             "receiver": Destinations::NOUN, "owner": id, "name": name, "by": by.name(),
             "count": taken_over.len(), "subjects": taken_over,
         });
-        note_event(&mut transaction, "receiver_taken_over", &act).await?;
+        log_action(&mut transaction, "receiver_taken_over", &act).await?;
     }
     transaction.commit().await?;
     Ok(taken_over.len() as u64)

@@ -15,7 +15,7 @@ use crate::channels::ssf::stream_events::wake;
 use crate::channels::ssf::stream_key::SEALED_HEADER;
 use crate::channels::ssf::{StreamSettings, StreamStatus, Streams, SubjectFormat};
 use crate::identity::{request_stream_verification, write_stream_status};
-use crate::queue::note_event;
+use crate::queue::log_action;
 use crate::receivers::{self, Change, Receiver, ReceiverKind};
 
 /// A request that changes something.
@@ -163,7 +163,7 @@ impl Act<'_> {
                 wake(self.connection, &stream.id.to_string(), &[Reason::ReceiverPaused]).await?;
             }
             let act = json!({ "receiver": Streams::NOUN, "owner": stream.id, "status": wanted, "by": self.client.author.name() });
-            note_event(self.connection, "receiver_changed", &act).await?;
+            log_action(self.connection, "receiver_changed", &act).await?;
         }
         Ok(status(&self.own(&id).await?))
     }
@@ -186,7 +186,7 @@ impl Act<'_> {
             let _ = request_stream_verification(self.connection, &recorder, stream.id, state.as_deref()).await?;
         }
         let act = json!({ "receiver": Streams::NOUN, "owner": stream.id, "by": self.client.author.name() });
-        Ok(note_event(self.connection, "receiver_tested", &act).await?)
+        Ok(log_action(self.connection, "receiver_tested", &act).await?)
     }
 
     async fn own(&mut self, id: &str) -> Result<OwnStream, Refusal> {

@@ -5,16 +5,16 @@ use uuid::Uuid;
 
 /// The bits behind the time.
 const RANDOM_BITS: u32 = 80;
-const LAST_MILLISECOND: u64 = (1 << 48) - 1;
+const MAX_TIMESTAMP_MILLIS: u64 = (1 << 48) - 1;
 
 /// The ids from `lowest` to `highest`, including both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Ids {
+pub(super) struct IdRange {
     pub(super) lowest: Uuid,
     pub(super) highest: Uuid,
 }
 
-impl Ids {
+impl IdRange {
     pub(super) const ALL: Self = Self { lowest: Uuid::nil(), highest: Uuid::max() };
 
     /// The part below a cursor, if there is any.
@@ -36,12 +36,12 @@ impl Ids {
     }
 }
 
-pub(super) fn time_of(id: Uuid) -> DateTime<Utc> {
+pub(super) fn timestamp_of(id: Uuid) -> DateTime<Utc> {
     let millis = i64::try_from(id.as_u128() >> RANDOM_BITS).ok();
     millis.and_then(DateTime::from_timestamp_millis).unwrap_or_default()
 }
 
 pub(in crate::queue) fn first_id_at(time: DateTime<Utc>) -> Uuid {
-    let millis = u64::try_from(time.timestamp_millis()).unwrap_or(0).min(LAST_MILLISECOND);
+    let millis = u64::try_from(time.timestamp_millis()).unwrap_or(0).min(MAX_TIMESTAMP_MILLIS);
     Uuid::from_u128(u128::from(millis) << RANDOM_BITS)
 }

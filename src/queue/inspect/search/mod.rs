@@ -1,13 +1,13 @@
 //! The search for deliveries. Lists, counts and operations on many deliveries all use it.
 //!
 //! Lists are sorted by id, the newest first. An id never changes, so a cursor neither skips nor repeats a delivery whose status
-//! changes. A page is read in a few steps, each over a lower range of ids. A step asks one [`Way`] of walking the ids for the
+//! changes. A page is read in a few steps, each over a lower range of ids. A step asks one [`ScanStrategy`] for the
 //! lowest id that a bounded number of reads can reach. One statement then finds all matches down to that id.
 
 mod ids;
 mod statement;
+mod strategy;
 mod term;
-mod ways;
 
 use std::time::{Duration, Instant};
 
@@ -17,26 +17,25 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 pub(in crate::queue) use self::ids::first_id_at;
-use self::ids::{Ids, time_of};
-pub(in crate::queue) use self::statement::Statements;
-pub(crate) use self::term::{Index, Term};
-use self::ways::Way;
+use self::ids::{IdRange, timestamp_of};
+pub(in crate::queue) use self::statement::SearchQuery;
+use self::strategy::ScanStrategy;
+pub(crate) use self::term::{SearchIndex, SearchTerm};
 use crate::queue::inspect::filter::{Filter, Period};
-use crate::queue::inspect::list::{DeliveryRow, get_all};
+use crate::queue::inspect::list::{DeliveryRow, get_by_ids};
 
-/// The deliveries that a short step looks at. It fills the page if matches are frequent.
-const SHORT_STEP: u32 = 1_000;
-/// The deliveries that a long step looks at.
-const LONG_STEP: u32 = 10_000;
+/// The deliveries that a short step scans. It fills the page if matches are frequent.
+const SHORT_STEP_ROWS: u32 = 1_000;
+const LONG_STEP_ROWS: u32 = 10_000;
 
 /// Describes deliveries. They must match the filter, the period and every term.
 #[derive(Debug, Clone, Default)]
 pub struct DeliverySearch {
     filter: Filter,
     period: Period,
-    terms: Vec<Term>,
-    only: Option<Uuid>,
-    patience: Duration,
+    terms: Vec<SearchTerm>,
+    only_id: Option<Uuid>,
+    time_budget: Duration,
 }
 
 /// One page of a search.
@@ -53,7 +52,7 @@ pub struct SearchPage {
 }
 
 /// The ids that some steps found, and the lowest id that they covered if any are left below it.
-struct Walked {
+struct ScanResult {
     found: Vec<Uuid>,
     stopped_at: Option<Uuid>,
 }
@@ -61,30 +60,30 @@ struct Walked {
 impl DeliverySearch {
     /// Deliveries that match `filter` and entered their status in `period`.
     pub fn new(filter: Filter, period: Period) -> Self {
-        let terms = filter.owner.iter().map(|owner| Term::owners(vec![owner.clone()])).collect();
+        let terms = filter.owner.iter().map(|owner| SearchTerm::from_owners(vec![owner.clone()])).collect();
         Self { filter, period, terms, ..Self::default() }
     }
 
     /// Lets a page that is not full go on searching for this long.
     #[must_use]
-    pub fn for_up_to(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn for_up_to(self, time_budget: Duration) -> Self {
+        Self { time_budget, ..self }
     }
 
     /// Adds a condition. The search reads the index of the latest term first, so add the most selective one last.
-    pub(crate) fn and(mut self, term: Term) -> Self {
+    pub(crate) fn with_term(mut self, term: SearchTerm) -> Self {
         self.terms.insert(0, term);
         self
     }
 
     /// Returns this search with another status.
-    pub(crate) fn in_status(&self, status: Status) -> Self {
+    pub(crate) fn with_status(&self, status: Status) -> Self {
         let filter = Filter { status: Some(status), ..self.filter.clone() };
-        Self { filter, patience: Duration::ZERO, ..self.clone() }
+        Self { filter, time_budget: Duration::ZERO, ..self.clone() }
     }
 
-    pub(crate) fn only(self, id: Uuid) -> Self {
-        Self { only: Some(id), ..self }
+    pub(crate) fn with_id(self, id: Uuid) -> Self {
+        Self { only_id: Some(id), ..self }
     }
 
     /// Lists up to `limit` deliveries behind the cursor `after`, which is the [`SearchPage::next`] of the previous page.
@@ -98,14 +97,14 @@ impl DeliverySearch {
         limit: u32,
     ) -> Result<SearchPage, sqlx::Error> {
         // One more shows whether the list goes on.
-        let Walked { mut found, stopped_at } = self.walk(connection, after, limit.saturating_add(1)).await?;
+        let ScanResult { mut found, stopped_at } = self.scan(connection, after, limit.saturating_add(1)).await?;
         let (has_more, is_short) = (found.len() > limit as usize, found.len() < limit as usize);
         found.truncate(limit as usize);
         let next = if has_more { found.last().copied() } else { stopped_at };
-        let mut rows = get_all(connection, &found).await?;
+        let mut rows = get_by_ids(connection, &found).await?;
         rows.retain(|row| self.filter.status.is_none_or(|status| row.status == status.as_str()));
         rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
-        Ok(SearchPage { rows, next, back_to: stopped_at.filter(|_| is_short).map(time_of) })
+        Ok(SearchPage { rows, next, back_to: stopped_at.filter(|_| is_short).map(timestamp_of) })
     }
 
     /// The first page, for callers that ask for no other. If the search stops early, this adds older deliveries that have
@@ -117,7 +116,7 @@ impl DeliverySearch {
         let mut page = self.page(connection, None, limit).await?;
         if page.back_to.is_some() && self.filter.status.is_none() {
             for status in [Status::Pending, Status::Failed, Status::Cancelled] {
-                page.rows.extend(self.in_status(status).page(connection, page.next, limit).await?.rows);
+                page.rows.extend(self.with_status(status).page(connection, page.next, limit).await?.rows);
             }
             page.rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
             page.rows.dedup_by_key(|row| row.id);
@@ -127,19 +126,22 @@ impl DeliverySearch {
     }
 
     /// Whether the first step finds a match. That is exact for a single term with an index.
-    pub(crate) async fn finds_at_once(&self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-        let (statements, (way, budget)) = (self.statements(connection).await?, self.steps()[0]);
-        Ok(way.step(connection, &statements, self.ids(), budget, 1).await?.is_some_and(|step| !step.found.is_empty()))
+    pub(crate) async fn has_match_in_first_step(&self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+        let (query, (strategy, budget)) = (self.build_query(connection).await?, self.plan_steps()[0]);
+        Ok(strategy
+            .run_step(connection, &query, self.id_range(), budget, 1)
+            .await?
+            .is_some_and(|step| !step.found.is_empty()))
     }
 
-    /// Counts up to `most` matches, and returns whether there may be more.
-    pub(super) async fn count_to(
+    /// Counts up to `limit` matches, and returns whether there may be more.
+    pub(super) async fn count_up_to(
         &self,
         connection: &mut PgConnection,
-        most: u32,
+        limit: u32,
     ) -> Result<(usize, bool), sqlx::Error> {
-        let Walked { found, stopped_at } = self.walk(connection, None, most.saturating_add(1)).await?;
-        Ok((found.len().min(most as usize), found.len() > most as usize || stopped_at.is_some()))
+        let ScanResult { found, stopped_at } = self.scan(connection, None, limit.saturating_add(1)).await?;
+        Ok((found.len().min(limit as usize), found.len() > limit as usize || stopped_at.is_some()))
     }
 
     pub(in crate::queue) const fn filter(&self) -> &Filter {
@@ -147,56 +149,65 @@ impl DeliverySearch {
     }
 
     /// Whether it has conditions besides channel and status.
-    pub(super) fn is_narrow(&self) -> bool {
-        self.filter.is_narrow() || self.period != Period::default() || !self.terms.is_empty() || self.only.is_some()
+    pub(super) fn has_extra_conditions(&self) -> bool {
+        self.filter.has_extra_conditions()
+            || self.period != Period::default()
+            || !self.terms.is_empty()
+            || self.only_id.is_some()
     }
 
-    pub(in crate::queue) async fn statements(
+    pub(in crate::queue) async fn build_query(
         &self,
         connection: &mut PgConnection,
-    ) -> Result<Statements<'_>, sqlx::Error> {
-        Ok(Statements::new(self, self.filter.channels(connection).await?))
+    ) -> Result<SearchQuery<'_>, sqlx::Error> {
+        Ok(SearchQuery::new(self, self.filter.matching_channels(connection).await?))
     }
 
-    fn ids(&self) -> Ids {
-        self.only.map_or(Ids::ALL, |id| Ids { lowest: id, highest: id })
+    fn id_range(&self) -> IdRange {
+        self.only_id.map_or(IdRange::ALL, |id| IdRange { lowest: id, highest: id })
     }
 
     /// The steps of one page. Only the data can tell which index is best, so each gets a short step.
-    fn steps(&self) -> Vec<(Way<'_>, u32)> {
-        let indexed = self.terms.iter().filter(|term| term.has_index() && self.only.is_none());
-        let mut steps: Vec<_> = indexed.map(|term| (Way::Term(term), SHORT_STEP)).collect();
+    fn plan_steps(&self) -> Vec<(ScanStrategy<'_>, u32)> {
+        let indexed = self.terms.iter().filter(|term| term.has_index() && self.only_id.is_none());
+        let mut steps: Vec<_> = indexed.map(|term| (ScanStrategy::Term(term), SHORT_STEP_ROWS)).collect();
         if steps.is_empty() {
-            steps.push((Way::Newest, SHORT_STEP));
+            steps.push((ScanStrategy::Newest, SHORT_STEP_ROWS));
         }
         let Filter { channel, status, error, older_than, .. } = &self.filter;
         let has_time = older_than.is_some() || self.period != Period::default();
         if channel.is_some() || status.is_some() || error.is_some() || has_time {
-            steps.extend([(Way::Status, SHORT_STEP), (Way::Status, LONG_STEP)]);
+            steps.extend([(ScanStrategy::Status, SHORT_STEP_ROWS), (ScanStrategy::Status, LONG_STEP_ROWS)]);
         }
-        steps.push((steps[0].0, LONG_STEP));
+        steps.push((steps[0].0, LONG_STEP_ROWS));
         steps
     }
 
-    async fn walk(&self, connection: &mut PgConnection, after: Option<Uuid>, most: u32) -> Result<Walked, sqlx::Error> {
-        let (began, steps) = (Instant::now(), self.steps());
-        let statements = self.statements(connection).await?;
-        let mut walked = Walked { found: Vec::new(), stopped_at: after };
-        let further = std::iter::repeat((steps[0].0, LONG_STEP)).take_while(|_| began.elapsed() < self.patience);
-        for (way, budget) in steps.iter().copied().chain(further) {
-            let Some(ids) = self.ids().below(walked.stopped_at) else {
-                return Ok(Walked { stopped_at: None, ..walked });
+    async fn scan(
+        &self,
+        connection: &mut PgConnection,
+        after: Option<Uuid>,
+        limit: u32,
+    ) -> Result<ScanResult, sqlx::Error> {
+        let (began, steps) = (Instant::now(), self.plan_steps());
+        let query = self.build_query(connection).await?;
+        let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
+        let further =
+            std::iter::repeat((steps[0].0, LONG_STEP_ROWS)).take_while(|_| began.elapsed() < self.time_budget);
+        for (strategy, budget) in steps.iter().copied().chain(further) {
+            let Some(ids) = self.id_range().below(scanned.stopped_at) else {
+                return Ok(ScanResult { stopped_at: None, ..scanned });
             };
-            let wanted = most - u32::try_from(walked.found.len()).unwrap_or(most);
-            let Some(step) = way.step(connection, &statements, ids, budget.max(wanted), wanted).await? else {
+            let wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
+            let Some(step) = strategy.run_step(connection, &query, ids, budget.max(wanted), wanted).await? else {
                 continue;
             };
-            walked.found.extend(step.found);
-            walked.stopped_at = step.stopped_at;
-            if walked.stopped_at.is_none() || walked.found.len() >= most as usize {
+            scanned.found.extend(step.found);
+            scanned.stopped_at = step.stopped_at;
+            if scanned.stopped_at.is_none() || scanned.found.len() >= limit as usize {
                 break;
             }
         }
-        Ok(walked)
+        Ok(scanned)
     }
 }

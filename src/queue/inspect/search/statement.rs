@@ -7,7 +7,7 @@
 //! | `$6` to `$8` | the beginning and the end of the period, and the least time in the status, or null |
 //! | `$9`, `$10` | the lowest and the highest id |
 //! | `$11` | a number of rows |
-//! | `$12` to `$14` | the statement's own [`Lists`] |
+//! | `$12` to `$14` | the statement's own [`ArrayParameters`] |
 //! | from `$15` | the values of each term |
 //!
 //! In these statements, `<> 'succeeded'`, `is true` and `offset 0` are [planner hints](crate::queue::connection::plans).
@@ -19,24 +19,24 @@ use sqlx::{Arguments, AssertSqlSafe, FromRow, PgConnection};
 use uuid::Uuid;
 
 use super::DeliverySearch;
-use super::ids::Ids;
+use super::ids::IdRange;
 use crate::model::not_sent;
 use crate::queue::rows::interval;
 
-const FIRST_OF_TERMS: usize = 15;
+const FIRST_TERM_PARAMETER: usize = 15;
 
 /// The part of the condition that every search has. Each term adds a condition of its own.
-const IN_FILTER: &str = "d.channel = any ($1) and d.status = any ($2) and ($3 is null or d.subject = $3)
+const FILTER_CONDITION_SQL: &str = "d.channel = any ($1) and d.status = any ($2) and ($3 is null or d.subject = $3)
     and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)
     and d.status_since >= coalesce($6, '-infinity')
     and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')";
 
 /// The parameters `$12` to `$14`.
-pub(super) type Lists<'a> = (&'a [String], &'a [String], &'a [Option<DateTime<Utc>>]);
-pub(super) const NO_LISTS: Lists<'static> = (&[], &[], &[]);
+pub(super) type ArrayParameters<'a> = (&'a [String], &'a [String], &'a [Option<DateTime<Utc>>]);
+pub(super) const NO_ARRAYS: ArrayParameters<'static> = (&[], &[], &[]);
 
 /// Runs the statements of one search.
-pub(in crate::queue) struct Statements<'a> {
+pub(in crate::queue) struct SearchQuery<'a> {
     pub(super) search: &'a DeliverySearch,
     pub(super) channels: Vec<String>,
     pub(super) statuses: Vec<Status>,
@@ -44,32 +44,32 @@ pub(in crate::queue) struct Statements<'a> {
     condition: String,
 }
 
-impl<'a> Statements<'a> {
+impl<'a> SearchQuery<'a> {
     pub(super) fn new(search: &'a DeliverySearch, channels: Vec<String>) -> Self {
-        let mut statuses = search.filter.statuses(&Status::ALL);
+        let mut statuses = search.filter.matching_statuses(&Status::ALL);
         // A success has an error only if it was not sent.
         let may_succeed =
             search.filter.error.is_none_or(|error| not_sent::reason_meaning(&error.to_string()).is_some());
         statuses.retain(|status| may_succeed || *status != Status::Succeeded);
-        let terms = search.terms.iter().zip(FIRST_OF_TERMS..);
+        let terms = search.terms.iter().zip(FIRST_TERM_PARAMETER..);
         let terms =
             terms.map(|(term, number)| format!(" and ({})", term.condition.replace("$0", &format!("${number}"))));
-        let condition = format!("{IN_FILTER}{}", terms.collect::<String>());
+        let condition = format!("{FILTER_CONDITION_SQL}{}", terms.collect::<String>());
         Self { search, channels, statuses, condition }
     }
 
     /// The condition in a form that no index can serve, so that the planner keeps to the index that a step has chosen.
-    pub(super) fn fits(&self) -> String {
+    pub(super) fn unindexed_condition(&self) -> String {
         format!("({}) is true", self.condition)
     }
 
-    /// Finds up to `most` matches with one of `statuses` that can still change, the longest in their status first. It reads
+    /// Finds up to `limit` matches with one of `statuses` that can still change, the longest in their status first. It reads
     /// as many deliveries as that takes.
-    pub(in crate::queue) async fn changeable(
+    pub(in crate::queue) async fn find_changeable(
         mut self,
         connection: &mut PgConnection,
         statuses: &[Status],
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<Uuid>, sqlx::Error> {
         self.statuses.retain(|status| statuses.contains(status));
         let condition = &self.condition;
@@ -79,11 +79,11 @@ impl<'a> Statements<'a> {
                 and d.id between $9 and $10 and {condition}
               order by d.status_since, d.id limit $11"
         );
-        self.ids(connection, &statement, self.search.ids(), most, NO_LISTS).await
+        self.fetch_ids(connection, &statement, self.search.id_range(), limit, NO_ARRAYS).await
     }
 
     /// The channels of the search, each with those of `statuses` that can match.
-    pub(in crate::queue) fn pairs(&self, statuses: &[Status]) -> Vec<(&str, Status)> {
+    pub(in crate::queue) fn channel_status_pairs(&self, statuses: &[Status]) -> Vec<(&str, Status)> {
         let statuses = statuses.iter().copied().filter(|status| self.statuses.contains(status));
         self.channels
             .iter()
@@ -91,15 +91,15 @@ impl<'a> Statements<'a> {
             .collect()
     }
 
-    /// Finds the next `most` matches that have had this status since `until` or longer, the longest first. Returns their ids,
+    /// Finds the next `limit` matches that have had this status since `until` or longer, the longest first. Returns their ids,
     /// the value of the expression `marks` for each, and the last one's time. That time and id are the next `after`.
-    pub(in crate::queue) async fn marked(
+    pub(in crate::queue) async fn find_with_rule_bits(
         &self,
         connection: &mut PgConnection,
         (channel, status): (&str, Status),
         (after, until): (Option<(DateTime<Utc>, Uuid)>, DateTime<Utc>),
         marks: &str,
-        most: u32,
+        limit: u32,
     ) -> Result<(Vec<Uuid>, Vec<i32>, Option<DateTime<Utc>>), sqlx::Error> {
         let condition = &self.condition;
         // Arrays are read much faster than as many rows.
@@ -115,36 +115,42 @@ impl<'a> Statements<'a> {
         );
         let (since, id) = after.unzip();
         let (id, pair) = ([id.unwrap_or_default().to_string()], [channel.to_owned(), status.to_string()]);
-        let mut rows =
-            self.rows(connection, &statement, self.search.ids(), most, (&id, &pair, &[since, Some(until)])).await?;
+        let mut rows = self
+            .fetch_rows(connection, &statement, self.search.id_range(), limit, (&id, &pair, &[since, Some(until)]))
+            .await?;
         rows.pop().ok_or(sqlx::Error::RowNotFound)
     }
 
-    pub(super) async fn ids(
+    pub(super) async fn fetch_ids(
         &self,
         connection: &mut PgConnection,
         statement: &str,
-        ids: Ids,
+        ids: IdRange,
         number: u32,
-        lists: Lists<'_>,
+        arrays: ArrayParameters<'_>,
     ) -> Result<Vec<Uuid>, sqlx::Error> {
-        Ok(self.rows(connection, statement, ids, number, lists).await?.into_iter().map(|(id,)| id).collect())
+        Ok(self.fetch_rows(connection, statement, ids, number, arrays).await?.into_iter().map(|(id,)| id).collect())
     }
 
     /// Runs a statement. It is not kept, so that each run is planned for its own values.
-    pub(super) async fn rows<T: for<'r> FromRow<'r, PgRow> + Send + Unpin>(
+    pub(super) async fn fetch_rows<T: for<'r> FromRow<'r, PgRow> + Send + Unpin>(
         &self,
         connection: &mut PgConnection,
         statement: &str,
-        ids: Ids,
+        ids: IdRange,
         number: u32,
-        lists: Lists<'_>,
+        arrays: ArrayParameters<'_>,
     ) -> Result<Vec<T>, sqlx::Error> {
-        let arguments = self.arguments(ids, number, lists).map_err(sqlx::Error::Encode)?;
+        let arguments = self.build_arguments(ids, number, arrays).map_err(sqlx::Error::Encode)?;
         sqlx::query_as_with(AssertSqlSafe(statement), arguments).persistent(false).fetch_all(connection).await
     }
 
-    fn arguments(&self, ids: Ids, number: u32, lists: Lists<'_>) -> Result<PgArguments, sqlx::error::BoxDynError> {
+    fn build_arguments(
+        &self,
+        ids: IdRange,
+        number: u32,
+        arrays: ArrayParameters<'_>,
+    ) -> Result<PgArguments, sqlx::error::BoxDynError> {
         let DeliverySearch { filter, period, terms, .. } = self.search;
         let mut arguments = PgArguments::default();
         arguments.add(&self.channels)?;
@@ -158,9 +164,9 @@ impl<'a> Statements<'a> {
         arguments.add(ids.lowest)?;
         arguments.add(ids.highest)?;
         arguments.add(i64::from(number))?;
-        arguments.add(lists.0)?;
-        arguments.add(lists.1)?;
-        arguments.add(lists.2)?;
+        arguments.add(arrays.0)?;
+        arguments.add(arrays.1)?;
+        arguments.add(arrays.2)?;
         for term in terms {
             arguments.add(&term.values)?;
         }

@@ -2,38 +2,38 @@
 
 /// An index of deliveries `d` over `postrider.index_key` and the id.
 #[derive(Debug)]
-pub(crate) struct Index {
+pub(crate) struct SearchIndex {
     /// The text that `index_key` hashes.
     pub(crate) key: &'static str,
     /// The condition of the index.
-    pub(crate) scope: &'static str,
+    pub(crate) predicate: &'static str,
 }
 
 /// A condition, and the indexes that hold all its matches.
 #[derive(Debug, Clone)]
-pub(crate) struct Term {
+pub(crate) struct SearchTerm {
     /// SQL about a delivery `d`. `$0` stands for `values`.
     pub(super) condition: String,
     pub(super) values: Vec<String>,
     /// Matches are in this index, under one of `values`.
-    pub(super) index: Option<&'static Index>,
+    pub(super) index: Option<&'static SearchIndex>,
     /// Matches that are not in `index` belong to these owners. Without either, no index helps.
     pub(super) owners: Option<Vec<String>>,
 }
 
-impl Term {
+impl SearchTerm {
     /// The deliveries of these owners.
-    pub(crate) fn owners(mut owners: Vec<String>) -> Self {
+    pub(crate) fn from_owners(mut owners: Vec<String>) -> Self {
         owners.sort_unstable();
         owners.dedup();
         Self { owners: Some(owners.clone()), ..Self::without_index("d.owner = any ($0)", owners) }
     }
 
     /// The deliveries that have one of `keys` in this index, in any letter case. The index's key must be in lower case.
-    pub(crate) fn keys(index: &'static Index, keys: Vec<String>) -> Self {
-        let Index { key, scope } = index;
+    pub(crate) fn from_index_keys(index: &'static SearchIndex, keys: Vec<String>) -> Self {
+        let SearchIndex { key, predicate } = index;
         let condition = format!(
-            "{scope} and {key} = any (array(select pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($0) as k (key)))"
+            "{predicate} and {key} = any (array(select pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($0) as k (key)))"
         );
         Self { index: Some(index), ..Self::without_index(&condition, keys) }
     }
@@ -44,12 +44,12 @@ impl Term {
     }
 
     /// Narrows a term by a condition in SQL.
-    pub(crate) fn if_also(self, condition: &str) -> Self {
+    pub(crate) fn and_where(self, condition: &str) -> Self {
         Self { condition: format!("({}) and {condition}", self.condition), ..self }
     }
 
-    /// Adds to a term of [`Term::keys`] the deliveries of these owners that meet `condition`.
-    pub(crate) fn or_of_owners(mut self, owners: Vec<String>, condition: &str) -> Self {
+    /// Adds to a term of [`SearchTerm::from_index_keys`] the deliveries of these owners that meet `condition`.
+    pub(crate) fn or_owners_where(mut self, owners: Vec<String>, condition: &str) -> Self {
         let first = self.values.len() + 1;
         self.condition = format!("({}) or (d.owner = any ($0[{first}:]) and {condition})", self.condition);
         self.values.extend(owners.iter().cloned());

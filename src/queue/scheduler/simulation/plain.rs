@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, Outcome};
 
-use super::world::{Workload, World};
+use super::world::{BusyUntilByReceiver, World};
 
-pub(super) struct Plain {
+pub(super) struct BaselineResult {
     /// For each message.
     pub(super) arrivals: Vec<Option<Duration>>,
     /// For each receiver.
@@ -16,7 +16,7 @@ pub(super) struct Plain {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Planned {
+struct PlannedAttempt {
     at: Duration,
     id: usize,
     number: u32,
@@ -24,29 +24,30 @@ struct Planned {
 }
 
 /// No message goes before it `begins`.
-pub(super) fn run(world: &World, begins: impl Fn(usize) -> Duration) -> Plain {
+pub(super) fn simulate_baseline(world: &World, begins: impl Fn(usize) -> Duration) -> BaselineResult {
     let plan = |id: usize, number, due: Duration, expires| {
         let message = &world.messages[id];
         let held = world.receivers[message.owner].held.clone().unwrap_or_default();
         let ready = due.max(message.committed);
         let at = ready.max(begins(id));
         if ready < held.end && held.start <= at {
-            Planned { at: at.max(held.end), id, number, expires: held.end + world.max_age }
+            PlannedAttempt { at: at.max(held.end), id, number, expires: held.end + world.max_age }
         } else {
-            Planned { at, id, number, expires }
+            PlannedAttempt { at, id, number, expires }
         }
     };
     let first = |id: usize, due| plan(id, 1, due, world.messages[id].recorded + world.max_age);
 
-    let mut plain = Plain { arrivals: vec![None; world.messages.len()], tries: vec![0; world.receivers.len()] };
-    let mut workload = Workload::default();
+    let mut plain =
+        BaselineResult { arrivals: vec![None; world.messages.len()], tries: vec![0; world.receivers.len()] };
+    let mut workload = BusyUntilByReceiver::default();
     let heads = (0..world.messages.len()).filter(|id| world.messages[*id].after.is_none());
     let mut planned: BTreeSet<_> = heads.map(|id| first(id, Duration::ZERO)).collect();
-    while let Some(Planned { at, id, number, expires }) = planned.pop_first() {
+    while let Some(PlannedAttempt { at, id, number, expires }) = planned.pop_first() {
         if at >= expires {
             continue;
         }
-        let (outcome, took) = world.attempt(&world.messages[id], number, at, &mut workload);
+        let (outcome, took) = world.simulate_attempt(&world.messages[id], number, at, &mut workload);
         plain.tries[world.messages[id].owner] += 1;
         if outcome != Outcome::Succeeded {
             let wait = Backoff::default().wait(number, world.jitter(id, number));

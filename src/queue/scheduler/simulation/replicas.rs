@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
-use super::table::{LEASE, Table};
-use super::world::{Fault, Workload, World};
+use super::table::{LEASE_DURATION, SimulatedTables};
+use super::world::{BusyUntilByReceiver, FailureMode, World};
 use crate::outbound::LastRequest;
 use crate::queue::scheduler::*;
 
-const STATEMENT: Duration = Duration::from_millis(1);
-const POLL: Duration = Duration::from_secs(1);
+const STATEMENT_LATENCY: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A mistake between the scheduler and the database, which the checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Defect {
+pub(super) enum InjectedDefect {
     EveryFailureIsTheReceivers,
     NoWaitIsCut,
     NoBackoff,
@@ -23,7 +23,7 @@ pub(super) enum Defect {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sent {
+pub(super) struct SentAttempt {
     pub(super) began: Duration,
     pub(super) ended: Duration,
     /// `None` if its sender died.
@@ -31,9 +31,9 @@ pub(super) struct Sent {
 }
 
 #[derive(Default)]
-pub(super) struct Run {
+pub(super) struct SimulationResult {
     /// The attempts of each message.
-    pub(super) sent: Vec<Vec<Sent>>,
+    pub(super) sent: Vec<Vec<SentAttempt>>,
     /// It was failed for its age, without an attempt.
     pub(super) expired: Vec<bool>,
     pub(super) statements: usize,
@@ -41,7 +41,7 @@ pub(super) struct Run {
     pub(super) has_ended: bool,
 }
 
-enum Event {
+enum SimulationEvent {
     Commit(usize),
     EndHold(usize),
     Death(usize, bool),
@@ -52,205 +52,224 @@ enum Event {
     End(usize, u128),
 }
 
-struct Replica {
+struct SimulatedReplica {
     scheduler: Scheduler,
-    look: Option<Search>,
-    claim: Option<(Claim, usize)>,
+    next_search: Option<Search>,
+    claim: Option<(ClaimProgress, usize)>,
     wakes_at: Duration,
     /// By claim token.
     attempts: BTreeMap<u128, (Lease, Outcome, Duration)>,
 }
 
-struct Running<'a> {
+struct Simulation<'a> {
     world: &'a World,
-    defect: Option<Defect>,
+    defect: Option<InjectedDefect>,
     start: Instant,
-    table: Table<'a>,
-    replicas: Vec<Replica>,
-    events: BTreeMap<(Duration, usize), Event>,
-    planned: usize,
-    workload: Workload,
-    run: Run,
+    table: SimulatedTables<'a>,
+    replicas: Vec<SimulatedReplica>,
+    events: BTreeMap<(Duration, usize), SimulationEvent>,
+    scheduled_events: usize,
+    workload: BusyUntilByReceiver,
+    run: SimulationResult,
 }
 
-fn scheduler(world: &World) -> Scheduler {
-    Scheduler::new(Policy { max_age: Some(world.max_age), slots: world.slots, adapts: true, ..Policy::default() })
+fn new_scheduler(world: &World) -> Scheduler {
+    Scheduler::new(SchedulerPolicy {
+        max_age: Some(world.max_age),
+        slots: world.slots,
+        is_adaptive: true,
+        ..SchedulerPolicy::default()
+    })
 }
 
-pub(super) fn run(world: &World, defect: Option<Defect>) -> Run {
-    let replica = |_| Replica {
-        scheduler: scheduler(world),
-        look: None,
+pub(super) fn simulate(world: &World, defect: Option<InjectedDefect>) -> SimulationResult {
+    let replica = |_| SimulatedReplica {
+        scheduler: new_scheduler(world),
+        next_search: None,
         claim: None,
         wakes_at: Duration::ZERO,
         attempts: BTreeMap::new(),
     };
-    let run = Run {
+    let run = SimulationResult {
         sent: vec![Vec::new(); world.messages.len()],
         expired: vec![false; world.messages.len()],
-        ..Run::default()
+        ..SimulationResult::default()
     };
-    let (table, replicas) = (Table::new(world), (0..world.replicas).map(replica).collect());
-    let mut running = Running {
+    let (table, replicas) = (SimulatedTables::new(world), (0..world.replicas).map(replica).collect());
+    let mut simulation = Simulation {
         world,
         defect,
         start: Instant::now(),
         table,
         replicas,
         events: BTreeMap::new(),
-        planned: 0,
-        workload: Workload::default(),
+        scheduled_events: 0,
+        workload: BusyUntilByReceiver::default(),
         run,
     };
-    world.messages.iter().enumerate().for_each(|(id, message)| running.at(message.committed, Event::Commit(id)));
-    world.deaths.iter().for_each(|death| running.at(death.at, Event::Death(death.replica, death.is_process)));
-    (0..world.replicas).for_each(|replica| running.at(POLL * replica as u32 / 3, Event::Poll(replica)));
+    world
+        .messages
+        .iter()
+        .enumerate()
+        .for_each(|(id, message)| simulation.schedule(message.committed, SimulationEvent::Commit(id)));
+    world
+        .deaths
+        .iter()
+        .for_each(|death| simulation.schedule(death.at, SimulationEvent::Death(death.replica, death.is_process)));
+    (0..world.replicas)
+        .for_each(|replica| simulation.schedule(POLL_INTERVAL * replica as u32 / 3, SimulationEvent::Poll(replica)));
     for (owner, receiver) in world.receivers.iter().enumerate() {
-        receiver.held.iter().for_each(|held| running.at(held.end, Event::EndHold(owner)));
+        receiver.held.iter().for_each(|held| simulation.schedule(held.end, SimulationEvent::EndHold(owner)));
     }
     let last = world.messages.iter().map(|message| message.committed).max().unwrap();
     // Every delivery must have ended by then.
     let end = world.max_age * 2;
-    while running.table.now < end && (running.table.now <= last || !running.table.is_empty()) {
-        let ((at, _), event) = running.events.pop_first().unwrap();
-        running.table.now = at;
-        running.handle(event);
-        (0..world.replicas).for_each(|replica| running.claim(replica));
+    while simulation.table.now < end && (simulation.table.now <= last || !simulation.table.is_empty()) {
+        let ((at, _), event) = simulation.events.pop_first().unwrap();
+        simulation.table.now = at;
+        simulation.handle(event);
+        (0..world.replicas).for_each(|replica| simulation.begin_claim_if_wanted(replica));
     }
-    Run { ended: running.table.now, has_ended: running.table.is_empty(), ..running.run }
+    SimulationResult { ended: simulation.table.now, has_ended: simulation.table.is_empty(), ..simulation.run }
 }
 
-impl Running<'_> {
-    fn at(&mut self, at: Duration, event: Event) {
-        self.planned += 1;
-        self.events.insert((at, self.planned), event);
+impl Simulation<'_> {
+    fn schedule(&mut self, at: Duration, event: SimulationEvent) {
+        self.scheduled_events += 1;
+        self.events.insert((at, self.scheduled_events), event);
     }
 
     fn now(&self) -> Instant {
         self.start + self.table.now
     }
 
-    fn look(&mut self, replica: usize, search: Search) {
-        self.replicas[replica].look = self.replicas[replica].look.max(Some(search));
+    fn request_poll(&mut self, replica: usize, search: Search) {
+        self.replicas[replica].next_search = self.replicas[replica].next_search.max(Some(search));
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: SimulationEvent) {
         match event {
-            Event::Commit(id) => {
+            SimulationEvent::Commit(id) => {
                 let has_arrived = |before: usize| {
                     self.run.sent[before].last().is_some_and(|sent| sent.outcome == Some(Outcome::Succeeded))
                 };
                 if self.world.messages[id].after.is_none_or(has_arrived) {
                     self.table.make_claimable(id, self.world.messages[id].recorded);
-                    (0..self.world.replicas).for_each(|replica| self.look(replica, Search::Ahead));
+                    (0..self.world.replicas).for_each(|replica| self.request_poll(replica, Search::Ahead));
                 }
             }
-            Event::EndHold(owner) => self.table.end_hold(owner),
-            Event::Death(replica, true) => {
-                self.table.asking.take_if(|(asking, _)| *asking == replica);
-                self.events.retain(|_, event| !matches!(event, Event::Step(of) if *of == replica));
+            SimulationEvent::EndHold(owner) => self.table.end_hold(owner),
+            SimulationEvent::Death(replica, true) => {
+                self.table.lane_lock.take_if(|(asking, _)| *asking == replica);
+                self.events.retain(|_, event| !matches!(event, SimulationEvent::Step(of) if *of == replica));
                 let dead = &mut self.replicas[replica];
-                (dead.scheduler, dead.claim) = (scheduler(self.world), None);
+                (dead.scheduler, dead.claim) = (new_scheduler(self.world), None);
                 dead.attempts.clear();
             }
-            Event::Death(replica, false) => {
+            SimulationEvent::Death(replica, false) => {
                 for (_, (lease, ..)) in std::mem::take(&mut self.replicas[replica].attempts) {
                     let verdict =
                         Verdict::Retry { reason: Reason::SENDER_DIED, wait: Duration::ZERO, owner_waits: None };
-                    self.record(replica, lease.ended(verdict));
+                    self.store_outcome(replica, lease.ended(verdict));
                 }
             }
-            Event::Poll(replica) => {
-                self.look(replica, Search::All);
-                self.at(self.table.now + POLL, Event::Poll(replica));
+            SimulationEvent::Poll(replica) => {
+                self.request_poll(replica, Search::All);
+                self.schedule(self.table.now + POLL_INTERVAL, SimulationEvent::Poll(replica));
             }
-            Event::Wake(replica) if self.replicas[replica].wakes_at == self.table.now => {
-                self.look(replica, Search::Ahead)
+            SimulationEvent::Wake(replica) if self.replicas[replica].wakes_at == self.table.now => {
+                self.request_poll(replica, Search::Ahead)
             }
-            Event::Wake(_) => {}
-            Event::Step(replica) => self.step(replica),
-            Event::End(replica, token) => {
+            SimulationEvent::Wake(_) => {}
+            SimulationEvent::Step(replica) => self.run_claim_step(replica),
+            SimulationEvent::End(replica, token) => {
                 let Some((lease, outcome, took)) = self.replicas[replica].attempts.remove(&token) else { return };
                 let id = lease.delivery.id.as_uuid().as_u128() as usize;
                 if let Some(sent) = self.run.sent[id].last_mut().filter(|_| !self.run.expired[id]) {
                     (sent.ended, sent.outcome) = (self.table.now, Some(outcome));
                 }
-                let mut ended = lease.ended(verdict(outcome, lease.attempt, self.world.jitter(id, lease.attempt)));
+                let mut ended =
+                    lease.ended(verdict_with_jitter(outcome, lease.attempt, self.world.jitter(id, lease.attempt)));
                 ended.timing.sent_in = Some(took);
-                let was_sent = self.world.fault(&self.world.messages[id], lease.attempt, self.table.now - took)
-                    != Some(Fault::Unreachable);
+                let was_sent = self.world.failure_at(&self.world.messages[id], lease.attempt, self.table.now - took)
+                    != Some(FailureMode::Unreachable);
                 ended.effect =
                     Some(Effect::none().with_last_request(LastRequest { was_sent, ..LastRequest::default() }));
-                if let (Some(Defect::EveryFailureIsTheReceivers), Verdict::Retry { reason, .. }) =
+                if let (Some(InjectedDefect::EveryFailureIsTheReceivers), Verdict::Retry { reason, .. }) =
                     (self.defect, &mut ended.verdict)
                 {
                     *reason = "503".parse().unwrap();
                 }
-                self.record(replica, ended);
+                self.store_outcome(replica, ended);
             }
         }
     }
 
-    fn claim(&mut self, index: usize) {
+    fn begin_claim_if_wanted(&mut self, index: usize) {
         let (now, replica) = (self.now(), &mut self.replicas[index]);
         let slots = (self.world.slots as usize - replica.attempts.len()).min(100);
         if replica.claim.is_none()
             && slots > 0
-            && let Some(search) = replica.look.take()
+            && let Some(search) = replica.next_search.take()
         {
-            replica.scheduler.forget_next_look();
+            replica.scheduler.clear_next_poll();
             replica.claim = Some((replica.scheduler.begin_claim(slots, search, now), slots));
-            self.at(self.table.now + STATEMENT, Event::Step(index));
+            self.schedule(self.table.now + STATEMENT_LATENCY, SimulationEvent::Step(index));
         }
     }
 
-    fn step(&mut self, index: usize) {
+    fn run_claim_step(&mut self, index: usize) {
         let (now, replica) = (self.now(), &mut self.replicas[index]);
         let (mut claim, slots) = replica.claim.take().unwrap();
-        if let Some(statement) = replica.scheduler.plan(&mut claim, now) {
-            replica.scheduler.report(&mut claim, self.table.run(index, statement), now + STATEMENT / 2);
+        if let Some(statement) = replica.scheduler.next_statement(&mut claim, now) {
+            replica.scheduler.apply_result(
+                &mut claim,
+                self.table.run_statement(index, statement),
+                now + STATEMENT_LATENCY / 2,
+            );
             (replica.claim, self.run.statements) = (Some((claim, slots)), self.run.statements + 1);
-            return self.at(self.table.now + STATEMENT, Event::Step(index));
+            return self.schedule(self.table.now + STATEMENT_LATENCY, SimulationEvent::Step(index));
         }
-        self.table.asking.take_if(|(asking, _)| *asking == index);
-        let leases = replica.scheduler.finish(claim, LEASE, now);
+        self.table.lane_lock.take_if(|(asking, _)| *asking == index);
+        let leases = replica.scheduler.finish_claim(claim, LEASE_DURATION, now);
         if leases.len() == slots {
-            self.look(index, Search::Ahead);
+            self.request_poll(index, Search::Ahead);
         }
-        self.send(index, leases);
+        self.begin_attempts(index, leases);
     }
 
     /// Begins attempts, and asks the scheduler when to claim again.
-    fn send(&mut self, index: usize, leases: Vec<Lease>) {
+    fn begin_attempts(&mut self, index: usize, leases: Vec<Lease>) {
         let now = self.table.now;
         for lease in leases {
             let (id, token) = (lease.delivery.id.as_uuid().as_u128() as usize, lease.token.as_uuid().as_u128());
             self.run.expired[id] = lease.age >= self.world.max_age;
-            let (mut outcome, mut took) = (Outcome::failed(Reason::Expired), STATEMENT);
+            let (mut outcome, mut took) = (Outcome::failed(Reason::Expired), STATEMENT_LATENCY);
             if !self.run.expired[id] {
-                (outcome, took) = self.world.attempt(&self.world.messages[id], lease.attempt, now, &mut self.workload);
-                self.run.sent[id].push(Sent { began: now, ended: now, outcome: None });
+                (outcome, took) =
+                    self.world.simulate_attempt(&self.world.messages[id], lease.attempt, now, &mut self.workload);
+                self.run.sent[id].push(SentAttempt { began: now, ended: now, outcome: None });
             }
             self.replicas[index].attempts.insert(token, (lease, outcome, took));
-            self.at(now + took, Event::End(index, token));
+            self.schedule(now + took, SimulationEvent::End(index, token));
         }
-        if let Some(wait) = self.replicas[index].scheduler.next_look(self.now()) {
+        if let Some(wait) = self.replicas[index].scheduler.time_until_next_poll(self.now()) {
             self.replicas[index].wakes_at = now + wait;
-            self.at(now + wait, Event::Wake(index));
+            self.schedule(now + wait, SimulationEvent::Wake(index));
         }
     }
 
-    fn record(&mut self, index: usize, ended: Ended<Effect>) {
+    fn store_outcome(&mut self, index: usize, ended: Ended<Effect>) {
         let (id, now, settled) =
             (ended.delivery.as_uuid().as_u128() as usize, self.now(), [Settled::Recorded(Status::Pending)]);
-        let max_age = if self.defect == Some(Defect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
-        let wait = self.replicas[index].scheduler.wait_after(&ended, max_age, now);
-        let least_wait = self.replicas[index].scheduler.least_wait_after(&ended);
-        self.table.write(
+        let max_age = if self.defect == Some(InjectedDefect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
+        let wait = self.replicas[index].scheduler.retry_delay(&ended, max_age, now);
+        let min_retry_delay = self.replicas[index].scheduler.min_retry_delay(&ended);
+        self.table.write_outcome(
             id,
             ended.verdict,
-            if self.defect == Some(Defect::NoBackoff) { POLL } else { wait },
-            least_wait,
+            if self.defect == Some(InjectedDefect::NoBackoff) { POLL_INTERVAL } else { wait },
+            min_retry_delay,
         );
         let mut successors = Vec::new();
         let is_next = |next: &usize| {
@@ -264,26 +283,26 @@ impl Running<'_> {
             if self.replicas[index].scheduler.must_yield(&ended.owner)
                 || self.table.is_paced(self.world.messages[id].owner)
             {
-                self.look(index, Search::Ahead);
+                self.request_poll(index, Search::Ahead);
             } else {
-                successors.push(self.table.lease(next));
+                successors.push(self.table.lease_delivery(next));
             }
         }
         let (ended, scheduler) = (&[ended], &mut self.replicas[index].scheduler);
-        for (owner, mut heard) in scheduler.hear(ended, &settled, now) {
-            heard.change.take_if(|_| self.defect == Some(Defect::NoPause));
-            self.table.tell(owner, heard);
+        for (owner, mut signals) in scheduler.observe_outcomes(ended, &settled, now) {
+            signals.change.take_if(|_| self.defect == Some(InjectedDefect::NoPause));
+            self.table.apply_signals(owner, signals);
         }
         let outages = scheduler.take_ended_outages();
         if !outages.is_empty() {
             self.table.bring_forward(&outages);
-            scheduler.brought_forward(EndedOutages::new(), now);
+            scheduler.on_retries_brought_forward(EndedOutages::new(), now);
         }
-        let leases = scheduler.end(ended, &settled, successors, LEASE, now);
-        self.send(index, leases);
+        let leases = scheduler.end_attempts(ended, &settled, successors, LEASE_DURATION, now);
+        self.begin_attempts(index, leases);
     }
 }
 
-fn verdict(outcome: Outcome, attempt: u32, fraction: f64) -> Verdict {
+fn verdict_with_jitter(outcome: Outcome, attempt: u32, fraction: f64) -> Verdict {
     Backoff::default().verdict(outcome, attempt, &postrider_actors::Jitter::from_fn(move || fraction))
 }

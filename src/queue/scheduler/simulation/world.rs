@@ -10,40 +10,40 @@ use crate::model::seeded_rng::SeededRng;
 
 /// The maximum age in a drawn world.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
-pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The way in which a receiver fails all messages for a time, or one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum FailureMode {
     Status(u16),
     /// It gets the request, and does not answer.
     Silent,
     /// It takes no connection, and says nothing.
     Unreachable,
     /// It answers 429 with this Retry-After.
-    Asking(Duration),
+    RetryAfter(Duration),
 }
 
-pub(super) const DEAD: Fault = Fault::Status(503);
+pub(super) const SERVICE_UNAVAILABLE: FailureMode = FailureMode::Status(503);
 
-impl Fault {
+impl FailureMode {
     /// Whether a receiver that fails so may get less than under the plain rule.
-    pub(super) fn spares(self) -> bool {
-        matches!(self, Self::Status(429 | 503) | Self::Unreachable | Self::Asking(_))
+    pub(super) fn allows_throttling(self) -> bool {
+        matches!(self, Self::Status(429 | 503) | Self::Unreachable | Self::RetryAfter(_))
     }
 
-    fn of_one_message(dice: &mut SeededRng) -> Self {
-        let any = 300 + (dice.next_f64() * 300.0) as u16;
-        if dice.one_in(6) { Self::Silent } else { Self::Status(dice.pick(&[any, any, 422, 429, 500, 502, 503, 504])) }
+    fn random_for_message(rng: &mut SeededRng) -> Self {
+        let any = 300 + (rng.next_f64() * 300.0) as u16;
+        if rng.one_in(6) { Self::Silent } else { Self::Status(rng.pick(&[any, any, 422, 429, 500, 502, 503, 504])) }
     }
 }
 
 /// Requests wait in line for these workers, which also finish the requests that their sender has given up.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Workers {
+pub(super) struct ReceiverWorkers {
     pub(super) count: usize,
     /// A gateway answers 504 after this time.
-    pub(super) gateway: Option<Duration>,
+    pub(super) gateway_timeout: Option<Duration>,
     /// Until then, a request takes them only 0.1 s.
     pub(super) slow_from: Duration,
 }
@@ -56,15 +56,15 @@ pub(super) struct RateLimit {
 }
 
 /// For each receiver, the times at which its workers, or the requests of its rate limit, are free again.
-pub(super) type Workload = BTreeMap<usize, Vec<Duration>>;
+pub(super) type BusyUntilByReceiver = BTreeMap<usize, Vec<Duration>>;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Receiver {
-    pub(super) takes: Duration,
+pub(super) struct SimulatedReceiver {
+    pub(super) latency: Duration,
     /// `None` if it handles any number of requests at once.
-    pub(super) workers: Option<Workers>,
+    pub(super) workers: Option<ReceiverWorkers>,
     pub(super) rate_limit: Option<RateLimit>,
-    pub(super) fault: Option<(Fault, Range<Duration>)>,
+    pub(super) fault: Option<(FailureMode, Range<Duration>)>,
     /// The receiver works during this part of its fault.
     pub(super) respite: Range<Duration>,
     pub(super) held: Option<Range<Duration>>,
@@ -74,12 +74,12 @@ pub(super) struct Receiver {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Message {
+pub(super) struct SimulatedMessage {
     pub(super) owner: usize,
     pub(super) recorded: Duration,
     pub(super) committed: Duration,
     /// So many of its attempts meet this fault.
-    pub(super) declined: (u32, Fault),
+    pub(super) declined: (u32, FailureMode),
     /// The message before it in its ordering key.
     pub(super) after: Option<usize>,
     pub(super) is_ordered: bool,
@@ -88,7 +88,7 @@ pub(super) struct Message {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Death {
+pub(super) struct ReplicaCrash {
     pub(super) at: Duration,
     pub(super) replica: usize,
     /// The whole process dies, and not only its senders.
@@ -101,59 +101,73 @@ pub(super) struct World {
     pub(super) replicas: usize,
     pub(super) slots: u32,
     pub(super) max_age: Duration,
-    pub(super) receivers: Vec<Receiver>,
-    pub(super) messages: Vec<Message>,
-    pub(super) deaths: Vec<Death>,
+    pub(super) receivers: Vec<SimulatedReceiver>,
+    pub(super) messages: Vec<SimulatedMessage>,
+    pub(super) deaths: Vec<ReplicaCrash>,
 }
 
 impl World {
-    pub(super) fn of(seed: u64) -> Self {
-        let dice = &mut SeededRng::from_seed(seed);
-        let (replicas, slots) = (dice.pick(&[1, 2]), dice.pick(&[128, 768]));
-        let receivers = (0..dice.pick(&[2, 4, 4, 12])).map(|_| Receiver::drawn(dice)).collect();
-        let death = |dice: &mut SeededRng| Death {
-            at: dice.duration_up_to(80.0),
-            replica: dice.pick(&[0, replicas - 1]),
-            is_process: dice.one_in(2),
+    pub(super) fn from_seed(seed: u64) -> Self {
+        let rng = &mut SeededRng::from_seed(seed);
+        let (replicas, slots) = (rng.pick(&[1, 2]), rng.pick(&[128, 768]));
+        let receivers = (0..rng.pick(&[2, 4, 4, 12])).map(|_| SimulatedReceiver::random(rng)).collect();
+        let death = |rng: &mut SeededRng| ReplicaCrash {
+            at: rng.duration_up_to(80.0),
+            replica: rng.pick(&[0, replicas - 1]),
+            is_process: rng.one_in(2),
         };
-        let deaths = (0..dice.pick(&[0, 0, 1, 3])).map(|_| death(dice)).collect();
+        let deaths = (0..rng.pick(&[0, 0, 1, 3])).map(|_| death(rng)).collect();
         let mut world = Self { seed, replicas, slots, max_age: MAX_AGE, receivers, messages: Vec::new(), deaths };
-        let with_backlog = dice.pick(&[0, 1, 1, 2]);
+        let with_backlog = rng.pick(&[0, 1, 1, 2]);
         for owner in 0..world.receivers.len() {
-            let is_ordered = dice.one_in(6);
+            let is_ordered = rng.one_in(6);
             if owner < with_backlog {
                 let (at, declined) =
-                    (dice.duration_up_to(30.0), (dice.pick(&[0, 0, u32::MAX]), Fault::of_one_message(dice)));
-                world.record_backlog(owner, at, dice.pick(&[50, 300, 600]), declined);
+                    (rng.duration_up_to(30.0), (rng.pick(&[0, 0, u32::MAX]), FailureMode::random_for_message(rng)));
+                world.record_backlog(owner, at, rng.pick(&[50, 300, 600]), declined);
             }
-            let mut times: Vec<_> = (0..dice.pick(&[1, 3, 8])).map(|_| dice.duration_up_to(70.0)).collect();
+            let mut times: Vec<_> = (0..rng.pick(&[1, 3, 8])).map(|_| rng.duration_up_to(70.0)).collect();
             times.sort();
             for at in times {
-                let late = if dice.one_in(6) && !is_ordered { dice.duration_up_to(20.0) } else { Duration::ZERO };
-                world.record(owner, at, late, (dice.pick(&[0, 0, 0, 1]), Fault::of_one_message(dice)), is_ordered);
+                let late = if rng.one_in(6) && !is_ordered { rng.duration_up_to(20.0) } else { Duration::ZERO };
+                world.record_message(
+                    owner,
+                    at,
+                    late,
+                    (rng.pick(&[0, 0, 0, 1]), FailureMode::random_for_message(rng)),
+                    is_ordered,
+                );
             }
         }
         // Many owners with one message each, so that a sweep takes several steps.
-        for _ in 0..if dice.one_in(20) { 300 } else { 0 } {
-            world.receivers.push(Receiver { takes: Duration::from_millis(20), ..Receiver::default() });
-            world.record(world.receivers.len() - 1, Duration::from_secs(15), Duration::ZERO, (0, DEAD), false);
+        for _ in 0..if rng.one_in(20) { 300 } else { 0 } {
+            world
+                .receivers
+                .push(SimulatedReceiver { latency: Duration::from_millis(20), ..SimulatedReceiver::default() });
+            world.record_message(
+                world.receivers.len() - 1,
+                Duration::from_secs(15),
+                Duration::ZERO,
+                (0, SERVICE_UNAVAILABLE),
+                false,
+            );
         }
         world
     }
 
-    pub(super) fn record_backlog(&mut self, owner: usize, at: Duration, count: usize, declined: (u32, Fault)) {
+    pub(super) fn record_backlog(&mut self, owner: usize, at: Duration, count: usize, declined: (u32, FailureMode)) {
         for _ in 0..count {
-            self.record(owner, at, Duration::ZERO, declined, false);
+            self.record_message(owner, at, Duration::ZERO, declined, false);
             self.messages.last_mut().unwrap().is_urgent = false;
         }
     }
 
-    pub(super) fn record(
+    pub(super) fn record_message(
         &mut self,
         owner: usize,
         at: Duration,
         late: Duration,
-        declined: (u32, Fault),
+        declined: (u32, FailureMode),
         is_ordered: bool,
     ) {
         let after = self
@@ -165,7 +179,15 @@ impl World {
         *own = id - own.len()..id + 1;
         let recorded = at + Duration::from_micros(self.messages.len() as u64);
         let committed = at + late + Duration::from_millis(5);
-        self.messages.push(Message { owner, recorded, committed, declined, after, is_ordered, is_urgent: true });
+        self.messages.push(SimulatedMessage {
+            owner,
+            recorded,
+            committed,
+            declined,
+            after,
+            is_ordered,
+            is_urgent: true,
+        });
     }
 
     /// The jitter of a message's backoff after an attempt. Every rule draws the same, so chance favours none.
@@ -174,7 +196,7 @@ impl World {
     }
 
     /// The fault that an attempt meets.
-    pub(super) fn fault(&self, message: &Message, number: u32, at: Duration) -> Option<Fault> {
+    pub(super) fn failure_at(&self, message: &SimulatedMessage, number: u32, at: Duration) -> Option<FailureMode> {
         let receiver = &self.receivers[message.owner];
         let of_all =
             receiver.fault.clone().filter(|(_, during)| during.contains(&at) && !receiver.respite.contains(&at));
@@ -182,28 +204,32 @@ impl World {
     }
 
     /// The outcome of an attempt that begins `at` this time, and how long it takes.
-    pub(super) fn attempt(
+    pub(super) fn simulate_attempt(
         &self,
-        message: &Message,
+        message: &SimulatedMessage,
         number: u32,
         at: Duration,
-        workload: &mut Workload,
+        workload: &mut BusyUntilByReceiver,
     ) -> (Outcome, Duration) {
-        let Receiver { takes, workers, rate_limit, .. } = self.receivers[message.owner];
-        match (self.fault(message, number, at), workers) {
-            (Some(Fault::Silent | Fault::Unreachable), _) => (Outcome::retry(Reason::Timeout), TIMEOUT),
-            (Some(Fault::Status(code)), _) => (Outcome::retry(status(code)), takes),
-            (Some(Fault::Asking(wait)), _) => (Outcome::Retry { reason: status(429), not_before: Some(wait) }, takes),
+        let SimulatedReceiver { latency, workers, rate_limit, .. } = self.receivers[message.owner];
+        match (self.failure_at(message, number, at), workers) {
+            (Some(FailureMode::Silent | FailureMode::Unreachable), _) => {
+                (Outcome::retry(Reason::Timeout), REQUEST_TIMEOUT)
+            }
+            (Some(FailureMode::Status(code)), _) => (Outcome::retry(status_reason(code)), latency),
+            (Some(FailureMode::RetryAfter(wait)), _) => {
+                (Outcome::Retry { reason: status_reason(429), not_before: Some(wait) }, latency)
+            }
             (None, None) => match rate_limit {
-                Some(limit) => (limit.serve(workload.entry(message.owner).or_default(), at), takes),
-                None => (Outcome::Succeeded, takes),
+                Some(limit) => (limit.serve(workload.entry(message.owner).or_default(), at), latency),
+                None => (Outcome::Succeeded, latency),
             },
-            (None, Some(workers)) => workers.serve(workload.entry(message.owner).or_default(), at, takes),
+            (None, Some(workers)) => workers.serve(workload.entry(message.owner).or_default(), at, latency),
         }
     }
 }
 
-fn status(code: u16) -> Reason {
+fn status_reason(code: u16) -> Reason {
     Reason::Code(ReplyCode::new(code).unwrap())
 }
 
@@ -211,44 +237,53 @@ impl RateLimit {
     fn serve(self, free_at: &mut Vec<Duration>, at: Duration) -> Outcome {
         free_at.retain(|free| *free > at);
         if free_at.len() >= self.requests {
-            return Outcome::retry(status(429));
+            return Outcome::retry(status_reason(429));
         }
         free_at.push(at + self.period);
         Outcome::Succeeded
     }
 }
 
-impl Workers {
-    fn serve(self, free_at: &mut Vec<Duration>, at: Duration, takes: Duration) -> (Outcome, Duration) {
-        let takes = if at < self.slow_from { Duration::from_millis(100) } else { takes };
+impl ReceiverWorkers {
+    fn serve(self, free_at: &mut Vec<Duration>, at: Duration, latency: Duration) -> (Outcome, Duration) {
+        let latency = if at < self.slow_from { Duration::from_millis(100) } else { latency };
         free_at.resize(self.count, Duration::ZERO);
         let next = free_at.iter_mut().min().unwrap();
-        *next = at.max(*next) + takes;
+        *next = at.max(*next) + latency;
         let took = *next - at;
-        match self.gateway {
-            Some(limit) if took > limit => (Outcome::retry(status(504)), limit),
-            None if took > TIMEOUT => (Outcome::retry(Reason::Timeout), TIMEOUT),
+        match self.gateway_timeout {
+            Some(limit) if took > limit => (Outcome::retry(status_reason(504)), limit),
+            None if took > REQUEST_TIMEOUT => (Outcome::retry(Reason::Timeout), REQUEST_TIMEOUT),
             _ => (Outcome::Succeeded, took),
         }
     }
 }
 
-impl Receiver {
-    fn drawn(dice: &mut SeededRng) -> Self {
-        let during = |dice: &mut SeededRng, longest| {
-            let from = if dice.one_in(2) { Duration::ZERO } else { dice.duration_up_to(40.0) };
-            from..from + dice.duration_up_to(longest)
+impl SimulatedReceiver {
+    fn random(rng: &mut SeededRng) -> Self {
+        let during = |rng: &mut SeededRng, max_seconds| {
+            let from = if rng.one_in(2) { Duration::ZERO } else { rng.duration_up_to(40.0) };
+            from..from + rng.duration_up_to(max_seconds)
         };
-        let longest = dice.pick(&[10.0, 100.0, 400.0, 7200.0]);
-        let (asking, any) = (Fault::Asking(dice.duration_up_to(longest)), Fault::of_one_message(dice));
-        let kind = dice.pick(&[DEAD, DEAD, Fault::Silent, Fault::Unreachable, asking, asking, any]);
+        let max_seconds = rng.pick(&[10.0, 100.0, 400.0, 7200.0]);
+        let (asking, any) =
+            (FailureMode::RetryAfter(rng.duration_up_to(max_seconds)), FailureMode::random_for_message(rng));
+        let kind = rng.pick(&[
+            SERVICE_UNAVAILABLE,
+            SERVICE_UNAVAILABLE,
+            FailureMode::Silent,
+            FailureMode::Unreachable,
+            asking,
+            asking,
+            any,
+        ]);
         // The plain rule has no limit on its slots, so it alone would get a backlog through before a fault that never ends.
-        let lasts = if dice.one_in(4) { Duration::ZERO..Duration::MAX } else { during(dice, 80.0) };
+        let lasts = if rng.one_in(4) { Duration::ZERO..Duration::MAX } else { during(rng, 80.0) };
         Self {
-            takes: Duration::from_millis(dice.pick(&[5, 20, 20, 100, 800])),
-            fault: dice.one_in(2).then_some((kind, lasts)),
-            held: dice.one_in(8).then_some(during(dice, 40.0)),
-            per_second: dice.one_in(8).then_some(dice.pick(&[10, 50])),
+            latency: Duration::from_millis(rng.pick(&[5, 20, 20, 100, 800])),
+            fault: rng.one_in(2).then_some((kind, lasts)),
+            held: rng.one_in(8).then_some(during(rng, 40.0)),
+            per_second: rng.one_in(8).then_some(rng.pick(&[10, 50])),
             ..Self::default()
         }
     }

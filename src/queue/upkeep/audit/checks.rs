@@ -5,16 +5,16 @@ use sqlx::PgConnection;
 
 use crate::model::diagnosis::BULK_CHANNEL;
 use crate::queue::rows::interval;
-use crate::queue::sql::{is_ready, marked_attempts, owners_attempts};
-use crate::queue::upkeep::audit::{EXAMPLES, Group};
+use crate::queue::sql::{count_in_flight, estimate_in_flight, is_ready};
+use crate::queue::upkeep::audit::{EXAMPLES, FindingRow};
 
 /// Finds deliveries that have long been due but not claimed. An ordered delivery has waited for a claim only since the
 /// one before it ended, and not while its key waits for the end of a lease.
-pub(super) async fn overdue(
+pub(super) async fn find_overdue(
     connection: &mut PgConnection,
     policy: &AuditPolicy,
     channels: &[String],
-) -> Result<Vec<Group>, sqlx::Error> {
+) -> Result<Vec<FindingRow>, sqlx::Error> {
     let max_ages: Vec<_> = channels
         .iter()
         .map(|name| policy.channels.iter().find(|known| known.name.as_str() == name))
@@ -41,7 +41,7 @@ pub(super) async fn overdue(
                              where l.channel = w.channel and l.owner = w.owner and l.turn_at >= pg_catalog.now() - $3) as is_paced,
                     -- A silent receiver may wait long for one of the slots that all of them share.
                     ",
-        owners_attempts!("w.channel", "w.owner", "16"),
+        estimate_in_flight!("w.channel", "w.owner", "16"),
         " > 0 or (select true from postrider.deliveries t
                                where t.channel = w.channel and t.status = 'pending' and t.last_error = 'timeout'
                                  and t.owner = w.owner
@@ -79,7 +79,7 @@ pub(super) async fn overdue(
 }
 
 /// Finds claimable deliveries that are not the first unfinished one of their key.
-pub(super) const CLAIMABLE: &str = "
+pub(super) const CLAIMABLE_OUT_OF_ORDER_SQL: &str = "
     select judged.channel, judged.kind, pg_catalog.count(*) as found,
            coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
       from (select c.name as channel, d.id,
@@ -100,7 +100,7 @@ pub(super) const CLAIMABLE: &str = "
 /// Looks at the deliveries that succeeded last, and finds those that overtook an unfinished one of their key. A
 /// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal. A move
 /// can give old deliveries such low ordinals too, so a success before a move proves nothing.
-pub(super) const SUCCEEDED: &str = "
+pub(super) const SUCCEEDED_OUT_OF_ORDER_SQL: &str = "
     select judged.channel, judged.kind, pg_catalog.count(*) as found,
            coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
       from (select c.name as channel, d.id,

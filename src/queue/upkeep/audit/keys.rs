@@ -4,14 +4,14 @@ use postrider_actors::AuditPolicy;
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
-use crate::queue::sql::postponed_ends;
-use crate::queue::upkeep::audit::{EXAMPLES, Group};
+use crate::queue::sql::count_postponed_ends;
+use crate::queue::upkeep::audit::{EXAMPLES, FindingRow};
 
 /// How many deliveries of each key are counted. A key with more is compared only up to this number.
-const COUNTED: i64 = 100;
+const MAX_COUNTED_PER_KEY: i64 = 100;
 
 /// Checks the first unfinished delivery of each key. It steps from key to key through an index.
-pub(super) const HEADS: &str = "
+pub(super) const CHECK_HEADS_SQL: &str = "
     select judged.channel, judged.kind, pg_catalog.count(*) as found,
            coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
       from (with recursive step (channel, ordering_key) as (
@@ -47,7 +47,10 @@ pub(super) const HEADS: &str = "
      group by judged.channel, judged.kind";
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
-pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
+pub(super) async fn check_counters(
+    connection: &mut PgConnection,
+    policy: &AuditPolicy,
+) -> Result<Vec<FindingRow>, sqlx::Error> {
     sqlx::query_as(concat! {
         "select judged.channel, judged.kind, pg_catalog.count(*) as found,
                 coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples
@@ -55,7 +58,7 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
                         case when first.ordinals < first.found then 'duplicate_ordinal'
                              when last.ordinal > o.last_ordinal then 'key_miscounted'
                              when least(o.unfinished, $2) = first.found then null
-                             when least(o.unfinished, $2) <> least(first.found + ", postponed_ends!(), ", $2)
+                             when least(o.unfinished, $2) <> least(first.found + ", count_postponed_ends!(), ", $2)
                              then 'key_miscounted' end as kind
                    from (select o.channel, o.ordering_key, o.last_ordinal, o.unfinished
                            from postrider.delivery_orderings o order by o.channel, o.ordering_key limit $1) o
@@ -78,14 +81,17 @@ pub(super) async fn counters(connection: &mut PgConnection, policy: &AuditPolicy
           group by judged.channel, judged.kind"
     })
     .bind(i64::from(policy.rows.get()))
-    .bind(COUNTED)
+    .bind(MAX_COUNTED_PER_KEY)
     .bind(EXAMPLES as i32)
     .fetch_all(connection)
     .await
 }
 
 /// Finds keys that have long been waiting to be unblocked, and the delivery that waits in each.
-pub(super) async fn releases(connection: &mut PgConnection, policy: &AuditPolicy) -> Result<Vec<Group>, sqlx::Error> {
+pub(super) async fn find_stalled_unblocks(
+    connection: &mut PgConnection,
+    policy: &AuditPolicy,
+) -> Result<Vec<FindingRow>, sqlx::Error> {
     sqlx::query_as(
         "select judged.channel, judged.kind, pg_catalog.count(*) as found,
                 coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples

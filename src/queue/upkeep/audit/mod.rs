@@ -5,8 +5,8 @@
 
 mod checks;
 mod keys;
+mod messages;
 mod rules;
-mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use postrider_actors::{AuditPolicy, ChannelName, FindingCount, FindingKind};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction};
 use uuid::Uuid;
 
-use crate::queue::connection::silence::ALLOW_PAUSES;
+use crate::queue::connection::idle_transaction::EXTEND_IDLE_TIMEOUT_SQL;
 use crate::queue::inspect::channels::channels_with_rows;
 #[doc(hidden)]
 pub use crate::queue::ordering::repair::repair_keys;
-pub use crate::queue::upkeep::audit::words::{meaning, next_step};
+pub use crate::queue::upkeep::audit::messages::{meaning, next_step};
 
 /// The most deliveries that a finding names.
 pub const EXAMPLES: usize = 5;
 
-const BEGIN: &str = "begin isolation level repeatable read read only";
+const BEGIN_SNAPSHOT_SQL: &str = "begin isolation level repeatable read read only";
 
 /// The result of an audit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub struct Looked {
 
 /// A group of rows that a check looked at. `kind` is null if they are in order.
 #[derive(Debug, sqlx::FromRow)]
-struct Group {
+struct FindingRow {
     channel: Option<String>,
     kind: Option<String>,
     found: i64,
@@ -86,62 +86,75 @@ pub async fn audit(
     policy: &AuditPolicy,
     timeout: Duration,
 ) -> Result<Audit, sqlx::Error> {
-    let transaction = connection.begin_with(BEGIN).await?;
-    audit_in(transaction, policy, timeout).await
+    let transaction = connection.begin_with(BEGIN_SNAPSHOT_SQL).await?;
+    audit_in_transaction(transaction, policy, timeout).await
 }
 
 /// Like [`audit`], for a session of the actors. An audit locks nothing that a login needs, so their short limit for a pause is lifted.
-pub(in crate::queue) async fn audit_with_pauses(
+pub(in crate::queue) async fn audit_with_long_idle_timeout(
     connection: &mut PgConnection,
     policy: &AuditPolicy,
     timeout: Duration,
 ) -> Result<Audit, sqlx::Error> {
-    let begin = format!("{BEGIN}; {ALLOW_PAUSES}");
+    let begin = format!("{BEGIN_SNAPSHOT_SQL}; {EXTEND_IDLE_TIMEOUT_SQL}");
     let transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
-    audit_in(transaction, policy, timeout).await
+    audit_in_transaction(transaction, policy, timeout).await
 }
 
-async fn audit_in(
+async fn audit_in_transaction(
     mut transaction: PgTransaction<'_>,
     policy: &AuditPolicy,
     timeout: Duration,
 ) -> Result<Audit, sqlx::Error> {
-    settings(&mut transaction, timeout).await?;
+    apply_planner_settings(&mut transaction, timeout).await?;
     let at = sqlx::query_scalar("select pg_catalog.now()").fetch_one(&mut *transaction).await?;
     let channels = channels_with_rows(&mut transaction).await?;
-    let mut seen = AuditProgress { rows: i64::from(policy.rows.get()), findings: Vec::new(), looked: Vec::new() };
-    let late = checks::overdue(&mut transaction, policy, &channels).await?;
-    seen.add("deliveries past their time", true, late);
-    seen.add(
+    let mut progress =
+        AuditProgress { row_limit: i64::from(policy.rows.get()), findings: Vec::new(), looked: Vec::new() };
+    let late = checks::find_overdue(&mut transaction, policy, &channels).await?;
+    progress.add_check_result("deliveries past their time", true, late);
+    progress.add_check_result(
         "deliveries that can be claimed",
         true,
-        check(&mut transaction, checks::CLAIMABLE, policy, &channels).await?,
+        run_check(&mut transaction, checks::CLAIMABLE_OUT_OF_ORDER_SQL, policy, &channels).await?,
     );
-    seen.add("deliveries that succeeded", true, check(&mut transaction, checks::SUCCEEDED, policy, &channels).await?);
-    seen.add("keys with unfinished deliveries", false, check(&mut transaction, keys::HEADS, policy, &channels).await?);
-    seen.add("keys", false, keys::counters(&mut transaction, policy).await?);
-    seen.add("postponed releases", false, keys::releases(&mut transaction, policy).await?);
-    seen.findings.extend(rules::missing(&mut transaction).await?);
+    progress.add_check_result(
+        "deliveries that succeeded",
+        true,
+        run_check(&mut transaction, checks::SUCCEEDED_OUT_OF_ORDER_SQL, policy, &channels).await?,
+    );
+    progress.add_check_result(
+        "keys with unfinished deliveries",
+        false,
+        run_check(&mut transaction, keys::CHECK_HEADS_SQL, policy, &channels).await?,
+    );
+    progress.add_check_result("keys", false, keys::check_counters(&mut transaction, policy).await?);
+    progress.add_check_result(
+        "postponed releases",
+        false,
+        keys::find_stalled_unblocks(&mut transaction, policy).await?,
+    );
+    progress.findings.extend(rules::find_missing_schema_objects(&mut transaction).await?);
     transaction.rollback().await?;
-    let AuditProgress { mut findings, looked, .. } = seen;
-    findings.sort_by(|one, other| (one.kind, &one.channel).cmp(&(other.kind, &other.channel)));
+    let AuditProgress { mut findings, looked, .. } = progress;
+    findings.sort_by(|finding, other| (finding.kind, &finding.channel).cmp(&(other.kind, &other.channel)));
     Ok(Audit { at, findings, looked })
 }
 
 /// Runs a statement that takes the channels, the most rows to read, and the number of examples.
-async fn check(
+async fn run_check(
     connection: &mut PgConnection,
     statement: &'static str,
     policy: &AuditPolicy,
     channels: &[String],
-) -> Result<Vec<Group>, sqlx::Error> {
+) -> Result<Vec<FindingRow>, sqlx::Error> {
     let groups = sqlx::query_as(statement).bind(channels).bind(i64::from(policy.rows.get())).bind(EXAMPLES as i32);
     groups.fetch_all(connection).await
 }
 
 /// Allows only nested loops by index, whose cost depends on how much is looked at, whatever the planner believes about
 /// the tables.
-async fn settings(connection: &mut PgConnection, timeout: Duration) -> Result<(), sqlx::Error> {
+async fn apply_planner_settings(connection: &mut PgConnection, timeout: Duration) -> Result<(), sqlx::Error> {
     sqlx::query(
         "select pg_catalog.set_config(s.name, s.value, true)
            from (values ('statement_timeout', $1), ('enable_seqscan', 'off'), ('enable_hashjoin', 'off'),
@@ -156,23 +169,23 @@ async fn settings(connection: &mut PgConnection, timeout: Duration) -> Result<()
 }
 
 struct AuditProgress {
-    rows: i64,
+    row_limit: i64,
     findings: Vec<Finding>,
     looked: Vec<Looked>,
 }
 
 impl AuditProgress {
     /// `limited_by_channel`: the limit applies to each channel, not to all of them together.
-    fn add(&mut self, at: &'static str, limited_by_channel: bool, groups: Vec<Group>) {
+    fn add_check_result(&mut self, at: &'static str, limited_by_channel: bool, groups: Vec<FindingRow>) {
         let mut counts: BTreeMap<Option<String>, i64> = BTreeMap::new();
         for group in &groups {
             let of = group.channel.clone().filter(|_| limited_by_channel);
             *counts.entry(of).or_default() += group.found;
         }
-        let rows = self.rows;
+        let rows = self.row_limit;
         for group in groups {
             let of = group.channel.clone().filter(|_| limited_by_channel);
-            let Some(kind) = group.kind.as_deref().and_then(kind_named) else { continue };
+            let Some(kind) = group.kind.as_deref().and_then(parse_finding_kind) else { continue };
             self.findings.push(Finding {
                 kind,
                 channel: group.channel,
@@ -191,7 +204,7 @@ impl AuditProgress {
     }
 }
 
-fn kind_named(name: &str) -> Option<FindingKind> {
+fn parse_finding_kind(name: &str) -> Option<FindingKind> {
     FindingKind::ALL.into_iter().find(|kind| kind.as_str() == name)
 }
 

@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 
 use crate::queue::upkeep::audit::Finding;
 
-const CONSTRAINTS: [&str; 8] = [
+const REQUIRED_CONSTRAINTS: [&str; 8] = [
     "deliveries_pkey",
     "deliveries_status",
     "deliveries_claimed_are_claimable",
@@ -17,7 +17,7 @@ const CONSTRAINTS: [&str; 8] = [
     "deliveries_error_is_a_kind",
     "delivery_orderings_pkey",
 ];
-const INDEXES: [&str; 15] = [
+const REQUIRED_INDEXES: [&str; 15] = [
     "deliveries_pkey",
     "deliveries_due",
     "deliveries_ready",
@@ -35,7 +35,7 @@ const INDEXES: [&str; 15] = [
     "delivery_orderings_pkey",
 ];
 
-pub(super) async fn missing(connection: &mut PgConnection) -> Result<Option<Finding>, sqlx::Error> {
+pub(super) async fn find_missing_schema_objects(connection: &mut PgConnection) -> Result<Option<Finding>, sqlx::Error> {
     let mut rules: Vec<String> = sqlx::query_scalar(
         "select rule.name
            from pg_catalog.unnest($1::text[]) as rule (name)
@@ -51,8 +51,8 @@ pub(super) async fn missing(connection: &mut PgConnection) -> Result<Option<Find
           where not exists (select from pg_catalog.pg_index i
                              where i.indexrelid = pg_catalog.to_regclass('postrider.' || rule.name) and i.indisvalid)",
     )
-    .bind(CONSTRAINTS.map(str::to_owned))
-    .bind(INDEXES.map(str::to_owned))
+    .bind(REQUIRED_CONSTRAINTS.map(str::to_owned))
+    .bind(REQUIRED_INDEXES.map(str::to_owned))
     .fetch_all(connection)
     .await?;
     rules.sort();

@@ -1,7 +1,7 @@
 //! `postrider deliveries explain`: says why a delivery is in its present state, and which command changes that.
 
 use postrider::channels::built_in;
-use postrider::internal::diagnosis::{Diagnosis, Explanation, Remedy, diagnose, explanation};
+use postrider::internal::diagnosis::{Diagnosis, Explanation, Remedy, diagnose, read_explanation};
 use postrider::queue::{self, OperateError};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
@@ -17,7 +17,8 @@ use crate::suggestions::database_flags;
 /// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this one
 /// waits for, are indented.
 pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Result<String, Failure> {
-    let explained = explanation(&mut *connection, id, &built_in()).await.map_err(failed("explaining the delivery"))?;
+    let explained =
+        read_explanation(&mut *connection, id, &built_in()).await.map_err(failed("explaining the delivery"))?;
     let Explanation { mut diagnosis, lines, .. } =
         explained.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
     let (mut text, mut about) = (String::new(), id);

@@ -173,7 +173,7 @@ where
     T: for<'r> FromRow<'r, PgRow> + Send + Unpin,
 {
     let running = async {
-        let mut reading = reads.for_one_statement().await?;
+        let mut reading = reads.acquire_for_one_statement().await?;
         let rows = statement.fetch_all(reading.get()?).await;
         Ok::<_, QueueError>(reading.end(rows)?.pop())
     };

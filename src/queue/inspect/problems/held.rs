@@ -4,16 +4,15 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
 use super::problem::Problem;
-use super::restraints::restraints;
+use super::restraints::read_restraints;
 use crate::model::diagnosis::DeliverySituation;
 use crate::model::hold::HoldKind;
-use crate::queue::inspect::bounded_count::COUNTED;
+use crate::queue::inspect::bounded_count::MAX_COUNT;
 
-/// The most holds that are read.
-const HOLDS: i64 = 500;
+const MAX_HOLDS: i64 = 500;
 
 #[derive(sqlx::FromRow)]
-struct Hold {
+struct HoldRow {
     channel: String,
     kind: HoldKind,
     owner: Option<String>,
@@ -24,7 +23,7 @@ struct Hold {
 }
 
 /// Lists a problem for each hold. While a whole channel is held, its hold counts the deliveries of its held owners too.
-pub(super) async fn held(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
+pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     let holds = sqlx::query_as(
         "select c.name as channel, 'operator' as kind, null::text as owner, c.held_by,
                 (select pg_catalog.count(*) from (
@@ -47,10 +46,11 @@ pub(super) async fn held(connection: &mut PgConnection) -> Result<Vec<Problem>, 
           order by h.channel, h.owner
           limit $1)",
     );
-    let holds: Vec<Hold> = holds.bind(HOLDS).bind(COUNTED + 1).persistent(false).fetch_all(&mut *connection).await?;
+    let holds: Vec<HoldRow> =
+        holds.bind(MAX_HOLDS).bind(MAX_COUNT + 1).persistent(false).fetch_all(&mut *connection).await?;
     let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
-    let restraints = restraints(connection, owners.collect()).await?;
-    let problem = |Hold { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
+    let restraints = read_restraints(connection, owners.collect()).await?;
+    let problem = |HoldRow { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
         let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
         let situation = DeliverySituation::Held { kind, by, is_whole_channel: owner.is_none(), last_error: last };
         Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }

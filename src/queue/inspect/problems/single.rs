@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::context::DiagnosisContext;
 use super::facts;
-use super::scene::Scene;
 use crate::model::diagnosis::{Diagnosis, Finding};
 
 /// Says why each of `ids` waits or has ended. Ids that do not exist are left out.
@@ -14,14 +14,18 @@ use crate::model::diagnosis::{Diagnosis, Finding};
 /// # Errors
 /// The database failed.
 pub async fn diagnose(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Diagnosis>, sqlx::Error> {
-    Ok(findings(connection, ids).await?.into_iter().filter_map(|one| Some((one.group.id?, one.diagnosis))).collect())
+    Ok(read_findings(connection, ids)
+        .await?
+        .into_iter()
+        .filter_map(|finding| Some((finding.group.id?, finding.diagnosis)))
+        .collect())
 }
 
-pub(in crate::queue) async fn findings(
+pub(in crate::queue) async fn read_findings(
     connection: &mut PgConnection,
     ids: &[Uuid],
 ) -> Result<Vec<Finding>, sqlx::Error> {
-    let scene = Scene::read(connection).await?;
-    let facts = facts::by_id(connection, &scene, ids).await?;
-    scene.findings(connection, facts).await
+    let context = DiagnosisContext::read(connection).await?;
+    let facts = facts::read_by_ids(connection, &context, ids).await?;
+    context.diagnose_groups(connection, facts).await
 }

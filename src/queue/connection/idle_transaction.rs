@@ -13,7 +13,7 @@ use crate::model::sqlstate::has_code;
 pub const LONGEST_SILENCE: Duration = Duration::from_millis(700);
 
 /// Lets a host's own code, or an audit, pause in a transaction for as long as a statement may take.
-pub(in crate::queue) const ALLOW_PAUSES: &str =
+pub(in crate::queue) const EXTEND_IDLE_TIMEOUT_SQL: &str =
     "select set_config('idle_in_transaction_session_timeout', current_setting('statement_timeout'), true)";
 
 /// Whether the server had ended the session before a statement reached it. The open transaction was then rolled back,

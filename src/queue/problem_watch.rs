@@ -9,52 +9,52 @@ use sqlx::PgConnection;
 
 use crate::model::diagnosis::DeliveryHealth;
 use crate::model::mutex::IgnorePoison;
-use crate::queue::inspect::trouble::Look;
-use crate::queue::inspect::trouble::problem::{Problem, ProblemState};
+use crate::queue::inspect::problems::QueueSnapshot;
+use crate::queue::inspect::problems::problem::{Problem, ProblemState};
 use crate::telemetry::metrics::{NoProblems, ProblemGauges};
 
 /// A receiver is logged only if it has failed for this long. By default, its first retry has come by then.
-const LOGGED_AFTER: TimeDelta = TimeDelta::seconds(10);
-/// A receiver that has recovered within [`REMEMBERED_FOR`] must fail for longer, so that a flaky one does not flood the log.
-const LOGGED_AGAIN_AFTER: TimeDelta = TimeDelta::seconds(60);
-const REMEMBERED_FOR: TimeDelta = TimeDelta::minutes(15);
+const LOG_DELAY: TimeDelta = TimeDelta::seconds(10);
+/// A receiver that has recovered within [`FLAKY_WINDOW`] must fail for longer, so that a flaky one does not flood the log.
+const FLAKY_LOG_DELAY: TimeDelta = TimeDelta::seconds(60);
+const FLAKY_WINDOW: TimeDelta = TimeDelta::minutes(15);
 
 /// The problems that this process has logged.
 #[derive(Debug, Default)]
 pub(super) struct ProblemWatch {
-    log: Mutex<Log>,
+    log: Mutex<LoggedProblems>,
 }
 
 #[derive(Debug, Default)]
-struct Log {
+struct LoggedProblems {
     /// The receivers that were logged as bad, with the cause.
-    logged: BTreeMap<Receiver, String>,
-    recovered_at: BTreeMap<Receiver, DateTime<Utc>>,
+    logged: BTreeMap<ReceiverKey, String>,
+    recovered_at: BTreeMap<ReceiverKey, DateTime<Utc>>,
 }
 
 /// A channel, and the owner if it is a single one.
-type Receiver = (String, Option<String>);
+type ReceiverKey = (String, Option<String>);
 
 impl ProblemWatch {
-    pub(super) async fn look(
+    pub(super) async fn refresh(
         &self,
         connection: &mut PgConnection,
         channels: &[ChannelName],
         otherwise: NoProblems,
     ) -> Result<(), sqlx::Error> {
-        let look = Look::take(connection, None, None).await?;
-        let (found, now) = (look.problems(), look.scene.now);
+        let snapshot = QueueSnapshot::take(connection, None, None).await?;
+        let (found, now) = (snapshot.problems(), snapshot.context.now);
         let mut gauges = ProblemGauges::default();
-        for channel in channels.iter().map(ChannelName::as_str).chain(look.verdicts.keys().map(String::as_str)) {
-            let verdict = look.verdicts.get(channel);
-            let flow = verdict.map(|verdict| verdict.flow);
+        for channel in channels.iter().map(ChannelName::as_str).chain(snapshot.verdicts.keys().map(String::as_str)) {
+            let verdict = snapshot.verdicts.get(channel);
+            let health = verdict.map(|verdict| verdict.health);
             let misses_many =
                 verdict.is_some_and(|one| one.outcomes.has_many_undelivered() || one.outcomes.has_many_bounces());
             gauges.channel(
                 channel,
-                flow == Some(DeliveryHealth::Down),
-                flow == Some(DeliveryHealth::Held),
-                flow == Some(DeliveryHealth::Degraded) && misses_many,
+                health == Some(DeliveryHealth::Down),
+                health == Some(DeliveryHealth::Held),
+                health == Some(DeliveryHealth::Degraded) && misses_many,
             );
         }
         for Problem { channel, state, error, deliveries, blocked, since, .. } in &found {
@@ -65,19 +65,19 @@ impl ProblemWatch {
         }
         gauges.publish();
         std::mem::forget(otherwise);
-        self.log(&found, now);
+        self.log_changes(&found, now);
         Ok(())
     }
 
-    fn log(&self, found: &[Problem], now: DateTime<Utc>) {
-        let bad: BTreeMap<Receiver, &Problem> = found
+    fn log_changes(&self, found: &[Problem], now: DateTime<Utc>) {
+        let bad: BTreeMap<ReceiverKey, &Problem> = found
             .iter()
-            .filter(|problem| problem.state == ProblemState::Retrying && now - problem.since >= LOGGED_AFTER)
+            .filter(|problem| problem.state == ProblemState::Retrying && now - problem.since >= LOG_DELAY)
             .map(|problem| ((problem.channel.clone(), problem.owner.clone()), problem))
             .collect();
         let mut log = self.log.locked();
-        let Log { logged, recovered_at } = &mut *log;
-        recovered_at.retain(|_, at| now - *at < REMEMBERED_FOR);
+        let LoggedProblems { logged, recovered_at } = &mut *log;
+        recovered_at.retain(|_, at| now - *at < FLAKY_WINDOW);
         logged.retain(|receiver, cause| {
             let (channel, owner) = receiver;
             // Many receivers with the same error are one problem, so this one may be among them.
@@ -89,7 +89,7 @@ impl ProblemWatch {
             may_be_bad
         });
         for (receiver, Problem { channel, owner, cause, deliveries, since, .. }) in bad {
-            let is_flaky = recovered_at.contains_key(&receiver) && now - *since < LOGGED_AGAIN_AFTER;
+            let is_flaky = recovered_at.contains_key(&receiver) && now - *since < FLAKY_LOG_DELAY;
             if !is_flaky && !logged.contains_key(&receiver) {
                 tracing::warn!(%channel, owner, %cause, deliveries, "the receiver does not accept deliveries; they are tried again");
                 logged.insert(receiver, cause.clone());

@@ -1,4 +1,4 @@
-//! Deliveries that are in trouble for the same reason.
+//! Deliveries that have the same problem.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::model::diagnosis::{DelayCause, DeliverySituation, Diagnosis, Finding, Remedy, Severity};
 use crate::model::hold::HoldKind;
-use crate::queue::inspect::bounded_count::{COUNTED, Counted};
+use crate::queue::inspect::bounded_count::{Counted, MAX_COUNT};
 
 /// The reason why deliveries do not reach their receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
@@ -100,15 +100,15 @@ pub struct Problem {
     pub(crate) is_old: bool,
     /// The count has stopped early.
     #[serde(skip)]
-    pub(crate) is_cut: bool,
+    pub(crate) is_truncated: bool,
 }
 
 impl Problem {
     /// The number of deliveries, as [`Counted`] shows it.
     #[doc(hidden)]
     pub fn count(&self) -> Counted {
-        let count = Counted::of(i64::try_from(self.deliveries).unwrap_or(i64::MAX));
-        Counted { more: count.more || self.is_cut, ..count }
+        let count = Counted::from_count(i64::try_from(self.deliveries).unwrap_or(i64::MAX));
+        Counted { more: count.more || self.is_truncated, ..count }
     }
 
     pub(super) fn new(
@@ -145,12 +145,14 @@ impl Problem {
             diagnosis,
             latest: since,
             is_old: false,
-            is_cut: false,
+            is_truncated: false,
         }
     }
 
-    /// `None` if the deliveries are in no trouble, or if a hold or the head of their key counts them.
-    pub(super) fn of(Finding { group: facts, restrictions: restraint, situation, diagnosis }: Finding) -> Option<Self> {
+    /// `None` if the deliveries have no problem, or if a hold or the head of their key counts them.
+    pub(super) fn from_finding(
+        Finding { group: facts, restrictions: restraint, situation, diagnosis }: Finding,
+    ) -> Option<Self> {
         let counts = facts.counts;
         let (since, blocked, next_attempt) = match &situation {
             DeliverySituation::Failed(_) => {
@@ -168,7 +170,7 @@ impl Problem {
             diagnosis,
             latest: counts.latest,
             is_old: facts.is_old,
-            is_cut: counts.is_truncated,
+            is_truncated: counts.is_truncated,
             ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
         })
     }
@@ -177,40 +179,40 @@ impl Problem {
         matches!(self.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
     }
 
-    /// An old failure still matters while deliveries wait behind it, or while nothing has got out since.
-    pub(crate) fn is_past(&self) -> bool {
+    /// An old failure still matters while deliveries wait behind it, or while nothing has been delivered since.
+    pub(crate) fn is_stale(&self) -> bool {
         self.is_old && self.blocked == 0 && self.diagnosis.severity != Severity::Critical
     }
 
-    /// Adds up `parts`. The sum has the state and the words of the most urgent one. But it advises a cancel only if no part
+    /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if no part
     /// can be retried and all were read, because the command would take all of them.
-    pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
+    pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
         let first = *parts.iter().min_by_key(|part| {
             (part.diagnosis.obsolete, part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries))
         })?;
         let mut diagnosis = first.diagnosis.clone();
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
-        let is_cut = parts.iter().any(|part| part.is_cut);
+        let is_cut = parts.iter().any(|part| part.is_truncated);
         diagnosis.remedy.take_if(|remedy| *remedy == Remedy::Cancel && is_cut);
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
         Some(Self {
             owner: first.owner.clone().filter(|_| parts.iter().all(|part| part.owner == first.owner)),
             owners: named.len() + unnamed,
-            deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(COUNTED.unsigned_abs() + 1),
+            deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(MAX_COUNT.unsigned_abs() + 1),
             blocked: parts.iter().map(|part| part.blocked).sum(),
             since: parts.iter().map(|part| part.since).min()?,
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
-            is_cut,
+            is_truncated: is_cut,
             diagnosis,
             ..first.clone()
         })
     }
 }
 
-/// The act that ends a problem. A bounce has one too, although its diagnosis advises none.
+/// The action that ends a problem. A bounce has one too, although its diagnosis advises none.
 pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
     // Scripts run this without a look at its plan, so it is never a cancel. A retry skips erased deliveries.
     if problem.diagnosis.remedy == Some(Remedy::Cancel) {

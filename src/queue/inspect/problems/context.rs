@@ -5,34 +5,34 @@ use std::collections::HashMap;
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
-use super::restraints::restraints;
+use super::restraints::read_restraints;
 use crate::model::diagnosis::{
     CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, RecentSuccesses, UnservedCause, UnservedChannel,
 };
 use crate::queue::inspect::channels::channels_with_rows;
-use crate::queue::replicas::report::{ChannelActors, ReplicaReport, replica_reports};
+use crate::queue::replicas::report::{ChannelActorHealth, ReplicaReport, replica_reports};
 use crate::queue::replicas::{Replicas, replicas};
 
 /// The most successes of a channel that are read.
-const SUCCESSES: i64 = 1_000;
+const MAX_SAMPLED_SUCCESSES: i64 = 1_000;
 
 #[derive(Debug)]
-pub(crate) struct Scene {
+pub(crate) struct DiagnosisContext {
     pub(crate) now: DateTime<Utc>,
     /// Failures before this time are old. It is a whole minute, so that links do not change with each update of a page.
-    pub(crate) recent: DateTime<Utc>,
+    pub(crate) recent_since: DateTime<Utc>,
     is_standby: bool,
     /// The channels that have deliveries or a sender.
     pub(super) channels: Vec<String>,
     pub(super) replicas: Replicas,
     pub(crate) reports: Vec<ReplicaReport>,
-    /// Empty until [`Scene::read_successes`].
+    /// Empty until [`DiagnosisContext::read_successes`].
     pub(super) successes: HashMap<String, RecentSuccesses>,
 }
 
-impl Scene {
+impl DiagnosisContext {
     pub(super) async fn read(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
-        let (now, recent, is_standby) = sqlx::query_as(
+        let (now, recent_since, is_standby) = sqlx::query_as(
             "select t.now, pg_catalog.date_trunc('minute', t.now - interval '24 hours'), pg_catalog.pg_is_in_recovery()
                from pg_catalog.statement_timestamp() as t (now)",
         )
@@ -41,10 +41,14 @@ impl Scene {
         let (replicas, reports) = (replicas(connection).await?, replica_reports(connection).await?);
         let mut channels = channels_with_rows(connection).await?;
         let registered = reports.iter().flat_map(|replica| replica.channels.keys());
-        channels.extend(registered.filter(|name| ChannelActors::of(&reports, name) != ChannelActors::Absent).cloned());
+        channels.extend(
+            registered
+                .filter(|name| ChannelActorHealth::from_reports(&reports, name) != ChannelActorHealth::Absent)
+                .cloned(),
+        );
         channels.sort_unstable();
         channels.dedup();
-        Ok(Self { now, recent, is_standby, channels, replicas, reports, successes: HashMap::new() })
+        Ok(Self { now, recent_since, is_standby, channels, replicas, reports, successes: HashMap::new() })
     }
 
     /// A success with an error was not sent. Cleanup keeps failures for longer than successes, so a channel without a stored success
@@ -72,7 +76,8 @@ impl Scene {
                              limit (select $2)) d) s
               order by c.place",
         );
-        let successes = successes.bind(&self.channels).bind(SUCCESSES).bind(self.now).bind(self.recent);
+        let successes =
+            successes.bind(&self.channels).bind(MAX_SAMPLED_SUCCESSES).bind(self.now).bind(self.recent_since);
         let successes = successes.persistent(false).fetch_all(connection).await?;
         self.successes = self.channels.iter().cloned().zip(successes).collect();
         Ok(())
@@ -97,14 +102,15 @@ impl Scene {
     }
 
     /// Gives each of `facts` its reason.
-    pub(super) async fn findings(
+    pub(super) async fn diagnose_groups(
         &self,
         connection: &mut PgConnection,
         facts: Vec<DeliveryGroup>,
     ) -> Result<Vec<Finding>, sqlx::Error> {
-        let restraints = restraints(connection, facts.iter().map(|one| (&one.channel, &one.owner)).collect()).await?;
+        let restraints =
+            read_restraints(connection, facts.iter().map(|group| (&group.channel, &group.owner)).collect()).await?;
         let stoppage = |channel: &String| {
-            let are_down = ChannelActors::of(&self.reports, channel) == ChannelActors::Stopped;
+            let are_down = ChannelActorHealth::from_reports(&self.reports, channel) == ChannelActorHealth::Stopped;
             let obstacle =
                 self.why_unserved(channel).map(DelayCause::Unserved).or(are_down.then_some(DelayCause::ActorsDown));
             Some((channel.clone(), obstacle?))

@@ -1,4 +1,4 @@
-//! Applies a receiver's answers to all waiting deliveries of the same owner. This runs after outcomes are recorded.
+//! Applies a receiver's responses to all waiting deliveries of the same owner. This runs after outcomes are stored.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -8,57 +8,61 @@ use postrider_actors::{ChannelName, ChannelPolicy};
 use sqlx::PgConnection;
 
 use crate::queue::rows::{from_micros, interval};
-use crate::queue::scheduler::{BETWEEN_PROBES, Change, FAILURES, FIRST_PROBE, Heard, wait_of_owner};
+use crate::queue::scheduler::{
+    FAILURES_BEFORE_PAUSE, FIRST_PROBE_DELAY, PROBE_INTERVAL, PauseChange, SignalSummary, cap_owner_wait,
+};
 use crate::queue::sql::is_ready;
 
 /// Stops owners whose receivers asked for a wait, and pauses those that fail every attempt. If the channel holds owners automatically, also counts
-/// failures, and holds and releases owners. The outcomes are recorded already. If this fails, a later answer says the same
+/// failures, and holds and releases owners. The outcomes are stored already. If this fails, a later response says the same
 /// again. Returns true if an owner has a lane now.
-pub(in crate::queue) async fn note_answers(
+pub(in crate::queue) async fn apply_to_lanes(
     connection: &mut PgConnection,
     policy: &ChannelPolicy,
-    heard: &BTreeMap<&str, Heard>,
+    signals: &BTreeMap<&str, SignalSummary>,
     hold_after: Option<NonZeroU32>,
 ) -> Result<bool, sqlx::Error> {
     let channel = &policy.name;
-    let locked = locked(&mut *connection, channel, heard.keys().copied().collect()).await?;
+    let locked = find_locked_lanes(&mut *connection, channel, signals.keys().copied().collect()).await?;
     // A recovery waits for its lane. Other replicas look at a paused lane just after each probe, so it could be skipped every time.
-    let is_told = |(owner, heard): &(&&str, &Heard)| {
-        heard.change == Some(Change::Recover) || !locked.iter().any(|locked| locked == *owner)
+    let is_applied = |(owner, signals): &(&&str, &SignalSummary)| {
+        signals.change == Some(PauseChange::Recover) || !locked.iter().any(|locked| locked == *owner)
     };
-    let heard = || heard.iter().filter(is_told);
-    let is_well = |heard: &Heard| heard.change == Some(Change::Recover) || (hold_after.is_some() && heard.has_answered);
-    let answered: Vec<&str> = heard().filter(|(_, heard)| is_well(heard)).map(|(owner, _)| *owner).collect();
+    let signals = || signals.iter().filter(is_applied);
+    let is_healthy = |signals: &SignalSummary| {
+        signals.change == Some(PauseChange::Recover) || (hold_after.is_some() && signals.has_responded)
+    };
+    let answered: Vec<&str> = signals().filter(|(_, signals)| is_healthy(signals)).map(|(owner, _)| *owner).collect();
     if !answered.is_empty() {
-        forget_failures(&mut *connection, channel, &answered).await?;
+        reset_failures(&mut *connection, channel, &answered).await?;
     }
     // After the recoveries, which end any wait.
     let (asking, waits): (Vec<&str>, Vec<Duration>) =
-        heard().filter_map(|(owner, heard)| Some((*owner, heard.asked?))).unzip();
+        signals().filter_map(|(owner, signals)| Some((*owner, signals.retry_after?))).unzip();
     if !asking.is_empty() {
-        stop(&mut *connection, policy, &asking, waits).await?;
+        apply_retry_after(&mut *connection, policy, &asking, waits).await?;
     }
-    let failing = heard().filter(|(_, heard)| heard.failures > 0);
+    let failing = signals().filter(|(_, signals)| signals.failures > 0);
     let (owners, failures): (Vec<&str>, Vec<i64>) =
-        failing.map(|(owner, heard)| (*owner, i64::from(heard.failures))).unzip();
+        failing.map(|(owner, signals)| (*owner, i64::from(signals.failures))).unzip();
     let counts_to = hold_after.filter(|_| !owners.is_empty());
     if let Some(hold_after) = counts_to {
-        count_failures(&mut *connection, channel, &owners, &failures, hold_after).await?;
+        add_failures_and_hold(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
     let down: Vec<&str> =
-        heard().filter(|(_, heard)| heard.change == Some(Change::Pause)).map(|(owner, _)| *owner).collect();
+        signals().filter(|(_, signals)| signals.change == Some(PauseChange::Pause)).map(|(owner, _)| *owner).collect();
     if !down.is_empty() {
-        pause(connection, channel, &down).await?;
+        pause_owners(connection, channel, &down).await?;
     }
     Ok(!asking.is_empty() || counts_to.is_some() || !down.is_empty())
 }
 
-/// Makes owners wait as their receivers have `asked`, but not until one of their next deliveries has expired.
-async fn stop(
+/// Makes owners wait for their `retry_after`, but not until one of their next deliveries has expired.
+async fn apply_retry_after(
     connection: &mut PgConnection,
     policy: &ChannelPolicy,
     owners: &[&str],
-    asked: Vec<Duration>,
+    retry_after: Vec<Duration>,
 ) -> Result<(), sqlx::Error> {
     let times_left: Vec<i64> = sqlx::query_scalar(concat!(
         "select (date_part('epoch', coalesce(first.expires_at - statement_timestamp(), $3)) * 1000000)::bigint
@@ -78,8 +82,10 @@ async fn stop(
     .bind(interval(policy.max_age))
     .fetch_all(&mut *connection)
     .await?;
-    let waits =
-        asked.into_iter().zip(times_left).map(|(asked, left)| interval(wait_of_owner(asked, from_micros(left))));
+    let waits = retry_after
+        .into_iter()
+        .zip(times_left)
+        .map(|(retry_after, left)| interval(cap_owner_wait(retry_after, from_micros(left))));
     sqlx::query(
         "insert into postrider.delivery_lanes as l (channel, owner, turn_at, stands)
          select $1, a.owner, statement_timestamp() + a.wait, true
@@ -97,18 +103,23 @@ async fn stop(
 }
 
 /// A slow start is never interrupted, so a receiver that is unavailable only for some messages gets through them.
-async fn pause(connection: &mut PgConnection, channel: &ChannelName, owners: &[&str]) -> Result<(), sqlx::Error> {
+async fn pause_owners(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[&str],
+) -> Result<(), sqlx::Error> {
     sqlx::query(
         "insert into postrider.delivery_lanes as l (channel, owner, failures, stands, turn_at)
          select $1, f.owner, $4, true, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
              on conflict (channel, owner) do update
             set failures = greatest(l.failures, excluded.failures), stands = true, turn_at = greatest(l.turn_at, excluded.turn_at)
           where postrider.lane_state(l) <> 'starting'",
-    ).bind(channel.as_str()).bind(owners).bind(interval(BETWEEN_PROBES)).bind(FAILURES.cast_signed()).execute(connection).await.map(drop)
+    ).bind(channel.as_str()).bind(owners).bind(interval(PROBE_INTERVAL)).bind(FAILURES_BEFORE_PAUSE.cast_signed()).execute(connection).await.map(drop)
 }
 
-/// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later answer says the same again.
-async fn locked(
+/// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later response says the
+/// same again.
+async fn find_locked_lanes(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: Vec<&str>,
@@ -130,7 +141,7 @@ async fn locked(
 }
 
 /// Forgets the failures of owners whose receivers are well again, and ends their holds if these are probed.
-async fn forget_failures(
+async fn reset_failures(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: &[&str],
@@ -162,7 +173,7 @@ async fn forget_failures(
     Ok(())
 }
 
-async fn count_failures(
+async fn add_failures_and_hold(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owners: &[&str],
@@ -193,7 +204,7 @@ async fn count_failures(
     .bind(owners)
     .bind(failures)
     .bind(i64::from(hold_after.get()))
-    .bind(interval(FIRST_PROBE))
+    .bind(interval(FIRST_PROBE_DELAY))
     .execute(connection)
     .await?;
     Ok(())

@@ -1,11 +1,11 @@
-//! Checks at start that the role has the privileges on tables and functions that claims and recordings need.
+//! Checks at start that the role has the privileges on tables and functions that claims and outcomes need.
 
 use sqlx::PgConnection;
 
 use crate::model::functions;
 use crate::schema::{Installed, installed_functions};
 
-/// The database role lacks rights on a table or function of Postrider's. [`check_rights`] finds out, and every
+/// The database role lacks privileges on a table or function of Postrider's. [`check_rights`] finds out, and every
 /// [`Subsystem`](crate::Subsystem) does when it starts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}; {fix}")]
@@ -13,12 +13,12 @@ use crate::schema::{Installed, installed_functions};
 pub struct MissingRights {
     /// The role, and the first table that it cannot use.
     pub problem: String,
-    /// The statements that grant the rights, and the role that has to run them.
+    /// The statements that grant the privileges, and the role that has to run them.
     pub fix: String,
 }
 
 impl MissingRights {
-    /// The missing rights that `error` reports, if it is such an error.
+    /// The missing privileges that `error` reports, if it is such an error.
     pub fn of(error: &sqlx::Error) -> Option<&Self> {
         let sqlx::Error::Configuration(source) = error else { return None };
         source.downcast_ref()
@@ -32,18 +32,18 @@ impl From<MissingRights> for sqlx::Error {
 }
 
 #[derive(sqlx::FromRow)]
-struct Refused {
+struct InaccessibleTable {
     name: String,
     role: String,
-    /// It has the rights, and row security hides every row from it.
+    /// It has the privileges, and row security hides every row from it.
     hidden: bool,
 }
 
-/// Checks that the role of `connection` has the rights that deliveries need on every table of `schemas`: `postrider`, and
+/// Checks that the role of `connection` has the privileges that deliveries need on every table of `schemas`: `postrider`, and
 /// `postrider_identity` if the host uses the [reference domain](crate::identity). Skips a schema that does not exist.
 ///
 /// # Errors
-/// [`MissingRights::of`] gives the rights that are missing. Any other error is the database's.
+/// [`MissingRights::of`] gives the privileges that are missing. Any other error is the database's.
 pub async fn check_rights(connection: &mut PgConnection, schemas: &[&str]) -> Result<(), sqlx::Error> {
     check_privileges(connection, schemas, false).await
 }
@@ -54,7 +54,7 @@ pub(crate) async fn check_privileges(
     schemas: &[&str],
     deletes_events: bool,
 ) -> Result<(), sqlx::Error> {
-    let refused: Vec<Refused> = sqlx::query_as(
+    let refused: Vec<InaccessibleTable> = sqlx::query_as(
         "select t.name, pg_catalog.quote_ident(current_user) as role, t.allowed as hidden
            from (select pg_catalog.format('%I.%I', n.nspname, c.relname) as name,
                         pg_catalog.has_schema_privilege(n.oid, 'usage') and not exists (
@@ -77,11 +77,15 @@ pub(crate) async fn check_privileges(
     .await?;
     match refused.split_first() {
         None => Ok(()),
-        Some((first, others)) => Err(judge(first, others.len(), &schemas.join(", ")).into()),
+        Some((first, others)) => Err(describe_missing_privileges(first, others.len(), &schemas.join(", ")).into()),
     }
 }
 
-fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str) -> MissingRights {
+fn describe_missing_privileges(
+    InaccessibleTable { name, role, hidden }: &InaccessibleTable,
+    others: usize,
+    schemas: &str,
+) -> MissingRights {
     let tables = if others == 0 { name.clone() } else { format!("{name} and {others} other tables") };
     if *hidden {
         return MissingRights {
@@ -106,22 +110,27 @@ fn judge(Refused { name, role, hidden }: &Refused, others: usize, schemas: &str)
 #[doc(hidden)]
 pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     let installed = installed_functions(&mut *connection).await?;
-    let open: Vec<&str> =
-        installed.iter().filter(|one| one.is_open && one.is_for_hosts).map(|one| one.name.as_str()).collect();
+    let open: Vec<&str> = installed
+        .iter()
+        .filter(|function| function.is_open && function.is_for_hosts)
+        .map(|function| function.name.as_str())
+        .collect();
     if !open.is_empty() {
         let problem = format!("every role may call {}, as after a restore without privileges", open.join(", "));
         let fix =
             "as the functions' owner: run `postrider migrate`, then grant execute to the roles that record".into();
         return Err(MissingRights { problem, fix }.into());
     }
-    let is_needed = |one: &Installed| functions::REQUIRED_PRIVILEGES.iter().all(|(name, ..)| *name != one.name);
-    let refused: Vec<&Installed> = installed.iter().filter(|one| !one.is_allowed && is_needed(one)).collect();
+    let is_needed =
+        |function: &Installed| functions::REQUIRED_PRIVILEGES.iter().all(|(name, ..)| *name != function.name);
+    let refused: Vec<&Installed> =
+        installed.iter().filter(|function| !function.is_allowed && is_needed(function)).collect();
     if refused.is_empty() {
         return Ok(());
     }
     let role: String = sqlx::query_scalar("select pg_catalog.quote_ident(current_user)").fetch_one(connection).await?;
     let (names, signatures): (Vec<&str>, Vec<&str>) =
-        refused.iter().map(|one| (one.name.as_str(), one.signature.as_str())).unzip();
+        refused.iter().map(|function| (function.name.as_str(), function.signature.as_str())).unzip();
     let problem = format!("{role} may not call {}, so automatic holds and test messages can fail", names.join(", "));
     let fix = format!("as the functions' owner: grant execute on function {} to {role};", signatures.join(", "));
     Err(MissingRights { problem, fix }.into())

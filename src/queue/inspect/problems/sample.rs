@@ -6,18 +6,18 @@
 //! that starts fastest.
 
 /// The columns that each sample returns.
-pub(super) const COLUMNS: &str = "
+pub(super) const COLUMNS_SQL: &str = "
     d.id, d.event_id, d.channel, d.owner, d.subject, d.ordering_key, d.status, d.status_since, d.created_at, d.due_at,
     d.claimable, d.ready_at, d.parked, d.claim_token, d.attempt, d.attempts_at_retry, d.last_error, d.history, d.expires_at,
     d.erased_at";
 
 /// A delivery that has been due since before this time is late. By then, a replica that died has left the list.
-pub(super) const LATE_SINCE: &str = "(pg_catalog.statement_timestamp() - interval '20 s')";
+pub(super) const LATE_CUTOFF_SQL: &str = "(pg_catalog.statement_timestamp() - interval '20 s')";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sample {
+pub(super) enum SampleKind {
     ById,
-    OfOwner,
+    ByOwner,
     Latest,
     Oldest,
     /// A reset link that ends before it is delivered counts as a success, but the fault that it met still shows an outage.
@@ -29,38 +29,38 @@ pub(super) enum Sample {
     SomeOfEachError,
 }
 
-impl Sample {
-    pub(super) fn query(self) -> String {
+impl SampleKind {
+    pub(super) fn to_sql(self) -> String {
         match self {
             Self::ById => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
                   where d.id = any ($10) and pg_catalog.concat(d.channel) = c.name"
             ),
-            Self::OfOwner => format!(
-                "select {COLUMNS}
+            Self::ByOwner => format!(
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
                   -- Planner hint: `<> 'succeeded'` allows the index deliveries_by_owner.
                   where d.channel = c.name and d.owner = $12 and d.status = $11 and d.status <> 'succeeded'
                   limit (select $9)"
             ),
             Self::Latest => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
                   where d.channel = c.name and d.status = pg_catalog.concat($11)
                   order by d.status_since desc
                   limit (select $9)"
             ),
             Self::Oldest => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
                   where d.channel = c.name and d.status = pg_catalog.concat($11)
                   order by d.status_since
                   limit (select $9)"
             ),
             Self::EndedLinks => format!(
-                "select {COLUMNS}
-                   from (select {COLUMNS}
+                "select {COLUMNS_SQL}
+                   from (select {COLUMNS_SQL}
                            from postrider.deliveries d
                           where d.channel = c.name and d.status = 'succeeded' and d.status_since > c.last_success
                           order by d.status_since desc
@@ -69,14 +69,14 @@ impl Sample {
                   where d.last_error = 'recovery_ended' and d.history[2] is not null"
             ),
             Self::LongestReady => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
-                  where d.channel = c.name and d.status = 'pending' and d.claimable and d.ready_at < {LATE_SINCE}
+                  where d.channel = c.name and d.status = 'pending' and d.claimable and d.ready_at < {LATE_CUTOFF_SQL}
                   order by d.ready_at
                   limit (select $9)"
             ),
             Self::WithError => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    from postrider.deliveries d
                   where d.channel = c.name and d.status = $11 and d.last_error is not null
                   -- Planner hint: this is the order of the index deliveries_in_trouble.
@@ -84,7 +84,7 @@ impl Sample {
                   limit (select $9)"
             ),
             Self::SomeOfEachError => format!(
-                "select {COLUMNS}
+                "select {COLUMNS_SQL}
                    -- Planner hint: with `not materialized`, each step searches the index instead of a copy of all errors.
                    from (with recursive errors as not materialized (
                              select d.last_error as error, d.owner
@@ -106,7 +106,7 @@ impl Sample {
                                      limit 1) n)
                          select s.error, s.owner from step s) s
                   cross join lateral (
-                        select {COLUMNS}
+                        select {COLUMNS_SQL}
                           from postrider.deliveries d
                          where d.channel = c.name and d.status = $11 and d.last_error = s.error and d.owner = s.owner
                          limit 100) d

@@ -5,11 +5,11 @@ use std::collections::{HashMap, HashSet};
 use sqlx::PgConnection;
 
 use crate::model::diagnosis::OwnerRestrictions;
-use crate::queue::sql::{cause, last_attempt, was_asked_to_wait};
+use crate::queue::sql::{last_attempt, last_attempt_cause, was_asked_to_wait};
 
 /// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins thousands of
 /// people without a lookup for each.
-pub(super) async fn restraints(
+pub(super) async fn read_restraints(
     connection: &mut PgConnection,
     owners: HashSet<(&String, &String)>,
 ) -> Result<HashMap<(String, String), OwnerRestrictions>, sqlx::Error> {
@@ -39,7 +39,7 @@ pub(super) async fn restraints(
            left join postrider.owner_rates r on r.channel = o.channel and r.owner = o.owner
            -- The owner's latest fault, among a few deliveries with each error.
            left join lateral (
-                select e.error, ", cause!(), " as cause from errors e
+                select e.error, ", last_attempt_cause!(), " as cause from errors e
                  cross join lateral (
                        select d.history from postrider.deliveries d
                         where d.last_error is not null and d.status in ('pending', 'failed')
@@ -51,5 +51,5 @@ pub(super) async fn restraints(
           where c.held_since is not null or coalesce(h.owner, l.owner, r.owner) is not null"
     ));
     let found = found.bind(channels).bind(owners).persistent(false).fetch_all(connection).await?;
-    Ok(found.into_iter().map(|one| ((one.channel.clone(), one.owner.clone()), one)).collect())
+    Ok(found.into_iter().map(|restraint| ((restraint.channel.clone(), restraint.owner.clone()), restraint)).collect())
 }

@@ -8,9 +8,9 @@ use sqlx::postgres::PgRow;
 use sqlx::{PgConnection, Row};
 
 use crate::queue::inspect::activity::Activity;
-use crate::queue::inspect::bounded_count::{COUNTED, Counted};
-use crate::queue::inspect::list::{LOOKED_AT, end_of_look};
-use crate::queue::inspect::trouble::TEST_SUBJECT;
+use crate::queue::inspect::bounded_count::{Counted, MAX_COUNT};
+use crate::queue::inspect::list::{SCAN_LIMIT, read_scan_cutoff};
+use crate::queue::inspect::problems::TEST_SUBJECT;
 use crate::queue::rows::interval;
 use crate::queue::sql::attempt_field;
 
@@ -32,14 +32,14 @@ pub struct Backlog {
     pub is_held: bool,
 }
 
-/// Reads the backlog of each pair of channel and owner, in their order. Each count stops at `most`.
+/// Reads the backlog of each pair of channel and owner, in their order. Each count stops at `limit`.
 ///
 /// # Errors
 /// The database failed.
 pub async fn backlogs(
     connection: &mut PgConnection,
     owners: &[(&str, &str)],
-    most: u32,
+    limit: u32,
 ) -> Result<Vec<Backlog>, sqlx::Error> {
     let (channels, owners): (Vec<&str>, Vec<&str>) = owners.iter().copied().unzip();
     let rows = sqlx::query(
@@ -64,13 +64,13 @@ pub async fn backlogs(
     )
     .bind(channels)
     .bind(owners)
-    .bind(i64::from(most) + 1)
+    .bind(i64::from(limit) + 1)
     .bind(TEST_SUBJECT)
     .persistent(false)
     .fetch_all(connection)
     .await?;
-    let most = u64::from(most);
-    let counted = |count: i64| Counted { least: count.unsigned_abs().min(most), more: count.unsigned_abs() > most };
+    let limit = u64::from(limit);
+    let counted = |count: i64| Counted { least: count.unsigned_abs().min(limit), more: count.unsigned_abs() > limit };
     let backlog = |row: &PgRow| {
         Ok(Backlog {
             pending: counted(row.try_get("pending")?),
@@ -132,10 +132,10 @@ pub async fn activity_of_owner(
     .bind(owner)
     .bind(interval(back))
     .bind(interval(step))
-    .bind(COUNTED)
-    .bind(LOOKED_AT)
+    .bind(MAX_COUNT)
+    .bind(SCAN_LIMIT)
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
-    Ok((activity, end_of_look(connection, &[channel.to_owned()], &[Status::Succeeded]).await?))
+    Ok((activity, read_scan_cutoff(connection, &[channel.to_owned()], &[Status::Succeeded]).await?))
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use crate::queue::ordering::cancel::{Ages, BATCH, cancel_and_unblock, choose};
+use crate::queue::ordering::cancel::{CANCEL_BATCH_SIZE, SuccessorAges, cancel_and_unblock, select_ids};
 
 /// The unfinished deliveries of one owner in a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, sqlx::FromRow)]
@@ -61,7 +61,7 @@ pub async fn owner_state(
 }
 
 /// The ids of an owner's unfinished deliveries, as committed at this moment.
-pub(crate) async fn unfinished_of_owner(
+pub(crate) async fn unfinished_ids_of_owner(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -82,7 +82,7 @@ pub(crate) async fn unfinished_of_owner(
 
 /// Decides what happens to deliveries that are being attempted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum InFlight {
+pub(crate) enum InFlightPolicy {
     /// They are cancelled too. The attempt may still reach the receiver, and the next delivery of the key waits until
     /// the attempt's lease ends.
     Cancel,
@@ -92,17 +92,17 @@ pub(crate) enum InFlight {
 
 /// Cancels those of `ids` that are still pending or failed, with `reason` as their last error; returns how many. It
 /// works in transactions of up to 5,000. If it is interrupted, call it again.
-pub(crate) async fn cancel_listed(
+pub(crate) async fn cancel_by_ids(
     connection: &mut PgConnection,
     channel: &ChannelName,
     ids: &[Uuid],
-    in_flight: InFlight,
+    in_flight: InFlightPolicy,
     reason: Reason,
 ) -> Result<u64, sqlx::Error> {
     let mut cancelled = 0;
-    for ids in ids.chunks(BATCH.into()) {
+    for ids in ids.chunks(CANCEL_BATCH_SIZE.into()) {
         let mut transaction = Connection::begin(&mut *connection).await?;
-        let listed = choose(
+        let listed = select_ids(
             "select d.id from postrider.deliveries d
               -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
               where d.id = any ($1) and (d.channel = $2) is true and d.status in ('pending', 'failed')
@@ -110,8 +110,9 @@ pub(crate) async fn cancel_listed(
               order by d.id
                 for no key update",
         );
-        let listed = listed.bind(ids).bind(channel.as_str()).bind(in_flight == InFlight::Cancel);
-        cancelled += cancel_and_unblock(&mut transaction, listed, Some(reason), Ages::Restart).await?.len() as u64;
+        let listed = listed.bind(ids).bind(channel.as_str()).bind(in_flight == InFlightPolicy::Cancel);
+        cancelled +=
+            cancel_and_unblock(&mut transaction, listed, Some(reason), SuccessorAges::Restart).await?.len() as u64;
         transaction.commit().await?;
     }
     Ok(cancelled)

@@ -1,4 +1,4 @@
-//! A search can walk the ids, newest first, in several ways. `statement.rs` lists the parameters and the planner hints.
+//! The strategies by which a search scans the ids, newest first. `statement.rs` lists the parameters and the planner hints.
 //!
 //! The operator's filters decide a part of each statement. Each gap in a statement takes a whole condition, table or subquery.
 
@@ -7,74 +7,75 @@ use postrider_actors::Status;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::Walked;
-use super::ids::{Ids, first_id_at, time_of};
-use super::statement::{Lists, NO_LISTS, Statements};
-use super::term::{Index, Term};
+use super::ScanResult;
+use super::ids::{IdRange, first_id_at, timestamp_of};
+use super::statement::{ArrayParameters, NO_ARRAYS, SearchQuery};
+use super::term::{SearchIndex, SearchTerm};
 
 /// A host in Rust makes ids by its own clock. This is how far that clock may be ahead of the database's.
-const CLOCK_LEAD: TimeDelta = TimeDelta::minutes(1);
+const MAX_CLOCK_SKEW: TimeDelta = TimeDelta::minutes(1);
 
 /// The index `deliveries_period_owner`.
-const SUCCEEDED_BY_OWNER: Index = Index { key: "d.owner", scope: "(d.status = 'succeeded') is true" };
+const SUCCEEDED_BY_OWNER_INDEX: SearchIndex =
+    SearchIndex { key: "d.owner", predicate: "(d.status = 'succeeded') is true" };
 
 /// A step reads this many times its budget of pending and failed deliveries. Those of one outage lie together, so each costs little.
-const UNFINISHED_FACTOR: u32 = 10;
+const UNFINISHED_BUDGET_FACTOR: u32 = 10;
 
 #[derive(Clone, Copy)]
-pub(super) enum Way<'a> {
+pub(super) enum ScanStrategy<'a> {
     /// Reads all deliveries, the newest first.
     Newest,
     /// Reads the indexes of a term.
-    Term(&'a Term),
+    Term(&'a SearchTerm),
     /// Reads the index by channel, status and time. It leaps over deliveries of other channels, statuses and times.
     Status,
 }
 
-impl Way<'_> {
-    /// Finds up to `wanted` matches at the top of `ids`, among about `budget` deliveries. Returns `None` if this way cannot
+impl ScanStrategy<'_> {
+    /// Finds up to `wanted` matches at the top of `ids`, among about `budget` deliveries. Returns `None` if this strategy cannot
     /// cover any id with so few reads.
-    pub(super) async fn step(
+    pub(super) async fn run_step(
         self,
         connection: &mut PgConnection,
-        statements: &Statements<'_>,
-        ids: Ids,
+        query: &SearchQuery<'_>,
+        ids: IdRange,
         budget: u32,
         wanted: u32,
-    ) -> Result<Option<Walked>, sqlx::Error> {
-        let step = Step { connection, statements, ids, budget, wanted };
+    ) -> Result<Option<ScanResult>, sqlx::Error> {
+        let step = ScanStep { connection, query, ids, budget, wanted };
         match self {
-            Self::Newest => step.newest().await,
-            Self::Term(term) => step.of_term(term).await,
-            Self::Status => step.by_status().await,
+            Self::Newest => step.scan_newest().await,
+            Self::Term(term) => step.scan_by_term(term).await,
+            Self::Status => step.scan_by_status().await,
         }
     }
 }
 
-struct Step<'a> {
+struct ScanStep<'a> {
     connection: &'a mut PgConnection,
-    statements: &'a Statements<'a>,
-    ids: Ids,
+    query: &'a SearchQuery<'a>,
+    ids: IdRange,
     budget: u32,
     wanted: u32,
 }
 
-impl Step<'_> {
-    async fn newest(self) -> Result<Option<Walked>, sqlx::Error> {
+impl ScanStep<'_> {
+    async fn scan_newest(self) -> Result<Option<ScanResult>, sqlx::Error> {
         let beyond = "select d.id from postrider.deliveries d where d.id between $9 and $10 order by d.id desc offset $11 limit 1";
-        let beyond = self.statements.ids(self.connection, beyond, self.ids, self.budget, NO_LISTS).await?;
-        let fits = self.statements.fits();
+        let beyond = self.query.fetch_ids(self.connection, beyond, self.ids, self.budget, NO_ARRAYS).await?;
+        let fits = self.query.unindexed_condition();
         let matches = format!(
             "select d.id from postrider.deliveries d where d.id between $9 and $10 and {fits} order by d.id desc limit $11"
         );
-        self.read_above(beyond.into_iter().max(), &matches, NO_LISTS).await
+        self.read_matches_above(beyond.into_iter().max(), &matches, NO_ARRAYS).await
     }
 
-    async fn of_term(self, term: &Term) -> Result<Option<Walked>, sqlx::Error> {
+    async fn scan_by_term(self, term: &SearchTerm) -> Result<Option<ScanResult>, sqlx::Error> {
         let owners = term.owners.as_deref().unwrap_or_default();
         let keys = if term.index.is_some() { &term.values[..term.values.len() - owners.len()] } else { &[] };
-        let lists = (keys, owners, &[][..]);
-        let has_successes = !owners.is_empty() && self.statements.statuses.contains(&Status::Succeeded);
+        let arrays = (keys, owners, &[][..]);
+        let has_successes = !owners.is_empty() && self.query.statuses.contains(&Status::Succeeded);
         let mut indexes = Vec::new();
         if let Some(index) = term.index {
             let each_key = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
@@ -82,7 +83,7 @@ impl Step<'_> {
             indexes.push((index, each_key));
         }
         if has_successes {
-            indexes.push((&SUCCEEDED_BY_OWNER, "pg_catalog.unnest($13)"));
+            indexes.push((&SUCCEEDED_BY_OWNER_INDEX, "pg_catalog.unnest($13)"));
         }
 
         let mut beyond = Vec::new();
@@ -90,18 +91,19 @@ impl Step<'_> {
             let each = u32::try_from(keys.len() + owners.len()).ok().and_then(|keys| self.budget.checked_div(keys));
             let each = each.unwrap_or(0).max(self.wanted);
             let ends: Vec<_> =
-                indexes.iter().map(|(index, keys)| read(index, keys, "true", "offset $11 limit 1")).collect();
+                indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, "true", "offset $11 limit 1")).collect();
             let ends = ends.join(" union all ");
             // All keys share the list of periods, which is made only as far as one of them reads it.
             let ends = format!(
                 "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
                  {ends}"
             );
-            beyond = self.statements.ids(self.connection, &ends, self.ids, each, lists).await?;
+            beyond = self.query.fetch_ids(self.connection, &ends, self.ids, each, arrays).await?;
         }
 
-        let fits = self.statements.fits();
-        let mut parts: Vec<_> = indexes.iter().map(|(index, keys)| read(index, keys, &fits, "limit $11")).collect();
+        let fits = self.query.unindexed_condition();
+        let mut parts: Vec<_> =
+            indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, &fits, "limit $11")).collect();
         if term.owners.is_some() {
             // No index has these in the order of their ids, so all of the owners' are read.
             parts.push(format!(
@@ -116,14 +118,14 @@ impl Step<'_> {
             "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
              select distinct m.id from ({parts}) m order by m.id desc limit $11"
         );
-        self.read_above(beyond.into_iter().max(), &matches, lists).await
+        self.read_matches_above(beyond.into_iter().max(), &matches, arrays).await
     }
 
     /// The index is sorted by the time of the status, so this reads the latest entries and sorts them. No delivery enters a
     /// status before it is recorded. So the ids of the entries that are left are older than the last time that was read.
-    async fn by_status(mut self) -> Result<Option<Walked>, sqlx::Error> {
+    async fn scan_by_status(mut self) -> Result<Option<ScanResult>, sqlx::Error> {
         let has_few_unfinished = self.has_few_unfinished().await?;
-        let Statements { channels, statuses, .. } = self.statements;
+        let SearchQuery { channels, statuses, .. } = self.query;
         let statuses =
             statuses.iter().filter(|status| !has_few_unfinished || !matches!(status, Status::Pending | Status::Failed));
         let pairs = statuses.flat_map(|status| channels.iter().map(|channel| (channel.clone(), status.to_string())));
@@ -141,8 +143,9 @@ impl Step<'_> {
                       and d.id between $9 and $10
                     order by d.status_since desc, d.id desc offset $11 limit 20) e";
         let ends: Vec<(i64, DateTime<Utc>, Uuid)> =
-            self.statements.rows(self.connection, ends, self.ids, self.budget, (&channels, &statuses, &[])).await?;
-        let beyond = ends.iter().map(|(_, since, id)| first_id_at(time_of(*id).max(*since) + CLOCK_LEAD)).max();
+            self.query.fetch_rows(self.connection, ends, self.ids, self.budget, (&channels, &statuses, &[])).await?;
+        let beyond =
+            ends.iter().map(|(_, since, id)| first_id_at(timestamp_of(*id).max(*since) + MAX_CLOCK_SKEW)).max();
         let end_of = |nth| ends.iter().filter(|end| end.0 == nth).map(|end| end.1).max();
         let read_to: Vec<_> = (1..).take(channels.len()).map(end_of).collect();
 
@@ -167,20 +170,20 @@ impl Step<'_> {
             );
         }
         let candidates = candidates.join(" union all ");
-        let fits = self.statements.fits();
+        let fits = self.query.unindexed_condition();
         let matches = format!(
             "select m.id
                from ({candidates} order by 1 desc) m
               cross join lateral (select from postrider.deliveries d where d.id = m.id and {fits} offset 0) d
               order by m.id desc limit $11"
         );
-        self.read_above(beyond, &matches, (&channels, &statuses, &read_to)).await
+        self.read_matches_above(beyond, &matches, (&channels, &statuses, &read_to)).await
     }
 
     /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget. Each of the
     /// two has an index.
     async fn has_few_unfinished(&mut self) -> Result<bool, sqlx::Error> {
-        let filter = &self.statements.search.filter;
+        let filter = &self.query.search.filter;
         if filter.error.is_none() && filter.ordering_key.is_none() {
             return Ok(false);
         }
@@ -190,32 +193,32 @@ impl Step<'_> {
                           where d.channel = any ($1) and d.status in ('pending', 'failed') and d.status = any ($2)
                             and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)) d
             offset $11 limit 1";
-        let budget = self.budget.saturating_mul(UNFINISHED_FACTOR);
-        Ok(self.statements.rows::<()>(self.connection, beyond, self.ids, budget, NO_LISTS).await?.is_empty())
+        let budget = self.budget.saturating_mul(UNFINISHED_BUDGET_FACTOR);
+        Ok(self.query.fetch_rows::<()>(self.connection, beyond, self.ids, budget, NO_ARRAYS).await?.is_empty())
     }
 
     /// Runs `matches` for the ids above `beyond`, the highest one that the budget does not reach.
-    async fn read_above(
+    async fn read_matches_above(
         self,
         beyond: Option<Uuid>,
         matches: &str,
-        lists: Lists<'_>,
-    ) -> Result<Option<Walked>, sqlx::Error> {
+        arrays: ArrayParameters<'_>,
+    ) -> Result<Option<ScanResult>, sqlx::Error> {
         let Some(ids) = beyond.map_or(Some(self.ids), |beyond| self.ids.above(beyond)) else { return Ok(None) };
-        let found = self.statements.ids(self.connection, matches, ids, self.wanted, lists).await?;
-        Ok(Some(Walked { found, stopped_at: beyond.map(|_| ids.lowest) }))
+        let found = self.query.fetch_ids(self.connection, matches, ids, self.wanted, arrays).await?;
+        Ok(Some(ScanResult { found, stopped_at: beyond.map(|_| ids.lowest) }))
     }
 }
 
 /// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this index
 /// has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
-fn read(Index { key, scope }: &Index, keys: &str, fits: &str, limit: &str) -> String {
+fn index_scan_sql(SearchIndex { key, predicate }: &SearchIndex, keys: &str, fits: &str, limit: &str) -> String {
     let column = format!("postrider.index_key(id => d.id, key => {key})");
     format!(
         "select e.id from {keys} as k (key) cross join lateral (
              select e.id from periods p cross join lateral (
                  select d.id from postrider.deliveries d
-                  where {scope} and {column} = any (array[postrider.index_key(id => p.id, key => k.key)])
+                  where {predicate} and {column} = any (array[postrider.index_key(id => p.id, key => k.key)])
                     and d.id between $9 and $10 and {fits}
                   order by {column} desc, d.id desc limit $11 + 1) e
              {limit}) e"

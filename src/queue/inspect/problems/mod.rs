@@ -1,0 +1,171 @@
+//! Finds the deliveries that have problems, and judges each channel. The cost does not grow with the queue.
+//!
+//! The files here hold the statements. The rule, the verdict and their messages are in `model::diagnosis`.
+
+mod context;
+mod facts;
+mod held;
+pub(crate) mod problem;
+mod restraints;
+mod sample;
+pub(crate) mod single;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use sqlx::PgConnection;
+
+use self::context::DiagnosisContext;
+use self::problem::{Problem, ProblemState};
+use crate::model::diagnosis::{
+    ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Party, assess_channel_health,
+};
+use crate::queue::replicas::report::ChannelActorHealth;
+
+/// If an error has more owners than this, [`problems`] makes them one problem.
+const MAX_SEPARATE_OWNERS: usize = 5;
+
+/// The subject of test messages. No account has this name, so a test logout ends no session.
+pub(crate) const TEST_SUBJECT: &str = "postrider-test";
+
+/// Lists the problems, those that hold up most first. In each channel, it reads the oldest 10,000 pending deliveries, the latest
+/// 10,000 failed ones, and samples of the others.
+///
+/// # Errors
+/// The database failed.
+pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
+    Ok(QueueSnapshot::take(connection, None, None).await?.problems())
+}
+
+/// Lists the problems that concern one owner. If a problem has many owners, only this one's deliveries are counted.
+///
+/// # Errors
+/// The database failed.
+#[doc(hidden)]
+pub async fn problems_of_owner(
+    connection: &mut PgConnection,
+    channel: &str,
+    owner: &str,
+) -> Result<Vec<Problem>, sqlx::Error> {
+    Ok(QueueSnapshot::take(connection, Some(channel), Some(owner)).await?.problems())
+}
+
+/// The verdict on a channel, and its evidence.
+#[derive(Debug)]
+pub(crate) struct ChannelVerdict {
+    pub(crate) health: DeliveryHealth,
+    pub(crate) outcomes: ChannelOutcomes,
+    /// It is a simple channel, and some of its messages have problems.
+    pub(crate) has_account_problems: bool,
+}
+
+/// The problems and verdicts at one moment. Every view is made from one.
+#[derive(Debug)]
+pub(crate) struct QueueSnapshot {
+    pub(crate) context: DiagnosisContext,
+    /// The channels that have deliveries, a sender or a hold. One owner's deliveries give no verdict.
+    pub(crate) verdicts: BTreeMap<String, ChannelVerdict>,
+    unmerged_problems: Vec<Problem>,
+}
+
+impl QueueSnapshot {
+    /// Covers everything, one channel, or one of its owners.
+    pub(crate) async fn take(
+        connection: &mut PgConnection,
+        channel: Option<&str>,
+        owner: Option<&str>,
+    ) -> Result<Self, sqlx::Error> {
+        let mut context = DiagnosisContext::read(connection).await?;
+        let mut parts = held::read_hold_problems(connection).await?;
+        for disagreement in context.replicas.settings_mismatches() {
+            parts.push(Problem::new(
+                disagreement.channel,
+                None,
+                &DeliverySituation::SettingMismatch(disagreement.message),
+                0,
+                disagreement.replica.started_at,
+            ));
+        }
+        for part in &parts {
+            if !context.channels.contains(&part.channel) {
+                context.channels.push(part.channel.clone());
+            }
+        }
+        context.channels.retain(|name| channel.is_none_or(|channel| name == channel));
+        parts.retain(|part| {
+            context.channels.contains(&part.channel)
+                && owner.zip(part.owner.as_ref()).is_none_or(|(owner, its)| owner == its)
+        });
+
+        context.read_successes(connection).await?;
+        let mut groups = match owner {
+            Some(owner) => facts::read_for_owner(connection, &context, owner).await?,
+            None => facts::read_problem_candidates(connection, &context).await?,
+        };
+        let hangs = |group: &DeliveryGroup| {
+            context
+                .successes
+                .get(&group.channel)
+                .is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
+        };
+        // The sender of a test message sees its result.
+        groups.retain(|group| {
+            if group.has_fault || group.status != DeliveryState::Pending {
+                !group.is_test
+            } else {
+                group.is_late || hangs(group)
+            }
+        });
+        let mut findings = context.diagnose_groups(connection, groups).await?;
+
+        let mut verdicts = BTreeMap::new();
+        for (name, delivered) in &context.successes {
+            let mut own: Vec<_> = findings.extract_if(.., |finding| finding.group.channel == *name).collect();
+            if owner.is_none() {
+                let actors = ChannelActorHealth::from_reports(&context.reports, name);
+                let mut outcomes = ChannelOutcomes {
+                    is_held: parts
+                        .iter()
+                        .any(|part| part.channel == *name && part.state == ProblemState::Held && part.owner.is_none()),
+                    has_sender: actors != ChannelActorHealth::Absent,
+                    is_stopped: actors == ChannelActorHealth::Stopped,
+                    delivered: delivered.clone(),
+                    ..ChannelOutcomes::default()
+                };
+                let health = assess_channel_health(&mut outcomes, &mut own, context.now);
+                let has_account_problems = own.iter().any(|finding| finding.group.account.is_some());
+                verdicts.insert(name.clone(), ChannelVerdict { health, outcomes, has_account_problems });
+            }
+            parts.extend(own.into_iter().filter_map(Problem::from_finding));
+        }
+        Ok(Self { context, verdicts, unmerged_problems: parts })
+    }
+
+    /// The problems as programs get them.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        self.merge_problems(MAX_SEPARATE_OWNERS, false)
+    }
+
+    /// Adds up the problems of each owner, and those that more than `max_owners` share. A fault of the relay or of the replicas is
+    /// no owner's own.
+    pub(crate) fn merge_problems(&self, max_owners: usize, keeps_old_apart: bool) -> Vec<Problem> {
+        let mut alike: BTreeMap<_, BTreeMap<_, Vec<&Problem>>> = BTreeMap::new();
+        for part in &self.unmerged_problems {
+            let key = (&part.channel, part.state.as_str(), &part.error, &part.cause, part.is_old && keeps_old_apart);
+            alike.entry(key).or_default().entry(&part.owner).or_default().push(part);
+        }
+        let mut problems = Vec::new();
+        for by_owner in alike.into_values() {
+            let Some(sum) = Problem::merge(by_owner.values().flatten().copied()) else { continue };
+            if sum.state == ProblemState::Unserved {
+                problems.push(Problem { owner: None, ..sum });
+            } else if !sum.is_hold() && (sum.diagnosis.party == Party::Relay || by_owner.len() > max_owners) {
+                problems.push(sum);
+            } else {
+                problems.extend(by_owner.into_values().filter_map(Problem::merge));
+            }
+        }
+        problems.sort_by_key(|problem| Reverse((problem.blocked + problem.deliveries, problem.since)));
+        problems
+    }
+}
