@@ -11,7 +11,7 @@ use crate::queue::{self, Operator, Problem};
 use crate::receivers::{self, Receiver, Receivers};
 
 const ALL: [&dyn Receivers; 5] =
-    [&logout::Clients, &mail::Recipients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
+    [&logout::Clients, &mail::MailReceivers, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
 
 /// The receivers of a built-in channel.
 #[doc(hidden)]
@@ -52,8 +52,8 @@ pub async fn owners_meant(
 ) -> Result<Vec<String>, sqlx::Error> {
     let named = receivers_named(connection, Some(channel), owner).await?;
     let named: Vec<String> = named.into_iter().map(|one| one.id).collect();
-    if mail::Recipients.channels().contains(&channel.as_str()) {
-        return mail::owners_of_person(connection, channel, owner, named).await;
+    if mail::MailReceivers.channels().contains(&channel.as_str()) {
+        return mail::find_owners_of_person(connection, channel, owner, named).await;
     }
     Ok(if named.is_empty() { vec![owner.to_owned()] } else { named })
 }

@@ -11,12 +11,12 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::custom;
-use super::post::{Linking, MailTransport, Prepared};
-use super::unsent::NoMessage;
+use super::transport::{LinkContext, MailTransport, PreparedMail};
+use super::unsent::BuildMessageError;
 use crate::channels::LEFT_FOR_NEWER;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
-use crate::channels::mail::relays::ERRORS;
+use crate::channels::mail::relays::MAIL_ERROR_KINDS;
 use crate::channels::mail::{Letter, Mailer};
 use crate::channels::origin::{marked, tables_of};
 use crate::host::channel::{Channel, ChannelPolicy, Page};
@@ -35,8 +35,7 @@ use crate::queue::{Effect, Reads};
 /// Few, so that an announcement leaves a relay's connections to recovery links.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 
-/// Recipients that are read and written at a time.
-const PAGE: u32 = 2000;
+const RECIPIENTS_PER_PAGE: u32 = 2000;
 
 /// A row holds ids alone. Address and text are read at send time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,11 +96,13 @@ impl Channel for Announcement {
         let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
-            .with_errors(ERRORS)
+            .with_errors(MAIL_ERROR_KINDS)
             .with_directory_tables(self.directory.as_ref().map(|directory| directory.tables()))
             .for_mail();
         match &self.mailer {
-            Some(mailer) => mailer.describe(policy.with_offers(mailer.offers()), self.links.as_ref()),
+            Some(mailer) => {
+                mailer.extend_policy(policy.with_offers(mailer.advertised_capabilities()), self.links.as_ref())
+            }
             None => policy.with_missing_setting("a mailer", false),
         }
     }
@@ -120,48 +121,49 @@ impl Channel for Announcement {
         let Some(AnnouncementSent { announcement }) = event.of().copied() else { return Ok(None) };
         let Some(directory) = &self.directory else { return Ok(None) };
         let after = after.map(AccountId);
-        let recipients = directory.announcement_recipients(connection, announcement, after, PAGE).await?;
+        let recipients =
+            directory.announcement_recipients(connection, announcement, after, RECIPIENTS_PER_PAGE).await?;
         let Some(last) = recipients.last().copied() else { return Ok(None) };
         let deliveries = recipients
             .into_iter()
-            .map(|account| marked(delivery(account, announcement)?, tables_of(event, directory.tables())));
+            .map(|account| marked(build_delivery(account, announcement)?, tables_of(event, directory.tables())));
         Ok(Some(Page { deliveries: deliveries.collect::<Result<_, _>>()?, last: last.0 }))
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let Some(mailer) = self.mailer.clone() else { return Arc::new(LeftToOthers) };
-        mailer.start(&Self::channel_name());
-        let linking =
-            self.directory.clone().zip(self.links.clone()).map(|(directory, links)| Linking { directory, links });
+        let Some(mailer) = self.mailer.clone() else { return Arc::new(DeferringTransport) };
+        mailer.init_metrics(&Self::channel_name());
+        let link_context =
+            self.directory.clone().zip(self.links.clone()).map(|(directory, links)| LinkContext { directory, links });
         Arc::new(MailTransport {
-            linking,
+            link_context,
             mailer,
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(watched(prepare(transport, lease))),
+            prepare: |transport, lease| Box::pin(watched(prepare_mail(transport, lease))),
         })
     }
 }
 
-fn delivery(account: AccountId, announcement: AnnouncementId) -> Result<NewDelivery, InvalidDelivery> {
+fn build_delivery(account: AccountId, announcement: AnnouncementId) -> Result<NewDelivery, InvalidDelivery> {
     let payload = AnnouncementPayload { account, announcement };
     NewDelivery::new(account.to_string(), format!("account {account}"), &payload)?.about(announcement.to_string())
 }
 
-struct LeftToOthers;
+struct DeferringTransport;
 
 #[async_trait]
-impl Transport<Effect> for LeftToOthers {
+impl Transport<Effect> for DeferringTransport {
     async fn attempt(&self, _: &Lease) -> Attempted<Effect> {
         Outcome::Deferred { reason: Reason::LinkKey, wait: LEFT_FOR_NEWER }.into()
     }
 }
 
-async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, QueueError> {
+async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare(&transport.mailer, &transport.reads, lease).await;
+        return custom::prepare_mail(&transport.mailer, &transport.reads, lease).await;
     };
-    let Some(Linking { directory, links }) = &transport.linking else {
-        return Ok(Prepared::without_links());
+    let Some(LinkContext { directory, links }) = &transport.link_context else {
+        return Ok(PreparedMail::missing_link_key());
     };
     let found = transport.reads.with_connection(async |connection| {
         let mail = directory.announcement(&mut *connection, announcement, account).await?;
@@ -172,9 +174,10 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
         Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
     });
     let Some((mail, language)) = found.await? else {
-        let prepared = transport.without_recipient(lease, directory.tables(), &NOT_A_RECIPIENT, move |connection| {
-            ReferenceDirectory.announcement(connection, announcement, account)
-        });
+        let prepared =
+            transport.handle_missing_recipient(lease, directory.tables(), &NOT_A_RECIPIENT, move |connection| {
+                ReferenceDirectory.announcement(connection, announcement, account)
+            });
         return prepared.await;
     };
     let unsubscribe = (!mail.essential).then(|| {
@@ -185,12 +188,13 @@ async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, Q
     let one_click = unsubscribe.clone().filter(|link| link.starts_with("https://"));
     let page = if mail.is_in_inbox() { links.pages.notification(mail.notification) } else { String::new() };
     // Even a short text takes most of a millisecond to render, and announcements come by thousands.
-    let bytes = mail.text.len().max(super::mailer::SLOW_TO_BUILD);
+    let bytes = mail.text.len().max(super::mailer::MIN_THREADED_BUILD_BYTES);
     let content =
         content::Announcement { handle: mail.handle, subject: mail.subject, text: mail.text, page, unsubscribe };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
     let delivery = lease.delivery.id;
-    let message =
-        transport.mailer.build(bytes, move |mailer| mailer.message_in(delivery, Duration::ZERO, &letter, &language));
-    Ok(Prepared::Message(message.await.map_err(NoMessage::from)))
+    let message = transport
+        .mailer
+        .build_or_offload(bytes, move |mailer| mailer.build_message(delivery, Duration::ZERO, &letter, &language));
+    Ok(PreparedMail::Message(message.await.map_err(BuildMessageError::from)))
 }

@@ -9,9 +9,9 @@ use postrider_actors::{ChannelName, DeliveryId, ErrorKind, Outcome, Reason};
 
 use super::dkim::DkimSigner;
 use super::links::Links;
-use super::message::{ComposeError, Draft, Mailbox, Message, compose_with};
+use super::message::{ComposeError, Draft, Mailbox, Message, compose_with_extras};
 use super::relays::{AttemptContext, NO_RELAY, Smtp};
-use super::unsent::{MISSING_MAIL_DOMAIN, NoMessage, TEMPLATE_FIELDS};
+use super::unsent::{BuildMessageError, MISSING_MAIL_DOMAIN, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::channels::offload::{SLOW_TO_ENCODE, SigningThreads, offload};
 use crate::identity::email_address::{AddressError, EmailAddress, host_name};
@@ -50,17 +50,17 @@ pub struct Mailer {
 }
 
 /// RFC 5321 4.5.3.2.6.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
+const DEFAULT_REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 /// A message with this many bytes of content is built on another thread even without DKIM, because all slots may begin at once.
-pub(super) const SLOW_TO_BUILD: usize = 16 * 1024;
+pub(super) const MIN_THREADED_BUILD_BYTES: usize = 16 * 1024;
 /// Ids of missing keys come from the database, so their number needs a limit.
-const MOST_NAMED: usize = 100;
+const MAX_LOGGED_MISSING_SETTINGS: usize = 100;
 /// Stands for all domains, here and in `postrider.check_mail_offered`. No host name is spelt so.
 const ANY_DOMAIN: &str = "*";
 
 impl Mailer {
     /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
-    /// been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
+    /// been served with a relay, the deliveries fail with `no_relay_outcome` instead, so that none waits for ever.
     pub fn new(from: Mailbox, renderer: Renderer, smtp: Option<Smtp>) -> Self {
         let (domains, seal_keys, named) =
             (BTreeMap::from([(from.address.domain().to_owned(), None)]), Vec::new(), Mutex::default());
@@ -72,7 +72,7 @@ impl Mailer {
             seal_keys,
             bounce_addresses: Vec::new(),
             named,
-            answer_timeout: ANSWER_TIMEOUT,
+            answer_timeout: DEFAULT_REPLY_TIMEOUT,
             always_drops: false,
             threads: SigningThreads::default(),
         }
@@ -84,7 +84,7 @@ impl Mailer {
     }
 
     /// Adds to the `policy` of a channel what other processes must know about this mailer.
-    pub(super) fn describe(&self, policy: ChannelPolicy, links: Option<&Links>) -> ChannelPolicy {
+    pub(super) fn extend_policy(&self, policy: ChannelPolicy, links: Option<&Links>) -> ChannelPolicy {
         if self.smtp.is_none() {
             return policy.with_missing_setting("a mail relay (--smtp-url)", self.always_drops);
         }
@@ -94,9 +94,9 @@ impl Mailer {
     }
 
     /// The senders' domains and the operator's templates, as `postrider.check_mail_offered` reads them.
-    pub(super) fn offers(&self) -> BTreeMap<String, Vec<String>> {
+    pub(super) fn advertised_capabilities(&self) -> BTreeMap<String, Vec<String>> {
         let domains = ("domains".to_owned(), self.domains.keys().cloned().collect());
-        self.renderer.offers().chain([domains]).filter(|_| self.has_relay()).collect()
+        self.renderer.advertised_templates().chain([domains]).filter(|_| self.has_relay()).collect()
     }
 
     /// Signs the messages from the default sender's domain with `dkim`, for relays that do not sign.
@@ -142,19 +142,22 @@ impl Mailer {
     }
 
     /// Checks that mail may be from `address`. The error does not name it, because it may come from inside a seal.
-    pub(super) fn allow(&self, address: &EmailAddress) -> Result<(), NoMessage> {
+    pub(super) fn check_sender_domain(&self, address: &EmailAddress) -> Result<(), BuildMessageError> {
         if self.domains.contains_key(address.domain()) || self.domains.contains_key(ANY_DOMAIN) {
             return Ok(());
         }
         let allowed: Vec<&str> = self.domains.keys().map(String::as_str).collect();
         let add = "add the domain (in Rust, to Settings.mail_domains or Mailer::with_domain)";
-        Err(NoMessage::Missing(&MISSING_MAIL_DOMAIN, format!("{add}; allowed are {}", allowed.join(", "))))
+        Err(BuildMessageError::MissingSetting(
+            &MISSING_MAIL_DOMAIN,
+            format!("{add}; allowed are {}", allowed.join(", ")),
+        ))
     }
 
     /// Sends the message as the domain of `author` does: with its bounce address, and signed if it has a key.
     pub(super) fn sign(&self, message: Message, author: &EmailAddress) -> Result<Message, Reason> {
         let message = match self.bounce_address(author) {
-            Some(address) if message.from() == author => message.returning_to(address),
+            Some(address) if message.from() == author => message.with_bounce_address(address),
             _ => message,
         };
         match self.domains.get(author.domain()) {
@@ -165,13 +168,13 @@ impl Mailer {
 
     /// Runs `build`, which makes a message from so many `bytes` of content. It runs on another thread if it is slow. The wait for
     /// one is short, because mail has few slots.
-    pub(super) async fn build<T: Send + 'static>(
+    pub(super) async fn build_or_offload<T: Send + 'static>(
         self: &Arc<Self>,
         bytes: usize,
         build: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> T {
         let has_dkim = self.domains.values().any(Option::is_some);
-        if bytes < SLOW_TO_BUILD && !has_dkim {
+        if bytes < MIN_THREADED_BUILD_BYTES && !has_dkim {
             return build(self);
         }
         let mailer = Arc::clone(self);
@@ -184,9 +187,9 @@ impl Mailer {
     }
 
     /// Logs a missing setting for the first delivery that needs it.
-    pub(super) fn name_missing(&self, delivery: DeliveryId, kind: &ErrorKind, next: &str) {
+    pub(super) fn log_missing_setting(&self, delivery: DeliveryId, kind: &ErrorKind, next: &str) {
         let mut named = self.named.locked();
-        if named.len() < MOST_NAMED && named.insert(format!("{} {next}", kind.name())) {
+        if named.len() < MAX_LOGGED_MISSING_SETTINGS && named.insert(format!("{} {next}", kind.name())) {
             tracing::warn!(%delivery, kind = kind.name(), next, "e-mail waits, because {}", kind.meaning());
         }
     }
@@ -204,23 +207,23 @@ impl Mailer {
     }
 
     /// Creates the counters of `channel`, before its first delivery.
-    pub(crate) fn start(&self, channel: &ChannelName) {
-        crate::telemetry::metrics::start_mail(channel, self.smtp.as_ref().map_or(0, Smtp::relays));
+    pub(crate) fn init_metrics(&self, channel: &ChannelName) {
+        crate::telemetry::metrics::start_mail(channel, self.smtp.as_ref().map_or(0, Smtp::relay_count));
     }
 
     /// Makes one attempt. It fails at once if no message can be made of the letter.
     pub async fn send(&self, delivery: DeliveryId, letter: &Letter) -> Outcome {
-        let Some(smtp) = &self.smtp else { return no_relay() };
+        let Some(smtp) = &self.smtp else { return no_relay_outcome() };
         match self.message(delivery, letter) {
             Ok(message) => smtp.send(&message).await,
-            Err(reason) => unmade(reason),
+            Err(reason) => build_failure_outcome(reason),
         }
     }
 
     /// Sends a message, in an attempt that can give a slow relay more time.
-    pub(super) async fn send_with(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
-        let Some(smtp) = &self.smtp else { return no_relay() };
-        smtp.send_with(message, context).await
+    pub(super) async fn send_with_context(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
+        let Some(smtp) = &self.smtp else { return no_relay_outcome() };
+        smtp.send_with_context(message, context).await
     }
 
     /// Builds the message. Every attempt in every process builds the same bytes from the same delivery and letter.
@@ -230,11 +233,11 @@ impl Mailer {
     /// contains no time; [`Reason::SigningKey`] if the DKIM key cannot sign.
     pub fn message(&self, delivery: DeliveryId, letter: &Letter) -> Result<Message, Reason> {
         let released = |reason| if matches!(reason, Reason::Code(_)) { Reason::InvalidMessage } else { reason };
-        self.message_in(delivery, Duration::ZERO, letter, "").map_err(released)
+        self.build_message(delivery, Duration::ZERO, letter, "").map_err(released)
     }
 
     /// Builds the message from the templates of `language`, or of the closest one that has it. An error names the cause.
-    pub(super) fn message_in(
+    pub(super) fn build_message(
         &self,
         delivery: DeliveryId,
         delay: Duration,
@@ -242,11 +245,13 @@ impl Mailer {
         language: &str,
     ) -> Result<Message, Reason> {
         let (_, to) = EmailAddress::parse_with_name(&letter.to).map_err(|_| Reason::InvalidAddress)?;
-        let rendered =
-            self.renderer.render_in(&letter.content, language).map_err(|_| Reason::declared(&TEMPLATE_FIELDS))?;
+        let rendered = self
+            .renderer
+            .render_in_language(&letter.content, language)
+            .map_err(|_| Reason::declared(&TEMPLATE_FIELDS))?;
         let draft = Draft {
             delivery,
-            date: created_at(delivery).ok_or(Reason::UnreadablePayload)? + delay,
+            date: delivery_created_at(delivery).ok_or(Reason::UnreadablePayload)? + delay,
             from: &self.from,
             reply_to: None,
             to: &to,
@@ -255,16 +260,16 @@ impl Mailer {
             html: &rendered.html,
             unsubscribe: letter.unsubscribe.as_deref(),
         };
-        self.sign(compose_with(&draft, &[], Vec::new()).map_err(ComposeError::cause)?, &self.from.address)
+        self.sign(compose_with_extras(&draft, &[], Vec::new()).map_err(ComposeError::to_reason)?, &self.from.address)
     }
 }
 
-pub(super) fn no_relay() -> Outcome {
+pub(super) fn no_relay_outcome() -> Outcome {
     Outcome::failed(Reason::declared(&NO_RELAY))
 }
 
 /// The outcome if no message could be made. An operator can fix the key, so the delivery waits for that.
-pub(super) fn unmade(reason: Reason) -> Outcome {
+pub(super) fn build_failure_outcome(reason: Reason) -> Outcome {
     match reason {
         Reason::SigningKey => Outcome::retry(reason),
         _ => Outcome::failed(reason),
@@ -272,7 +277,7 @@ pub(super) fn unmade(reason: Reason) -> Outcome {
 }
 
 /// The time in a delivery's id (UUIDv7, RFC 9562 5.7). With the mail's delay, it gives the `Date` of every attempt.
-pub(super) fn created_at(delivery: DeliveryId) -> Option<DateTime<Utc>> {
+pub(super) fn delivery_created_at(delivery: DeliveryId) -> Option<DateTime<Utc>> {
     let (seconds, nanoseconds) = delivery.as_uuid().get_timestamp()?.to_unix();
     DateTime::from_timestamp(i64::try_from(seconds).ok()?, nanoseconds)
 }

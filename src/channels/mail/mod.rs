@@ -11,10 +11,10 @@ mod mailer;
 mod message;
 mod needed_keys;
 mod owners;
-mod post;
 mod receivers;
 pub(crate) mod relays;
 pub mod smtp;
+mod transport;
 mod unsent;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub mod unsubscribe;
@@ -30,8 +30,8 @@ pub use self::mailer::{Letter, Mailer};
 pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, check_header_text, compose};
 #[doc(hidden)]
 pub use self::needed_keys::{NeededKey, needed_keys};
-pub(crate) use self::owners::owners_of_person;
-pub(crate) use self::receivers::Recipients;
+pub(crate) use self::owners::find_owners_of_person;
+pub(crate) use self::receivers::MailReceivers;
 #[cfg(feature = "cli")]
 pub(crate) use self::receivers::test_content;
 pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};

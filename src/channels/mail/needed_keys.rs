@@ -8,7 +8,7 @@ use crate::model::names;
 use crate::queue::replicas;
 
 /// The most deliveries that are read of each kind in a channel: the oldest, the newest, and those that lacked a key.
-const SAMPLE: i64 = 500;
+const MAX_SAMPLED_DELIVERIES: i64 = 500;
 
 /// A key that waiting mail of one channel is sealed with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     )
     .bind([names::EMAIL, names::ANNOUNCEMENT].as_slice())
     .bind(MISSING_SEAL_KEY.name())
-    .bind(SAMPLE)
+    .bind(MAX_SAMPLED_DELIVERIES)
     .bind(MARK)
     .fetch_all(&mut *connection)
     .await?;

@@ -12,7 +12,7 @@ use crate::identity::{MAIL_TO_ADDRESS, may_read_accounts};
 
 /// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an account.
 /// `accounts` are those that have it as their handle.
-pub(crate) async fn owners_of_person(
+pub(crate) async fn find_owners_of_person(
     connection: &mut PgConnection,
     channel: &ChannelName,
     name: &str,

@@ -19,10 +19,10 @@ use crate::receivers::{ReceiverError, Receivers};
 pub const TEST_PAGE: &str = "https://example.com/";
 
 /// The accounts of the reference domain, named by their handles.
-pub(crate) struct Recipients;
+pub(crate) struct MailReceivers;
 
 #[async_trait]
-impl Receivers for Recipients {
+impl Receivers for MailReceivers {
     fn channels(&self) -> &'static [&'static str] {
         &[names::EMAIL, names::ANNOUNCEMENT]
     }

@@ -1,9 +1,9 @@
-//! Hands messages to relays, and judges their answers. A [`Relay`] is an SMTP server or a provider's HTTP API.
+//! Hands messages to relays, and judges their replies. A [`Relay`] is an SMTP server or a provider's HTTP API.
 //!
 //! Guarantees:
 //!
 //! - A relay accepts a message at most once in an attempt. The next relay gets the message only if the previous relay surely does
-//!   not have it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose answer
+//!   not have it. If that is unknown, the queue makes another attempt, with the same bytes and Message-ID. So a relay whose reply
 //!   is lost may get the message twice.
 //! - An attempt offers its message once to each relay, and once more only if a used connection may have caused the refusal.
 //! - A relay that refuses all mail does not make the waiting mail fail. A refusal of one mail delays no urgent mail, and does not

@@ -33,25 +33,24 @@ pub(super) const BROKEN_SEAL: ErrorKind =
     ErrorKind::new("broken_seal", "the content, sender or recipients of the mail are not those that were sealed");
 pub(super) const ERASED: ErrorKind = ErrorKind::new("erased", "the sealed content of the mail was erased");
 
-/// The reason why no message was made.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum NoMessage {
+pub(super) enum BuildMessageError {
     /// No replica can make it as things are.
-    Impossible(Reason),
+    Failed(Reason),
     /// This replica lacks a setting. The text is for the log, so it holds nothing of the mail.
-    Missing(&'static ErrorKind, String),
+    MissingSetting(&'static ErrorKind, String),
     /// A newer release wrote the payload.
-    Unreadable,
+    UnreadablePayload,
 }
 
-impl From<Reason> for NoMessage {
+impl From<Reason> for BuildMessageError {
     fn from(reason: Reason) -> Self {
-        Self::Impossible(reason)
+        Self::Failed(reason)
     }
 }
 
-impl From<&'static ErrorKind> for NoMessage {
+impl From<&'static ErrorKind> for BuildMessageError {
     fn from(kind: &'static ErrorKind) -> Self {
-        Self::Impossible(Reason::declared(kind))
+        Self::Failed(Reason::declared(kind))
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! A mail client posts `List-Unsubscribe=One-Click` to the link in the header, without login, cookie or question. A GET
 //! changes nothing, because link scanners send GETs. It shows a form that posts the same field. An invalid token
-//! changes nothing and gets the same answer as a valid one, so the answer does not reveal which addresses exist.
+//! changes nothing and gets the same response as a valid one, so the response does not reveal which addresses exist.
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -39,11 +39,10 @@ use crate::identity::directory::Directory;
 use crate::queue::describe_sqlx_error;
 
 /// The form field that asks to unsubscribe (RFC 8058 3.2).
-const FIELD: &str = "List-Unsubscribe";
-const VALUE: &str = "One-Click";
-/// The largest request body, in bytes. No mail client sends more.
-const LARGEST_BODY: usize = 8 * 1024;
-/// The time limit for the database.
+const ONE_CLICK_FIELD: &str = "List-Unsubscribe";
+const ONE_CLICK_VALUE: &str = "One-Click";
+/// No mail client sends more.
+const MAX_BODY_BYTES: usize = 8 * 1024;
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The directory, keys and database that the pages use.
@@ -73,14 +72,14 @@ impl std::fmt::Debug for Unsubscribe {
 /// cross-site requests, exempt this path.
 pub fn router(unsubscribe: Unsubscribe) -> Router {
     Router::new()
-        .route("/{token}", get(ask).post(opt_out))
-        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .route("/{token}", get(show_form).post(opt_out))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(unsubscribe)
 }
 
 /// Shows the form. The page is the same for every token.
-async fn ask() -> Response {
-    page(
+async fn show_form() -> Response {
+    render_page(
         StatusCode::OK,
         "Unsubscribe",
         "<p>Stop receiving announcements by e-mail?</p>\n\
@@ -94,8 +93,8 @@ async fn opt_out(
     token: Result<Path<String>, PathRejection>,
     request: Request,
 ) -> Response {
-    if !says_one_click(request).await {
-        return page(
+    if !has_one_click_field(request).await {
+        return render_page(
             StatusCode::BAD_REQUEST,
             "Not unsubscribed",
             "<p>The request was incomplete. Open the link in the e-mail again and press the button.</p>",
@@ -103,28 +102,28 @@ async fn opt_out(
     }
     let account = token.ok().and_then(|Path(token)| unsubscribe.keys.read_unsubscribe_token(&token));
     if let Some(account) = account {
-        let acting = async {
+        let unsubscribing = async {
             let mut connection = unsubscribe.pool.acquire().await?;
             unsubscribe.directory.unsubscribe(&mut connection, account).await
         };
-        match tokio::time::timeout(DATABASE_TIMEOUT, acting).await {
+        match tokio::time::timeout(DATABASE_TIMEOUT, unsubscribing).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::warn!(error = %describe_sqlx_error(&error), "cannot unsubscribe an account");
                 tracing::debug!(%error, "the whole error of the unsubscribe");
-                return try_again();
+                return try_again_page();
             }
             Err(_) => {
                 tracing::warn!("cannot unsubscribe an account: the database did not answer in time");
-                return try_again();
+                return try_again_page();
             }
         }
     }
-    page(StatusCode::OK, "Done", "<p>You no longer receive announcements by e-mail.</p>")
+    render_page(StatusCode::OK, "Done", "<p>You no longer receive announcements by e-mail.</p>")
 }
 
-fn try_again() -> Response {
-    page(
+fn try_again_page() -> Response {
+    render_page(
         StatusCode::SERVICE_UNAVAILABLE,
         "Not unsubscribed yet",
         "<p>Something went wrong on our side. Please try again in a minute.</p>",
@@ -132,31 +131,32 @@ fn try_again() -> Response {
 }
 
 /// Returns true if the body contains the field exactly once, in either of the formats that clients use (RFC 8058 3.2).
-async fn says_one_click(request: Request) -> bool {
+async fn has_one_click_field(request: Request) -> bool {
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let content_type = content_type.unwrap_or_default().to_owned();
     let Ok(body) = Bytes::from_request(request, &()).await else { return false };
     match content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase().as_str() {
-        "application/x-www-form-urlencoded" => {
-            url::form_urlencoded::parse(&body).filter(|(name, _)| name == FIELD).map(|(_, value)| value).eq([VALUE])
-        }
+        "application/x-www-form-urlencoded" => url::form_urlencoded::parse(&body)
+            .filter(|(name, _)| name == ONE_CLICK_FIELD)
+            .map(|(_, value)| value)
+            .eq([ONE_CLICK_VALUE]),
         "multipart/form-data" => {
             // Such a form is the body of a MIME message (RFC 7578).
             let form = [format!("Content-Type: {content_type}\r\n\r\n").as_bytes(), &body].concat();
             let parser = MessageParser::new().with_mime_headers().default_header_ignore();
             let parts = parser.parse(&form).map(|form| form.parts).unwrap_or_default();
             let is_field = |part: &&MessagePart<'_>| {
-                part.content_disposition().and_then(|field| field.attribute("name")) == Some(FIELD)
+                part.content_disposition().and_then(|field| field.attribute("name")) == Some(ONE_CLICK_FIELD)
             };
-            parts.iter().filter(is_field).map(MessagePart::contents).eq([VALUE.as_bytes()])
+            parts.iter().filter(is_field).map(MessagePart::contents).eq([ONE_CLICK_VALUE.as_bytes()])
         }
         _ => false,
     }
 }
 
 /// Builds a small page that loads nothing from other servers.
-fn page(status: StatusCode, title: &str, body: &str) -> Response {
-    const HEADERS: [(HeaderName, HeaderValue); 5] = [
+fn render_page(status: StatusCode, title: &str, body: &str) -> Response {
+    const RESPONSE_HEADERS: [(HeaderName, HeaderValue); 5] = [
         (CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),
         (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
@@ -175,5 +175,5 @@ fn page(status: StatusCode, title: &str, body: &str) -> Response {
          padding:0 1rem}}button{{font:inherit;padding:.5rem 1rem}}</style></head>\n\
          <body><h1>{title}</h1>\n{body}\n</body></html>\n"
     );
-    (status, HEADERS, html).into_response()
+    (status, RESPONSE_HEADERS, html).into_response()
 }

@@ -211,7 +211,7 @@ async fn tried(smtp: &Smtp) -> Vec<Check> {
             Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)
         }
     };
-    smtp.examine().await.into_iter().map(judged).collect()
+    smtp.check_relays().await.into_iter().map(judged).collect()
 }
 
 /// The next step for an operator whose relay failed its test without a known cause.

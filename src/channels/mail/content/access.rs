@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
+use super::variables::{TemplateData, TemplateVariables, impl_template_data, sample_page_url, sample_time};
 use crate::identity::directory::SecuringStep;
 
 /// An account was secured. Goes to every verified address.
@@ -45,7 +45,7 @@ pub struct NewSignIn {
     pub page: String,
 }
 
-fn sentence(step: SecuringStep) -> &'static str {
+fn describe_step(step: SecuringStep) -> &'static str {
     match step {
         SecuringStep::SessionsEnded => "You were signed out on all devices.",
         SecuringStep::RecoveriesCancelled => "Pending account recoveries were cancelled.",
@@ -54,43 +54,43 @@ fn sentence(step: SecuringStep) -> &'static str {
     }
 }
 
-impl Stated for AccountSecured {
-    fn facts(&self) -> Facts {
+impl TemplateData for AccountSecured {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, at, done, page } = self;
-        let sentences = done.iter().map(|step| sentence(*step));
-        Facts::default()
-            .word("handle", handle)
-            .time("at", *at)
-            .words("done", sentences)
-            .link("page", page)
-            .with_neutral("sessions_ended", done.contains(&SecuringStep::SessionsEnded))
-            .with_neutral("recoveries_cancelled", done.contains(&SecuringStep::RecoveriesCancelled))
-            .with_neutral("passkeys_removed", done.contains(&SecuringStep::PasskeysRemoved))
-            .with_neutral("addresses_removed", done.contains(&SecuringStep::AddressesRemoved))
+        let sentences = done.iter().map(|step| describe_step(*step));
+        TemplateVariables::default()
+            .with_line("handle", handle)
+            .with_time("at", *at)
+            .with_lines("done", sentences)
+            .with_link("page", page)
+            .with_language_neutral("sessions_ended", done.contains(&SecuringStep::SessionsEnded))
+            .with_language_neutral("recoveries_cancelled", done.contains(&SecuringStep::RecoveriesCancelled))
+            .with_language_neutral("passkeys_removed", done.contains(&SecuringStep::PasskeysRemoved))
+            .with_language_neutral("addresses_removed", done.contains(&SecuringStep::AddressesRemoved))
     }
 
     fn samples() -> Vec<Self> {
         use SecuringStep::{AddressesRemoved, PasskeysRemoved, RecoveriesCancelled, SessionsEnded};
         let done = vec![SessionsEnded, RecoveriesCancelled, PasskeysRemoved, AddressesRemoved];
-        let all = Self { handle: "ada".into(), at: sample_time(), done, page: sample_page() };
+        let all = Self { handle: "ada".into(), at: sample_time(), done, page: sample_page_url() };
         let nothing = Self { done: Vec::new(), ..all.clone() };
         vec![all, nothing]
     }
 }
 
-impl Stated for AccountRecovered {
-    fn facts(&self) -> Facts {
+impl TemplateData for AccountRecovered {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, at, page, undo } = self;
-        let facts = Facts::default().word("handle", handle).time("at", *at);
-        facts.link("page", page).optional_link("undo", undo.as_deref())
+        let variables = TemplateVariables::default().with_line("handle", handle).with_time("at", *at);
+        variables.with_link("page", page).with_optional_link("undo", undo.as_deref())
     }
 
     fn samples() -> Vec<Self> {
         let undo = Some("https://id.example.com/recoveries/17/undo".into());
-        let undoable = Self { handle: "ada".into(), at: sample_time(), page: sample_page(), undo };
+        let undoable = Self { handle: "ada".into(), at: sample_time(), page: sample_page_url(), undo };
         let settled = Self { undo: None, ..undoable.clone() };
         vec![undoable, settled]
     }
 }
 
-stated_change!(NewSignIn, device = "Firefox on Linux");
+impl_template_data!(NewSignIn, device = "Firefox on Linux");

@@ -4,7 +4,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
+use super::variables::{TemplateData, TemplateVariables, impl_template_data, sample_page_url, sample_time};
 
 /// An address was replaced by another. Goes to the old address.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +39,6 @@ pub struct AddressAdded {
     pub page: String,
 }
 
-stated_change!(AddressReplaced);
-stated_change!(AddressRemoved);
-stated_change!(AddressAdded);
+impl_template_data!(AddressReplaced);
+impl_template_data!(AddressRemoved);
+impl_template_data!(AddressAdded);

@@ -5,13 +5,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};
 
-use super::json_text::{children, tokens};
-use super::{Content, RecoveryLink, VerificationLink, harmless};
+use super::json_text::{for_each_child, tokens};
+use super::{Content, RecoveryLink, VerificationLink, sanitize};
 
 /// The most bytes of JSON that are read as a whole tree.
-const LARGEST_TREE: usize = 256 * 1024;
-/// The fields of all built-in templates.
-const BUILT_IN: [&str; 14] = [
+const MAX_TREE_BYTES: usize = 256 * 1024;
+const BUILT_IN_FIELD_NAMES: [&str; 14] = [
     "alerts",
     "at",
     "device",
@@ -32,14 +31,14 @@ const BUILT_IN: [&str; 14] = [
 /// It has no `Debug`, because a field may be secret.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "Box<RawValue>")]
-pub(crate) struct Fields(Box<RawValue>);
+pub(crate) struct FieldValues(Box<RawValue>);
 
-impl TryFrom<Box<RawValue>> for Fields {
+impl TryFrom<Box<RawValue>> for FieldValues {
     type Error = &'static str;
 
     /// Spells each value as a tree would. So sizes do not depend on the caller's escapes, and numbers fit 64 bits.
     fn try_from(json: Box<RawValue>) -> Result<Self, Self::Error> {
-        const UNREADABLE: &str = "the fields have a number above 1e308 or half a surrogate pair: correct it";
+        const UNREADABLE_MESSAGE: &str = "the fields have a number above 1e308 or half a surrogate pair: correct it";
         if !json.get().starts_with('{') {
             return Err("the fields are not a JSON object: pass names and their values");
         }
@@ -56,28 +55,28 @@ impl TryFrom<Box<RawValue>> for Fields {
             if token.len() == 1 || token.starts_with('"') && !token.contains('\\') {
                 text.push_str(token);
             } else {
-                text.push_str(&token.parse::<Value>().map_err(|_| UNREADABLE)?.to_string());
+                text.push_str(&token.parse::<Value>().map_err(|_| UNREADABLE_MESSAGE)?.to_string());
             }
         }
-        RawValue::from_string(text).map(Self).map_err(|_| UNREADABLE)
+        RawValue::from_string(text).map(Self).map_err(|_| UNREADABLE_MESSAGE)
     }
 }
 
-impl From<Map<String, Value>> for Fields {
+impl From<Map<String, Value>> for FieldValues {
     fn from(fields: Map<String, Value>) -> Self {
         // Writing a tree to memory cannot fail.
         Self(to_raw_value(&fields).unwrap_or_default())
     }
 }
 
-impl Default for Fields {
+impl Default for FieldValues {
     fn default() -> Self {
         Map::new().into()
     }
 }
 
-impl Fields {
-    pub(super) fn json(&self) -> &RawValue {
+impl FieldValues {
+    pub(super) fn as_json(&self) -> &RawValue {
         &self.0
     }
 
@@ -87,7 +86,7 @@ impl Fields {
     }
 
     /// Only the shape: without texts, numbers and truth values.
-    pub(in crate::channels::mail) fn blanked(self) -> Self {
+    pub(in crate::channels::mail) fn redact_values(self) -> Self {
         let (mut text, mut tokens) = (String::new(), self.tokens().peekable());
         while let Some(token) = tokens.next() {
             text.push_str(match token.as_bytes() {
@@ -101,11 +100,11 @@ impl Fields {
     }
 
     /// The fields that built-in templates read. A long list or object fits none of them, and neither does its stand-in.
-    pub(in crate::channels::mail) fn built_in(&self) -> Map<String, Value> {
+    pub(in crate::channels::mail) fn built_in_fields(&self) -> Map<String, Value> {
         let mut known = Map::new();
-        children(&self.0, |name, value| {
-            if BUILT_IN.contains(&name.as_str()) {
-                known.insert(name, tree(value).unwrap_or(Value::Bool(false)));
+        for_each_child(&self.0, |name, value| {
+            if BUILT_IN_FIELD_NAMES.contains(&name.as_str()) {
+                known.insert(name, parse_tree(value).unwrap_or(Value::Bool(false)));
             }
             Some(())
         });
@@ -114,19 +113,23 @@ impl Fields {
 }
 
 /// The tree of a value, unless it is a long list or object.
-fn tree(json: &RawValue) -> Option<Value> {
-    Some(json.get()).filter(|text| text.len() <= LARGEST_TREE || !text.starts_with(['{', '[']))?.parse().ok()
+fn parse_tree(json: &RawValue) -> Option<Value> {
+    Some(json.get()).filter(|text| text.len() <= MAX_TREE_BYTES || !text.starts_with(['{', '[']))?.parse().ok()
 }
 
-/// Like [`tree`], for an operator's template.
-pub(super) fn clean_tree(json: &RawValue) -> Option<Value> {
-    let mut value = tree(json)?;
-    clean(&mut value);
+/// Like [`parse_tree`], for an operator's template.
+pub(super) fn parse_sanitized_tree(json: &RawValue) -> Option<Value> {
+    let mut value = parse_tree(json)?;
+    sanitize_strings(&mut value);
     Some(value)
 }
 
-/// The built-in content `name`, or `None` if the fields do not fit it. `recorded` is the default of the field `at`.
-pub(super) fn content(name: &str, mut fields: Map<String, Value>, recorded: DateTime<Utc>) -> Option<Content> {
+/// The built-in content `name`, or `None` if the fields do not fit it. `recorded_at` is the default of the field `at`.
+pub(super) fn parse_built_in_content(
+    name: &str,
+    mut fields: Map<String, Value>,
+    recorded_at: DateTime<Utc>,
+) -> Option<Content> {
     let text = |name: &str| fields.get(name)?.as_str().map(str::to_owned);
     match name {
         // These two cannot be deserialised, so that no payload holds them in clear.
@@ -137,7 +140,7 @@ pub(super) fn content(name: &str, mut fields: Map<String, Value>, recorded: Date
         }
         _ => {
             fields.retain(|_, value| !value.is_null());
-            fields.entry("at").or_insert_with(|| recorded.to_rfc3339().into());
+            fields.entry("at").or_insert_with(|| recorded_at.to_rfc3339().into());
             fields.insert("content".to_owned(), name.into());
             serde_json::from_value(fields.into()).ok()
         }
@@ -145,11 +148,11 @@ pub(super) fn content(name: &str, mut fields: Map<String, Value>, recorded: Date
 }
 
 /// Removes controls from every text in the fields of an operator's template.
-fn clean(value: &mut Value) {
+fn sanitize_strings(value: &mut Value) {
     match value {
-        Value::String(text) => *text = harmless::text(text),
-        Value::Array(items) => items.iter_mut().for_each(clean),
-        Value::Object(fields) => fields.values_mut().for_each(clean),
+        Value::String(text) => *text = sanitize::clean_text(text),
+        Value::Array(items) => items.iter_mut().for_each(sanitize_strings),
+        Value::Object(fields) => fields.values_mut().for_each(sanitize_strings),
         _ => {}
     }
 }
@@ -166,7 +169,7 @@ mod tests {
         for sample in Content::samples() {
             if let Ok(Value::Object(mut all)) = serde_json::to_value(&sample) {
                 all.remove("content");
-                assert_eq!(Fields::from(all.clone()).built_in(), all);
+                assert_eq!(FieldValues::from(all.clone()).built_in_fields(), all);
             }
         }
     }
@@ -176,9 +179,9 @@ mod tests {
         fn fields_keep_their_values_and_their_shape_keeps_none(text in r#"[\\":,{}\[\] é\n\x00a1]{0,9}"#, number: i64) {
             let of = |value: Value, number: i64, truth: bool| json!({ text.as_str(): [value, { "n": number }, null, truth] });
             let given = of(json!(text), number, true);
-            let fields: Fields = serde_json::from_str(&format!("{given:#}").replace('é', r"\u00e9")).unwrap();
+            let fields: FieldValues = serde_json::from_str(&format!("{given:#}").replace('é', r"\u00e9")).unwrap();
             assert_eq!(serde_json::to_string(&fields).unwrap(), given.to_string());
-            assert_eq!(json!(fields.blanked()), of(json!(""), 0, false));
+            assert_eq!(json!(fields.redact_values()), of(json!(""), 0, false));
         }
     }
 }

@@ -8,13 +8,16 @@ use serde_json::value::RawValue;
 
 /// Calls `visit` with each member of an object, or with each item of a list and an empty name. Returns `None` for any other
 /// value, and as soon as `visit` does.
-pub(super) fn children<'a>(json: &'a RawValue, visit: impl FnMut(String, &'a RawValue) -> Option<()>) -> Option<()> {
-    json.deserialize_any(Children(visit)).ok()
+pub(super) fn for_each_child<'a>(
+    json: &'a RawValue,
+    visit: impl FnMut(String, &'a RawValue) -> Option<()>,
+) -> Option<()> {
+    json.deserialize_any(ChildVisitor(visit)).ok()
 }
 
-struct Children<F>(F);
+struct ChildVisitor<F>(F);
 
-impl<'a, F: FnMut(String, &'a RawValue) -> Option<()>> Visitor<'a> for Children<F> {
+impl<'a, F: FnMut(String, &'a RawValue) -> Option<()>> Visitor<'a> for ChildVisitor<F> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

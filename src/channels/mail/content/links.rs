@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::facts::{Facts, Stated, sample_time};
+use super::variables::{TemplateData, TemplateVariables, sample_time};
 
 /// Asks the recipient to confirm that an address belongs to an account.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,10 +24,10 @@ pub struct RecoveryLink {
     pub expires_at: DateTime<Utc>,
 }
 
-impl Stated for VerificationLink {
-    fn facts(&self) -> Facts {
+impl TemplateData for VerificationLink {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, link } = self;
-        Facts::default().word("handle", handle).link("link", link)
+        TemplateVariables::default().with_line("handle", handle).with_link("link", link)
     }
 
     fn samples() -> Vec<Self> {
@@ -35,10 +35,13 @@ impl Stated for VerificationLink {
     }
 }
 
-impl Stated for RecoveryLink {
-    fn facts(&self) -> Facts {
+impl TemplateData for RecoveryLink {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, link, expires_at } = self;
-        Facts::default().word("handle", handle).link("link", link).time("expires_at", *expires_at)
+        TemplateVariables::default()
+            .with_line("handle", handle)
+            .with_link("link", link)
+            .with_time("expires_at", *expires_at)
     }
 
     fn samples() -> Vec<Self> {

@@ -13,13 +13,13 @@ use handlebars::{
 use serde_json::Value;
 
 /// The most bytes that one list may render to: twice the limit of a mail's content, which leaves room for markup.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_RENDERED_BYTES: usize = 32 << 20;
 
 /// A list that is being packed.
 #[derive(Default)]
-pub(super) struct Packed(String);
+pub(super) struct PackedList(String);
 
-impl Packed {
+impl PackedList {
     pub(super) fn push(&mut self, item: &Value) {
         self.0.extend([item.to_string().as_str(), "\n"]);
     }
@@ -30,9 +30,9 @@ impl Packed {
 }
 
 /// The helper `each` for packed lists. It has only the features that the check of templates allows.
-pub(super) struct Each;
+pub(super) struct EachHelper;
 
-impl HelperDef for Each {
+impl HelperDef for EachHelper {
     fn call<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,
@@ -45,7 +45,8 @@ impl HelperDef for Each {
         let Some(lines) = helper.param(0).and_then(|list| list.value()[0].as_str()) else {
             return helper.inverse().map_or(Ok(()), |otherwise| otherwise.render(registry, context, state, out));
         };
-        let (mut out, mut lines) = (Limited { out, room: MOST_BYTES }, lines.lines().enumerate().peekable());
+        let (mut out, mut lines) =
+            (LimitedOutput { out, remaining_bytes: MAX_RENDERED_BYTES }, lines.lines().enumerate().peekable());
         while let Some((index, line)) = lines.next() {
             let mut item = BlockContext::new();
             item.set_base_value(serde_json::from_str(line).map_err(RenderErrorReason::SerdeError)?);
@@ -59,14 +60,14 @@ impl HelperDef for Each {
     }
 }
 
-struct Limited<'a> {
+struct LimitedOutput<'a> {
     out: &'a mut dyn Output,
-    room: usize,
+    remaining_bytes: usize,
 }
 
-impl Output for Limited<'_> {
+impl Output for LimitedOutput<'_> {
     fn write(&mut self, text: &str) -> io::Result<()> {
-        self.room = self.room.checked_sub(text.len()).ok_or(io::ErrorKind::FileTooLarge)?;
+        self.remaining_bytes = self.remaining_bytes.checked_sub(text.len()).ok_or(io::ErrorKind::FileTooLarge)?;
         self.out.write(text)
     }
 }
@@ -78,10 +79,10 @@ mod tests {
     #[test]
     fn a_list_renders_to_32_mib_at_most() {
         let mut registry = Handlebars::new();
-        registry.register_helper("each", Box::new(Each));
+        registry.register_helper("each", Box::new(EachHelper));
         let template = ["{{#each this}}", &"w".repeat(8192), "{{/each}}"].concat();
         let bytes = |items: usize| {
-            let mut list = Packed::default();
+            let mut list = PackedList::default();
             (0..items).for_each(|_| list.push(&Value::Null));
             registry.render_template(&template, &list.finish()).ok().map(|text| text.len())
         };

@@ -31,19 +31,19 @@ mod addresses;
 mod check;
 mod error;
 mod escape;
-mod facts;
+mod field_schema;
 mod fields;
 mod folder;
-mod harmless;
+mod free_text;
 pub(crate) mod json_text;
 mod links;
 mod lists;
-mod needs;
 mod paragraphs;
 mod passkeys;
 mod render;
+mod sanitize;
 mod templates;
-mod words;
+mod variables;
 mod wrap;
 
 use std::fmt;
@@ -53,16 +53,16 @@ use serde::{Deserialize, Serialize};
 pub use self::access::{AccountRecovered, AccountSecured, NewSignIn};
 pub use self::addresses::{AddressAdded, AddressRemoved, AddressReplaced};
 pub use self::error::{RenderError, TemplateError};
-use self::facts::{Facts, Stated};
-pub(crate) use self::fields::Fields;
+pub(crate) use self::fields::FieldValues;
+pub use self::free_text::{Alert, Announcement};
 pub use self::links::{RecoveryLink, VerificationLink};
 pub use self::passkeys::{PasskeyAdded, PasskeyRemoved};
-pub(super) use self::render::NotRendered;
+pub(super) use self::render::RenderFieldsError;
 pub use self::render::{Letterhead, Rendered, Renderer};
-pub use self::words::{Alert, Announcement};
+use self::variables::{TemplateData, TemplateVariables};
 
-/// Declares [`Content`], with the name, facts and samples of each variant.
-macro_rules! contents {
+/// Declares [`Content`], with the name, variables and samples of each variant.
+macro_rules! declare_contents {
     ($($(#[$meta:meta])* $variant:ident = $name:literal,)*) => {
         /// The content of one e-mail.
         ///
@@ -94,9 +94,9 @@ macro_rules! contents {
                 [$($variant::samples().into_iter().map(Self::$variant).collect::<Vec<_>>()),*].concat()
             }
 
-            fn facts(&self) -> Facts {
+            fn variables(&self) -> TemplateVariables {
                 match self {
-                    $(Self::$variant(content) => content.facts(),)*
+                    $(Self::$variant(content) => content.variables(),)*
                 }
             }
         }
@@ -117,7 +117,7 @@ macro_rules! contents {
     };
 }
 
-contents! {
+declare_contents! {
     /// Asks the recipient to confirm an address. The link is a secret, so it is made for each attempt and cannot be
     /// serialised.
     #[serde(skip)]

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page, sample_time, stated_change};
+use super::variables::{TemplateData, TemplateVariables, impl_template_data, sample_page_url, sample_time};
 
 /// A passkey was added.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,5 +31,5 @@ pub struct PasskeyRemoved {
     pub page: String,
 }
 
-stated_change!(PasskeyAdded, passkey = "Ada’s phone");
-stated_change!(PasskeyRemoved, passkey = "Ada’s phone");
+impl_template_data!(PasskeyAdded, passkey = "Ada’s phone");
+impl_template_data!(PasskeyRemoved, passkey = "Ada’s phone");

@@ -9,10 +9,12 @@ use serde_json::{Map, Value, json};
 
 use super::error::{RenderError, TemplateError};
 use super::escape::{self, encode_queries};
-use super::facts::{Twin, is_link};
-use super::folder::Folder;
-use super::templates::{OF_SUBJECT, Parsed, ParsedText, Sources, embedded, file};
-use super::{Content, Fields, check, fields, harmless, lists, wrap};
+use super::folder::TemplateFolder;
+use super::templates::{
+    ParsedTemplate, ParsedTextTemplate, SUBJECT_SUFFIX, TemplateSources, embedded_sources, file_name,
+};
+use super::variables::{TemplateFormat, is_link};
+use super::{Content, FieldValues, check, fields, lists, sanitize, wrap};
 
 /// The service that the e-mails come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,16 +47,16 @@ impl fmt::Debug for Rendered {
 pub struct Renderer {
     service: String,
     home: String,
-    built_in: Registries,
+    built_in: TemplateRegistries,
     /// Empty without a folder.
-    folder: Folder,
+    folder: TemplateFolder,
 }
 
 /// The reason why a name and fields give no e-mail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::channels::mail) enum NotRendered {
-    NoTemplate,
-    Fields,
+pub(in crate::channels::mail) enum RenderFieldsError {
+    MissingTemplate,
+    InvalidFields,
 }
 
 impl fmt::Debug for Renderer {
@@ -69,7 +71,7 @@ impl Renderer {
     /// # Errors
     /// The first template found that does not fit its content.
     pub fn new(letterhead: &Letterhead) -> Result<Self, TemplateError> {
-        Self::with(letterhead, &embedded())
+        Self::from_sources(letterhead, &embedded_sources())
     }
 
     /// Uses the templates in `folder` too, which replace built-in ones and add e-mails and languages. docs/templates.md
@@ -78,30 +80,30 @@ impl Renderer {
     /// # Errors
     /// The first file found that cannot be read or does not fit its e-mail.
     pub fn from_folder(letterhead: &Letterhead, folder: &Path) -> Result<Self, TemplateError> {
-        let renderer = Self { folder: Folder::read(folder)?, ..Self::new(letterhead)? };
+        let renderer = Self { folder: TemplateFolder::read(folder)?, ..Self::new(letterhead)? };
         renderer.folder.languages().try_for_each(|language| renderer.previews(language).map(drop))?;
         Ok(renderer)
     }
 
     /// Checks the templates and uses them.
-    pub(super) fn with(letterhead: &Letterhead, sources: &Sources<'_>) -> Result<Self, TemplateError> {
-        let service = harmless::word(&letterhead.service);
+    pub(super) fn from_sources(letterhead: &Letterhead, sources: &TemplateSources<'_>) -> Result<Self, TemplateError> {
+        let service = sanitize::clean_line(&letterhead.service);
         if service.is_empty() || !is_link(&letterhead.home) {
             return Err(TemplateError::Letterhead);
         }
-        check::check(sources)?;
-        let mut built_in = Registries::new();
-        for part in &sources.parts {
-            for twin in [Twin::Text, Twin::Html] {
-                if let Some(parsed) = part.parse(twin)? {
-                    built_in.add_part(part.name, twin, parsed);
+        check::check_embedded_templates(sources)?;
+        let mut built_in = TemplateRegistries::new();
+        for partial in &sources.partials {
+            for format in [TemplateFormat::Text, TemplateFormat::Html] {
+                if let Some(parsed) = partial.parse(format)? {
+                    built_in.register_partial(partial.name, format, parsed);
                 }
             }
         }
         for content in &sources.contents {
-            built_in.add(content.name, content.parse_text()?, content.parse(Twin::Html)?);
+            built_in.register_mail(content.name, content.parse_text()?, content.parse(TemplateFormat::Html)?);
         }
-        let renderer = Self { service, home: letterhead.home.clone(), built_in, folder: Folder::default() };
+        let renderer = Self { service, home: letterhead.home.clone(), built_in, folder: TemplateFolder::default() };
         renderer.previews("")?;
         Ok(renderer)
     }
@@ -112,7 +114,7 @@ impl Renderer {
     /// # Errors
     /// See [`RenderError`].
     pub fn render(&self, content: &Content) -> Result<Rendered, RenderError> {
-        self.render_in(content, "")
+        self.render_in_language(content, "")
     }
 
     /// Renders every e-mail with made-up fields, and returns each with its name. A name may come more than once.
@@ -121,12 +123,13 @@ impl Renderer {
     /// A template cannot render its sample. No renderer is made with such a template.
     pub fn previews(&self, language: &str) -> Result<Vec<(String, Rendered)>, TemplateError> {
         let samples = Content::samples();
-        let built_in = samples.iter().map(|sample| (sample.name(), self.render_in(sample, language).ok()));
-        let added = self.folder.added.iter();
-        let added = added
-            .map(|(name, mail)| (name.as_str(), self.render_added(name, &mail.sample.clone().into(), language).ok()));
+        let built_in = samples.iter().map(|sample| (sample.name(), self.render_in_language(sample, language).ok()));
+        let added = self.folder.added_mails.iter();
+        let added = added.map(|(name, mail)| {
+            (name.as_str(), self.render_added_mail(name, &mail.sample.clone().into(), language).ok())
+        });
         let named = |(name, rendered): (&str, Option<Rendered>)| {
-            let unrenderable = || TemplateError::Unrenderable { template: file(name, Twin::Text) };
+            let unrenderable = || TemplateError::Unrenderable { template: file_name(name, TemplateFormat::Text) };
             Ok((name.to_owned(), rendered.ok_or_else(unrenderable)?))
         };
         built_in.map(named).chain(added.map(named)).collect()
@@ -134,38 +137,49 @@ impl Renderer {
 
     /// The e-mails that the operator has added, as `postrider.check_mail_offered` reads them: the names of each one's
     /// fields, and their shape. Other releases read offers as lists of texts, so a shape is one text of JSON.
-    pub(in crate::channels::mail) fn offers(&self) -> impl Iterator<Item = (String, Vec<String>)> {
-        self.folder.added.iter().flat_map(|(name, mail)| {
+    pub(in crate::channels::mail) fn advertised_templates(&self) -> impl Iterator<Item = (String, Vec<String>)> {
+        self.folder.added_mails.iter().flat_map(|(name, mail)| {
             let names = (format!("template {name}"), mail.sample.keys().cloned().collect());
-            [names, (format!("shape {name}"), vec![json!(mail.needs).to_string()])]
+            [names, (format!("shape {name}"), vec![json!(mail.schema).to_string()])]
         })
     }
 
-    /// Renders the e-mail `name` of a host that recorded it at the time `recorded`.
+    /// Renders the e-mail `name` of a host that recorded it at the time `recorded_at`.
     pub(in crate::channels::mail) fn render_fields(
         &self,
         name: &str,
-        values: &Fields,
+        values: &FieldValues,
         language: &str,
-        recorded: DateTime<Utc>,
-    ) -> Result<Rendered, NotRendered> {
+        recorded_at: DateTime<Utc>,
+    ) -> Result<Rendered, RenderFieldsError> {
         if !Content::NAMES.contains(&name) {
-            return self.render_added(name, values, language);
+            return self.render_added_mail(name, values, language);
         }
-        let content = fields::content(name, values.built_in(), recorded).ok_or(NotRendered::Fields)?;
-        self.render_in(&content, language).map_err(|_| NotRendered::Fields)
+        let content = fields::parse_built_in_content(name, values.built_in_fields(), recorded_at)
+            .ok_or(RenderFieldsError::InvalidFields)?;
+        self.render_in_language(&content, language).map_err(|_| RenderFieldsError::InvalidFields)
     }
 
-    fn render_added(&self, name: &str, values: &Fields, language: &str) -> Result<Rendered, NotRendered> {
-        let language = self.folder.language_of(name, language).ok_or(NotRendered::NoTemplate)?;
+    fn render_added_mail(
+        &self,
+        name: &str,
+        values: &FieldValues,
+        language: &str,
+    ) -> Result<Rendered, RenderFieldsError> {
+        let language = self.folder.find_templates(name, language).ok_or(RenderFieldsError::MissingTemplate)?;
         // The call has not checked the fields if no replica ran, or if it saw only a seal. Those that it would refuse
         // must not go out with gaps.
-        let (registries, values) = match self.folder.added.get(name).and_then(|mail| mail.needs.select(values.json())) {
+        let (registries, values) = match self
+            .folder
+            .added_mails
+            .get(name)
+            .and_then(|mail| mail.schema.extract_used_fields(values.as_json()))
+        {
             Some(fit) => (&language.lenient, Some(fit)),
-            None => (&language.registries, fields::clean_tree(values.json())),
+            None => (&language.registries, fields::parse_sanitized_tree(values.as_json())),
         };
-        let Some(Value::Object(values)) = values else { return Err(NotRendered::Fields) };
-        self.fill(registries, name, values.clone(), values).ok_or(NotRendered::Fields)
+        let Some(Value::Object(values)) = values else { return Err(RenderFieldsError::InvalidFields) };
+        self.render_templates(registries, name, values.clone(), values).ok_or(RenderFieldsError::InvalidFields)
     }
 
     /// Whether the operator has templates for any language.
@@ -173,66 +187,67 @@ impl Renderer {
         self.folder.languages().any(|language| !language.is_empty())
     }
 
-    pub(in crate::channels::mail) fn render_in(
+    pub(in crate::channels::mail) fn render_in_language(
         &self,
         content: &Content,
         language: &str,
     ) -> Result<Rendered, RenderError> {
-        let (facts, name) = (content.facts(), content.name());
-        let (mut text, mut html) = (facts.values(Twin::Text)?, facts.values(Twin::Html)?);
-        let language = self.folder.language_of(name, language);
+        let (variables, name) = (content.variables(), content.name());
+        let (mut text, mut html) = (variables.values(TemplateFormat::Text)?, variables.values(TemplateFormat::Html)?);
+        let language = self.folder.find_templates(name, language);
         if language.is_some_and(|language| language.mails.get(name) == Some(&true)) {
-            text.extend(facts.neutral.clone());
-            html.extend(facts.neutral);
+            text.extend(variables.language_neutral.clone());
+            html.extend(variables.language_neutral);
         }
         let registries = language.map_or(&self.built_in, |language| &language.registries);
-        self.fill(registries, name, text, html).ok_or(RenderError::Template { content: name })
+        self.render_templates(registries, name, text, html).ok_or(RenderError::Template { content: name })
     }
 
     /// Drops the errors of the template engine, because they may quote a value.
-    fn fill(
+    fn render_templates(
         &self,
-        registries: &Registries,
+        registries: &TemplateRegistries,
         name: &str,
-        mut of_text: Map<String, Value>,
-        mut of_html: Map<String, Value>,
+        mut text_values: Map<String, Value>,
+        mut html_values: Map<String, Value>,
     ) -> Option<Rendered> {
         let mut letter = json!({ "service": self.service, "home": self.home });
-        of_text.insert(LETTER.to_owned(), letter.clone());
+        text_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter.clone());
         // The values are clean already. Keep the direction marks of an administrator's text.
-        let subject = harmless::authored_word(&registries.text.render(&subject_of(name), &of_text).ok()?);
-        let text = wrap::wrap(&registries.text.render(name, &of_text).ok()?);
+        let subject =
+            sanitize::clean_admin_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
+        let text = wrap::wrap(&registries.text.render(name, &text_values).ok()?);
         letter["subject"] = json!(subject);
-        of_html.insert(LETTER.to_owned(), letter);
-        let html = registries.html.has_template(name).then(|| registries.html.render(name, &of_html));
+        html_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter);
+        let html = registries.html.has_template(name).then(|| registries.html.render(name, &html_values));
         Some(Rendered { subject, text, html: html.transpose().ok()?.unwrap_or_default() })
     }
 }
 
 /// The templates of one language, ready to render.
 #[derive(Clone)]
-pub(super) struct Registries {
+pub(super) struct TemplateRegistries {
     text: Handlebars<'static>,
     html: Handlebars<'static>,
 }
 
-impl Registries {
+impl TemplateRegistries {
     pub(super) fn new() -> Self {
-        Self { text: registry(no_escape), html: registry(escape::html) }
+        Self { text: build_registry(no_escape), html: build_registry(escape::escape_html) }
     }
 
-    pub(super) fn lenient(&self) -> Self {
+    pub(super) fn to_lenient(&self) -> Self {
         let mut lenient = self.clone();
         for registry in [&mut lenient.text, &mut lenient.html] {
             registry.set_strict_mode(false);
-            registry.register_helper("each", Box::new(lists::Each));
+            registry.register_helper("each", Box::new(lists::EachHelper));
         }
         lenient
     }
 
-    pub(super) fn add(&mut self, name: &str, text: Option<ParsedText>, html: Option<Parsed>) {
-        if let Some(ParsedText { subject, body }) = text {
-            self.text.register_template(&subject_of(name), encode_queries(subject.template));
+    pub(super) fn register_mail(&mut self, name: &str, text: Option<ParsedTextTemplate>, html: Option<ParsedTemplate>) {
+        if let Some(ParsedTextTemplate { subject, body }) = text {
+            self.text.register_template(&subject_template_name(name), encode_queries(subject.template));
             self.text.register_template(name, encode_queries(body.template));
         }
         if let Some(html) = html {
@@ -240,25 +255,25 @@ impl Registries {
         }
     }
 
-    pub(super) fn add_part(&mut self, name: &str, twin: Twin, part: Parsed) {
-        let registry = if twin == Twin::Text { &mut self.text } else { &mut self.html };
-        registry.register_template(name, encode_queries(part.template));
+    pub(super) fn register_partial(&mut self, name: &str, format: TemplateFormat, partial: ParsedTemplate) {
+        let registry = if format == TemplateFormat::Text { &mut self.text } else { &mut self.html };
+        registry.register_template(name, encode_queries(partial.template));
     }
 }
 
-/// The name of the values that every template can use in addition to its content's facts: `service` and `home`, and in
+/// The name of the values that every template can use in addition to its content's variables: `service` and `home`, and in
 /// HTML the message's `subject`.
-pub(super) const LETTER: &str = "letter";
+pub(super) const LETTERHEAD_VARIABLE: &str = "letter";
 
-fn subject_of(name: &str) -> String {
-    format!("{name}{OF_SUBJECT}")
+fn subject_template_name(name: &str) -> String {
+    format!("{name}{SUBJECT_SUFFIX}")
 }
 
-fn registry(escape_text: fn(&str) -> String) -> Handlebars<'static> {
+fn build_registry(escape_text: fn(&str) -> String) -> Handlebars<'static> {
     let mut registry = Handlebars::new();
     registry.set_strict_mode(true);
     registry.register_escape_fn(escape_text);
-    escape::register(&mut registry);
+    escape::register_encode_helper(&mut registry);
     // Templates may not use these, and each would hide a field of its name.
     for helper in ["with", "lookup", "raw", "log", "eq", "ne", "gt", "gte", "lt", "lte", "and", "or", "not", "len"] {
         registry.unregister_helper(helper);
@@ -272,10 +287,10 @@ mod tests {
     use super::*;
 
     /// The renderer with the text of an alert replaced.
-    fn with_alert(text: &str) -> Result<Renderer, TemplateError> {
-        let mut sources = embedded();
+    fn renderer_with_alert(text: &str) -> Result<Renderer, TemplateError> {
+        let mut sources = embedded_sources();
         sources.contents.iter_mut().filter(|source| source.name == "alert").for_each(|source| source.text = Some(text));
-        Renderer::with(&Letterhead { service: "S".into(), home: "https://a.example/".into() }, &sources)
+        Renderer::from_sources(&Letterhead { service: "S".into(), home: "https://a.example/".into() }, &sources)
     }
 
     const BODY: &str =
@@ -283,7 +298,7 @@ mod tests {
 
     #[test]
     fn whatever_its_template_says_a_subject_is_one_line() {
-        let renderer = with_alert(&format!("Subject: {{{{text}}}}{BODY}")).unwrap();
+        let renderer = renderer_with_alert(&format!("Subject: {{{{text}}}}{BODY}")).unwrap();
         let alert = Content::samples().into_iter().find(|sample| sample.name() == "alert").unwrap();
         let rendered = renderer.render(&alert).unwrap();
         assert!(rendered.subject.ends_with(" that you do not recognize.") && !rendered.subject.contains('\n'));
@@ -291,9 +306,9 @@ mod tests {
 
     #[test]
     fn a_renderer_with_a_template_that_does_not_fit_is_never_made() {
-        let unescaped = with_alert(&format!("Subject: {{{{{{title}}}}}}{BODY}")).unwrap_err();
+        let unescaped = renderer_with_alert(&format!("Subject: {{{{{{title}}}}}}{BODY}")).unwrap_err();
         assert_eq!(unescaped.to_string(), "alert.txt (subject) uses title without escaping it");
-        let left_out = with_alert(&format!("Subject: x{}", BODY.replace("{{page}}", ""))).unwrap_err();
+        let left_out = renderer_with_alert(&format!("Subject: x{}", BODY.replace("{{page}}", ""))).unwrap_err();
         assert_eq!(left_out.to_string(), "alert.txt does not use page");
     }
 }

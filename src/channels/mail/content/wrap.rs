@@ -1,7 +1,7 @@
 //! Wraps the lines of plain text.
 
 /// The longest line of prose (RFC 3676 4.2 advises less than 78).
-pub(super) const WIDTH: usize = 72;
+pub(super) const MAX_LINE_WIDTH: usize = 72;
 
 /// Wraps each line at its spaces, and keeps one of several empty lines. A word is never broken, so that links stay
 /// whole. The further lines of a list item are indented.
@@ -28,12 +28,12 @@ fn wrap_line(line: &str, wrapped: &mut String) {
     let spaces = line.len() - line.trim_start_matches(' ').len();
     let indent = spaces + if line[spaces..].starts_with("- ") { 2 } else { 0 };
     // A deep indent would be repeated for each word.
-    let indent = indent.min(WIDTH / 2);
+    let indent = indent.min(MAX_LINE_WIDTH / 2);
     let mut width = spaces;
     wrapped.push_str(&line[..spaces]);
     for (index, word) in line[spaces..].split(' ').enumerate() {
         let length = word.chars().count();
-        if index > 0 && width + 1 + length > WIDTH {
+        if index > 0 && width + 1 + length > MAX_LINE_WIDTH {
             wrapped.truncate(wrapped.trim_end_matches(' ').len());
             wrapped.push('\n');
             wrapped.extend(std::iter::repeat_n(' ', indent));
@@ -56,7 +56,7 @@ mod tests {
     fn prose_wraps_and_links_and_lists_stay() {
         let word = "seventy-two ".repeat(12);
         for line in wrap(&word).lines() {
-            assert!(line.len() <= WIDTH && !line.ends_with(' '), "{line:?}");
+            assert!(line.len() <= MAX_LINE_WIDTH && !line.ends_with(' '), "{line:?}");
         }
         let link = format!("https://id.example.com/{}", "x".repeat(200));
         assert_eq!(wrap(&format!("a\n\n\n\n{link}\n\n")), format!("a\n\n{link}\n"));
@@ -75,7 +75,7 @@ mod tests {
         fn wrapping_changes_white_space_alone(text in "[a-c \n-]{0,300}") {
             let bare = |text: &str| text.chars().filter(|c| !c.is_whitespace()).collect::<String>();
             assert_eq!(bare(&wrap(&text)), bare(&text));
-            assert!(wrap(&text).lines().all(|line| line.chars().count() <= WIDTH || !line.trim().contains(' ')));
+            assert!(wrap(&text).lines().all(|line| line.chars().count() <= MAX_LINE_WIDTH || !line.trim().contains(' ')));
         }
     }
 }

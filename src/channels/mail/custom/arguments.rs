@@ -6,11 +6,11 @@ use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Serialize, Serializer};
 
-use super::parts::Parts;
+use super::parts::MailParts;
 use crate::queue::interval_text;
 use crate::queue::record::{Refusal, Statement};
 
-const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const SEND_MAIL_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select to_jsonb(postrider.send_mail(
                recipients => m.recipients, subject => m.subject, text => m.text, html => m.html, sender => m.sender,
                reply_to => m.reply_to, headers => m.headers, template => m.template, fields => m.fields,
@@ -26,20 +26,20 @@ const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog
 
 /// The function's arguments, by their names. It has no `Debug`, because any of them may be secret.
 #[derive(Clone, Default, Serialize)]
-pub(crate) struct Arguments {
+pub(crate) struct SendMailArguments {
     #[serde(flatten)]
-    pub(super) parts: Parts,
-    #[serde(serialize_with = "in_base64")]
+    pub(super) parts: MailParts,
+    #[serde(serialize_with = "serialize_base64")]
     pub(super) mime: Option<Vec<u8>>,
-    #[serde(serialize_with = "in_base64")]
+    #[serde(serialize_with = "serialize_base64")]
     pub(super) sealed: Option<Vec<u8>>,
     pub(super) recipients: Vec<String>,
     pub(super) sender: Option<String>,
-    #[serde(serialize_with = "as_interval")]
+    #[serde(serialize_with = "serialize_interval")]
     pub(super) max_age: Option<Duration>,
     pub(super) dedup_key: Option<String>,
     pub(super) account: Option<String>,
-    #[serde(serialize_with = "as_interval")]
+    #[serde(serialize_with = "serialize_interval")]
     pub(super) delay: Option<Duration>,
     pub(super) traceparent: Option<String>,
     pub(super) bulk: bool,
@@ -47,18 +47,18 @@ pub(crate) struct Arguments {
     pub(super) reference: Option<String>,
 }
 
-impl Arguments {
+impl SendMailArguments {
     pub(super) fn into_statement(self) -> Result<Statement, Refusal> {
         let Self { sender, dedup_key, account, reference, .. } = &self;
-        let Parts { subject, text, html, reply_to, template, language, .. } = &self.parts;
+        let MailParts { subject, text, html, reply_to, template, language, .. } = &self.parts;
         let texts = [subject, text, html, reply_to, template, language, sender, dedup_key, account, reference];
         Refusal::check_no_nul(texts.into_iter().flatten().chain(&self.recipients).map(String::as_str))?;
-        Statement::new(SEND, &self)
+        Statement::new(SEND_MAIL_SQL, &self)
     }
 
     /// Calls the function with binary parameters, so a refusal aborts the transaction.
     #[cfg(feature = "http")]
-    pub(crate) async fn call(self, connection: &mut sqlx::PgConnection) -> Result<Vec<uuid::Uuid>, sqlx::Error> {
+    pub(crate) async fn execute(self, connection: &mut sqlx::PgConnection) -> Result<Vec<uuid::Uuid>, sqlx::Error> {
         use sqlx::types::Json;
 
         use crate::queue::interval;
@@ -97,13 +97,13 @@ impl Arguments {
     }
 }
 
-fn in_base64<S: Serializer>(bytes: &Option<Vec<u8>>, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_base64<S: Serializer>(bytes: &Option<Vec<u8>>, serializer: S) -> Result<S::Ok, S::Error> {
     match bytes {
         Some(bytes) => serializer.collect_str(&Base64Display::new(bytes, &BASE64_STANDARD)),
         None => serializer.serialize_none(),
     }
 }
 
-fn as_interval<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_interval<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
     duration.map(interval_text).serialize(serializer)
 }

@@ -5,55 +5,54 @@ use std::collections::BTreeMap;
 use postrider_actors::Reason;
 use serde::{Deserialize, Serialize};
 
-use crate::channels::mail::content::Fields;
+use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::message::extra_headers;
 use crate::channels::mail::unsent::{INVALID_ATTACHMENT, INVALID_CONTENT, INVALID_HEADER, INVALID_SUBJECT};
 use crate::channels::mail::{Attachment, EmailAddress, check_header_text};
 
-/// The longest subject, in bytes.
-const MAX_SUBJECT: usize = 998;
+const MAX_SUBJECT_BYTES: usize = 998;
 
 /// The arguments of `postrider.send_mail` with the same names. It has no `Debug`, because any of them may be secret.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Parts {
+pub(super) struct MailParts {
     pub(super) subject: Option<String>,
     pub(super) text: Option<String>,
     pub(super) html: Option<String>,
     pub(super) reply_to: Option<String>,
     pub(super) headers: Option<BTreeMap<String, String>>,
     pub(super) template: Option<String>,
-    pub(super) fields: Option<Fields>,
+    pub(super) fields: Option<FieldValues>,
     pub(super) language: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) attachments: Option<Vec<Attachment>>,
 }
 
 /// An empty text counts as absent, as it does in SQL.
-pub(super) fn given(text: &Option<String>) -> Option<&str> {
+pub(super) fn non_empty(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.is_empty())
 }
 
-impl Parts {
+impl MailParts {
     /// The part of sealed content that the database may check: the template's name and the shape of its fields.
-    pub(super) fn blanked(self) -> Self {
-        Self { template: self.template, fields: self.fields.map(Fields::blanked), ..Self::default() }
+    pub(super) fn redact_values(self) -> Self {
+        Self { template: self.template, fields: self.fields.map(FieldValues::redact_values), ..Self::default() }
     }
 
     /// Applies the rules of `postrider.send_mail`, which cannot look into a seal. Returns the first rule that is broken.
     pub(super) fn check(&self) -> Result<(), &'static str> {
-        self.check_for_cause().map_err(|(_, rule)| rule)
+        self.check_with_reason().map_err(|(_, rule)| rule)
     }
 
-    /// Like [`check`](Self::check), with the reason that a delivery records.
-    pub(super) fn check_for_cause(&self) -> Result<(), (Reason, &'static str)> {
-        let has_body = given(&self.text).or(given(&self.html)).is_some();
-        let (subject, reply_to) = (self.subject.as_deref().unwrap_or_default(), given(&self.reply_to));
+    /// Like [`check`](Self::check), with the reason that is stored with a delivery.
+    pub(super) fn check_with_reason(&self) -> Result<(), (Reason, &'static str)> {
+        let has_body = non_empty(&self.text).or(non_empty(&self.html)).is_some();
+        let (subject, reply_to) = (self.subject.as_deref().unwrap_or_default(), non_empty(&self.reply_to));
         if self.subject.is_some() != has_body || has_body == self.template.is_some() {
             let rule = "a mail needs a subject with text or HTML, or else a template";
             return Err((Reason::declared(&INVALID_CONTENT), rule));
         }
-        if check_header_text(subject).is_err() || subject.len() > MAX_SUBJECT {
+        if check_header_text(subject).is_err() || subject.len() > MAX_SUBJECT_BYTES {
             let rule = "the subject has a line break, a control character or over 998 bytes: pass one line of text";
             return Err((Reason::declared(&INVALID_SUBJECT), rule));
         }
@@ -61,7 +60,7 @@ impl Parts {
             let rule = "reply_to is not an e-mail address: pass one, as ada@example.com or Ada <ada@example.com>";
             return Err((Reason::InvalidAddress, rule));
         }
-        if self.headers.as_ref().is_some_and(|headers| extra_headers::encoded(headers).is_none()) {
+        if self.headers.as_ref().is_some_and(|headers| extra_headers::encode_all(headers).is_none()) {
             let rule = "a header is not allowed: use names that begin with X-, and one line of 1 to 900 bytes. \
                         X-SMTPAPI takes a JSON object in ASCII without the keys to, cc and bcc";
             return Err((Reason::declared(&INVALID_HEADER), rule));

@@ -7,19 +7,19 @@ use postrider_actors::{DeliveryId, TraceParent};
 use serde_json::{Map, Value};
 use sqlx::PgConnection;
 
-use super::arguments::Arguments;
-use super::parts::Parts;
-use super::{JSON, MIME};
+use super::arguments::SendMailArguments;
+use super::parts::MailParts;
+use super::{JSON_CONTENT_TAG, MIME_CONTENT_TAG};
 use crate::channels::mail::Attachment;
-use crate::channels::mail::content::Fields;
-use crate::channels::mail::message::finished::{Finished, Origin};
+use crate::channels::mail::content::FieldValues;
+use crate::channels::mail::message::raw_mime::{RawMessage, SenderHeaders};
 use crate::channels::offload::{SLOW_TO_ENCODE, offload};
 use crate::keys::seal_key::SealKey;
 use crate::queue::record::{Refusal, Statement, run_or_raise};
 
 /// The limit of `postrider.send_mail`.
-const MOST_BYTES: usize = 16 << 20;
-const TOO_LARGE: &str = "the message has over 16 MiB, with attachments in base64: send a link to the rest";
+const MAX_MAIL_BYTES: usize = 16 << 20;
+const TOO_LARGE_MESSAGE: &str = "the message has over 16 MiB, with attachments in base64: send a link to the rest";
 
 /// Any e-mail, with the arguments of `postrider.send_mail`. Recording it needs only a connection: `postrider serve` or a
 /// host with the channel [`Email`](crate::channels::Email) sends it. `Debug` shows no part of it.
@@ -36,121 +36,124 @@ const TOO_LARGE: &str = "the message has over 16 MiB, with attachments in base64
 #[derive(Clone)]
 #[must_use]
 pub struct Mail<'a> {
-    given: Arguments,
+    arguments: SendMailArguments,
     key: Option<&'a SealKey>,
 }
 
 impl<'a> Mail<'a> {
     /// A mail with a subject and a text. With [`with_html`](Self::with_html), the text may be empty.
     pub fn new(subject: impl Into<String>, text: impl Into<String>) -> Self {
-        Self::of(Parts { subject: Some(subject.into()), text: Some(text.into()), ..Parts::default() }, None)
+        Self::from_parts(
+            MailParts { subject: Some(subject.into()), text: Some(text.into()), ..MailParts::default() },
+            None,
+        )
     }
 
     /// A mail from a built-in template or one of the operator's.
     pub fn template(name: impl Into<String>, fields: Map<String, Value>) -> Self {
-        Self::of_fields(name.into(), fields.into())
+        Self::from_template_fields(name.into(), fields.into())
     }
 
-    pub(crate) fn of_fields(name: String, fields: Fields) -> Self {
-        Self::of(Parts { template: Some(name), fields: Some(fields), ..Parts::default() }, None)
+    pub(crate) fn from_template_fields(name: String, fields: FieldValues) -> Self {
+        Self::from_parts(MailParts { template: Some(name), fields: Some(fields), ..MailParts::default() }, None)
     }
 
     /// A finished MIME message of at most 16 MiB. It goes to the recipients of [`to`](Self::to), whatever its header says.
     pub fn mime(message: impl Into<Vec<u8>>) -> Self {
-        Self::of(Parts::default(), Some(message.into()))
+        Self::from_parts(MailParts::default(), Some(message.into()))
     }
 
-    fn of(parts: Parts, mime: Option<Vec<u8>>) -> Self {
-        Self { given: Arguments { parts, mime, ..Arguments::default() }, key: None }
+    fn from_parts(parts: MailParts, mime: Option<Vec<u8>>) -> Self {
+        Self { arguments: SendMailArguments { parts, mime, ..SendMailArguments::default() }, key: None }
     }
 
     /// Adds a recipient, who gets a delivery of their own.
     pub fn to(mut self, address: impl Into<String>) -> Self {
-        self.given.recipients.push(address.into());
+        self.arguments.recipients.push(address.into());
         self
     }
 
     /// Sets the sender, with or without a name. The operator must allow its domain.
     pub fn with_sender(mut self, address: impl Into<String>) -> Self {
-        self.given.sender = Some(address.into());
+        self.arguments.sender = Some(address.into());
         self
     }
 
     /// Adds a body in HTML. The caller has escaped every value in it.
     pub fn with_html(mut self, html: impl Into<String>) -> Self {
-        self.given.parts.html = Some(html.into());
+        self.arguments.parts.html = Some(html.into());
         self
     }
 
     /// Sets the target of replies.
     pub fn with_reply_to(mut self, address: impl Into<String>) -> Self {
-        self.given.parts.reply_to = Some(address.into());
+        self.arguments.parts.reply_to = Some(address.into());
         self
     }
 
     /// Adds a header, such as `X-Tenant` or `List-Id`.
     pub fn with_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.given.parts.headers.get_or_insert_default().insert(name.into(), value.into());
+        self.arguments.parts.headers.get_or_insert_default().insert(name.into(), value.into());
         self
     }
 
     /// Adds a file. The whole mail may have 16 MiB. Files count in base64, which adds a third.
     pub fn with_attachment(mut self, file: Attachment) -> Self {
-        self.given.parts.attachments.get_or_insert_default().push(file);
+        self.arguments.parts.attachments.get_or_insert_default().push(file);
         self
     }
 
     /// Marks a mail that is not urgent, such as a newsletter. It is sent over other connections than urgent mail.
     pub fn bulk(mut self) -> Self {
-        self.given.bulk = true;
+        self.arguments.bulk = true;
         self
     }
 
     /// Adds a few words that support can search for, such as `invoice 7`. They are not sealed, and not sent.
     pub fn with_reference(mut self, reference: impl Into<String>) -> Self {
-        self.given.reference = Some(reference.into());
+        self.arguments.reference = Some(reference.into());
         self
     }
 
     /// Chooses the language of the template, such as `de-CH`, or a list as in `Accept-Language`.
     pub fn in_language(mut self, language: impl Into<String>) -> Self {
-        self.given.parts.language = Some(language.into());
+        self.arguments.parts.language = Some(language.into());
         self
     }
 
     /// Makes the mail fail unsent after this time, if the channel does not allow less.
     pub fn with_max_age(mut self, max_age: Duration) -> Self {
-        self.given.max_age = Some(max_age);
+        self.arguments.max_age = Some(max_age);
         self
     }
 
     /// Records nothing for a recipient whose earlier mail with this key still waits.
     pub fn deduplicated_by(mut self, key: impl Into<String>) -> Self {
-        self.given.dedup_key = Some(key.into());
+        self.arguments.dedup_key = Some(key.into());
         self
     }
 
     /// Cancels each recipient's earlier mail with this key that has not arrived yet. Use it for codes.
     pub fn replacing(mut self, key: impl Into<String>) -> Self {
-        self.given.replace = true;
+        self.arguments.replace = true;
         self.deduplicated_by(key)
     }
 
     /// Names the account that the mail is about. It becomes the subject of the deliveries.
     pub fn about(mut self, account: impl Into<String>) -> Self {
-        self.given.account = Some(account.into());
+        self.arguments.account = Some(account.into());
         self
     }
 
     /// Delays the mail, as [`NewDelivery::after`](crate::NewDelivery::after) does.
     pub fn after(mut self, delay: Duration) -> Self {
-        self.given.delay = Some(delay);
+        self.arguments.delay = Some(delay);
         self
     }
 
     /// Continues the host's trace, as [`Recorder::within`](crate::Recorder::within) does.
     pub fn within(mut self, traceparent: Option<TraceParent>) -> Self {
-        self.given.traceparent = traceparent.map(|parent| parent.to_string());
+        self.arguments.traceparent = traceparent.map(|parent| parent.to_string());
         self
     }
 
@@ -167,8 +170,9 @@ impl<'a> Mail<'a> {
     /// The database refused an argument or failed. The database cannot check sealed content, so a fault in it is an
     /// [`sqlx::Error::InvalidArgument`]. After a refusal, your transaction is still usable.
     pub async fn send(self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, sqlx::Error> {
-        let statement = self.encode(None, |mail, key| mail.into_arguments(key).map(Arguments::into_statement)).await;
-        run_or_raise(connection, statement.map_err(invalid)?).await
+        let statement =
+            self.encode(None, |mail, key| mail.into_arguments(key).map(SendMailArguments::into_statement)).await;
+        run_or_raise(connection, statement.map_err(invalid_argument_error)?).await
     }
 
     /// Calls `encode` with the mail and its key, on another thread if the mail is large.
@@ -181,41 +185,44 @@ impl<'a> Mail<'a> {
             return encode(self, default_key);
         }
         let key = self.key.or(default_key).cloned();
-        let given = self.given;
-        offload(move || encode(Mail { given, key: None }, key.as_ref())).await
+        let arguments = self.arguments;
+        offload(move || encode(Mail { arguments, key: None }, key.as_ref())).await
     }
 
     fn content_len(&self) -> usize {
-        let Parts { text, html, attachments, .. } = &self.given.parts;
+        let MailParts { text, html, attachments, .. } = &self.arguments.parts;
         let texts: usize = [text, html].into_iter().flatten().map(String::len).sum();
         let files: usize = attachments.iter().flatten().map(Attachment::encoded_len).sum();
-        texts + files + self.given.mime.as_ref().map_or(0, Vec::len)
+        texts + files + self.arguments.mime.as_ref().map_or(0, Vec::len)
     }
 
     /// Seals it for a transaction that ends at any error. A large mail needs less memory this way than in a [`Statement`].
     #[cfg(feature = "http")]
-    pub(crate) fn prepared(self, key: Option<&SealKey>) -> Result<Arguments, sqlx::Error> {
-        self.into_arguments(key).map_err(invalid)
+    pub(crate) fn into_sealed_arguments(self, key: Option<&SealKey>) -> Result<SendMailArguments, sqlx::Error> {
+        self.into_arguments(key).map_err(invalid_argument_error)
     }
 
     pub(crate) fn into_statement(self, default_key: Option<&SealKey>) -> Result<Statement, Refusal> {
         let refusal = |rule: &str| {
-            Refusal::new(if rule == TOO_LARGE { Refusal::TOO_LARGE_SQLSTATE } else { Refusal::INVALID_SQLSTATE }, rule)
+            Refusal::new(
+                if rule == TOO_LARGE_MESSAGE { Refusal::TOO_LARGE_SQLSTATE } else { Refusal::INVALID_SQLSTATE },
+                rule,
+            )
         };
         self.into_arguments(default_key).map_err(refusal)?.into_statement()
     }
 
-    fn into_arguments(self, default_key: Option<&SealKey>) -> Result<Arguments, &'static str> {
-        let Some(key) = self.key.or(default_key) else { return Ok(self.given) };
+    fn into_arguments(self, default_key: Option<&SealKey>) -> Result<SendMailArguments, &'static str> {
+        let Some(key) = self.key.or(default_key) else { return Ok(self.arguments) };
         let (sealed, origin) = self.seal(key)?;
-        let parts = Parts { headers: origin, ..self.given.parts.blanked() };
-        Ok(Arguments { parts, mime: None, sealed: Some(sealed), ..self.given })
+        let parts = MailParts { headers: origin, ..self.arguments.parts.redact_values() };
+        Ok(SendMailArguments { parts, mime: None, sealed: Some(sealed), ..self.arguments })
     }
 
-    /// Also returns the [origin](Finished::origin) of a MIME message.
-    fn seal(&self, key: &SealKey) -> Result<(Vec<u8>, Option<Origin>), &'static str> {
-        let Parts { html, reply_to, headers, language, attachments, .. } = &self.given.parts;
-        let (plaintext, origin) = match &self.given.mime {
+    /// Also returns the [origin](RawMessage::checked_sender_headers) of a MIME message.
+    fn seal(&self, key: &SealKey) -> Result<(Vec<u8>, Option<SenderHeaders>), &'static str> {
+        let MailParts { html, reply_to, headers, language, attachments, .. } = &self.arguments.parts;
+        let (plaintext, origin) = match &self.arguments.mime {
             Some(_)
                 if [html, reply_to, language].iter().any(|part| part.is_some())
                     || headers.is_some()
@@ -223,23 +230,24 @@ impl<'a> Mail<'a> {
             {
                 return Err("a MIME message takes no further content or headers: write them into it");
             }
-            Some(mime) if mime.len() > MOST_BYTES => return Err(TOO_LARGE),
-            Some(mime) => ([&[MIME][..], mime].concat(), Some(Finished::origin(mime)?)),
+            Some(mime) if mime.len() > MAX_MAIL_BYTES => return Err(TOO_LARGE_MESSAGE),
+            Some(mime) => ([&[MIME_CONTENT_TAG][..], mime].concat(), Some(RawMessage::checked_sender_headers(mime)?)),
             None => {
-                self.given.parts.check_before_sealing()?;
-                let json = serde_json::to_vec(&self.given.parts).map_err(|_| "the fields cannot be written as JSON")?;
-                ([&[JSON][..], &json].concat(), None)
+                self.arguments.parts.check_before_sealing()?;
+                let json =
+                    serde_json::to_vec(&self.arguments.parts).map_err(|_| "the fields cannot be written as JSON")?;
+                ([&[JSON_CONTENT_TAG][..], &json].concat(), None)
             }
         };
-        if plaintext.len() > 1 + MOST_BYTES {
-            return Err(TOO_LARGE);
+        if plaintext.len() > 1 + MAX_MAIL_BYTES {
+            return Err(TOO_LARGE_MESSAGE);
         }
-        let sealed = key.seal(self.given.sender.as_deref(), &self.given.recipients, &plaintext);
+        let sealed = key.seal(self.arguments.sender.as_deref(), &self.arguments.recipients, &plaintext);
         Ok((sealed.map_err(|_| "the operating system provides no randomness for the seal")?, origin))
     }
 }
 
-fn invalid(rule: &str) -> sqlx::Error {
+fn invalid_argument_error(rule: &str) -> sqlx::Error {
     sqlx::Error::InvalidArgument(format!("postrider: {rule}"))
 }
 

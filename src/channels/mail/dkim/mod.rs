@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{Context, SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::message::header_text::folded;
+use super::message::header_text::fold;
 use super::message::{Message, fields};
 use crate::identity::email_address::host_name;
 use crate::keys::signing::{CryptographyFailed, SigningAlgorithm, SigningKey};
@@ -14,7 +14,7 @@ use crate::keys::signing::{CryptographyFailed, SigningAlgorithm, SigningKey};
 /// The headers that a signature covers if a message has them: those that readers and mail clients rely on (RFC 6376
 /// 5.4.1), and the two of a one-click unsubscribe link, as RFC 8058 4 demands. Names that begin with `X-` are
 /// not among them, because relays take their orders from such headers and remove them.
-const SIGNED: [&str; 33] = [
+const SIGNED_HEADERS: [&str; 33] = [
     "from",
     "sender",
     "reply-to",
@@ -49,9 +49,9 @@ const SIGNED: [&str; 33] = [
     "content-description",
     "content-id",
 ];
-/// The headers of [`SIGNED`] that some relays replace.
-const REPLACED: [&str; 3] = ["date", "message-id", "feedback-id"];
-const NAME: &str = "DKIM-Signature";
+/// The headers of [`SIGNED_HEADERS`] that some relays replace.
+const RELAY_REPLACED_HEADERS: [&str; 3] = ["date", "message-id", "feedback-id"];
+const SIGNATURE_HEADER: &str = "DKIM-Signature";
 
 /// Signs messages for a domain.
 ///
@@ -129,22 +129,22 @@ impl DkimSigner {
     /// # Errors
     /// The cryptography library cannot sign.
     pub fn sign(&self, message: Message) -> Result<Message, CryptographyFailed> {
-        let message = message.seven_bit().unwrap_or(message);
-        let (fields, body) = fields::split(message.bytes());
+        let message = message.to_seven_bit().unwrap_or(message);
+        let (fields, body) = fields::split_message(message.bytes());
         let mut body_hash = Context::new(&SHA256);
-        relaxed::body(body, |line| body_hash.update(line));
+        relaxed::canonicalize_body(body, |line| body_hash.update(line));
         // If a finished message repeats a header, verifiers begin with the last one (RFC 6376 5.4.2).
-        let signed = SIGNED
+        let signed = SIGNED_HEADERS
             .iter()
-            .filter(|name| !(self.leaves_out_replaced && REPLACED.contains(name)))
-            .flat_map(|name| fields.iter().rev().filter(|field| field.is(name)).map(|field| (*name, field)));
+            .filter(|name| !(self.leaves_out_replaced && RELAY_REPLACED_HEADERS.contains(name)))
+            .flat_map(|name| fields.iter().rev().filter(|field| field.has_name(name)).map(|field| (*name, field)));
         // List `From` once more than the message has it, so that adding a second one breaks the signature (RFC 6376
         // 8.15).
         let mut names = vec!["from"];
         let mut input = Vec::new();
         for (name, field) in signed {
             names.push(name);
-            input.extend(relaxed::field(field));
+            input.extend(relaxed::canonicalize_header(field));
         }
         // This is already in canonical form: it has single spaces, and is folded only at them.
         let unsigned = format!(
@@ -155,10 +155,10 @@ impl DkimSigner {
             names.join(": "),
             STANDARD.encode(body_hash.finish()),
         );
-        input.extend(format!("{}:{unsigned}", NAME.to_ascii_lowercase()).into_bytes());
-        let signature = STANDARD.encode(self.signature(&input)?);
-        let value = folded(&format!("{unsigned}{}", spaced(&signature)), NAME.len() + ": ".len());
-        Ok(message.with_first_header(NAME, &value))
+        input.extend(format!("{}:{unsigned}", SIGNATURE_HEADER.to_ascii_lowercase()).into_bytes());
+        let signature = STANDARD.encode(self.compute_signature(&input)?);
+        let value = fold(&format!("{unsigned}{}", split_for_folding(&signature)), SIGNATURE_HEADER.len() + ": ".len());
+        Ok(message.with_first_header(SIGNATURE_HEADER, &value))
     }
 
     fn key_type(&self) -> &'static str {
@@ -166,7 +166,7 @@ impl DkimSigner {
     }
 
     /// Ed25519 signs the hash of the text, not the text itself (RFC 8463 3).
-    fn signature(&self, input: &[u8]) -> Result<Vec<u8>, CryptographyFailed> {
+    fn compute_signature(&self, input: &[u8]) -> Result<Vec<u8>, CryptographyFailed> {
         match self.key.algorithm() {
             SigningAlgorithm::EdDsa => self.key.sign(digest(&SHA256, input).as_ref()),
             _ => self.key.sign(input),
@@ -175,7 +175,7 @@ impl DkimSigner {
 }
 
 /// Splits base64 into words that fit a line. Verifiers ignore the white space (RFC 6376 3.5).
-fn spaced(base64: &str) -> String {
+fn split_for_folding(base64: &str) -> String {
     let words: Vec<_> = base64.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
     words.join(" ")
 }

@@ -2,7 +2,7 @@
 
 use sqlx::PgConnection;
 
-use super::notices::content_of;
+use super::notices::build_content;
 use super::payload::{EmailMessage, EmailPayload};
 use crate::channels::mail::links::Pages;
 use crate::channels::origin::{marked, tables_of};
@@ -13,7 +13,7 @@ use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 
-pub(super) async fn deliveries(
+pub(super) async fn deliveries_for_event(
     directory: &dyn Directory,
     pages: &Pages,
     connection: &mut PgConnection,
@@ -21,28 +21,32 @@ pub(super) async fn deliveries(
 ) -> Result<Vec<NewDelivery>, RecordError> {
     if let Some(VerificationRequested { account, address }) = event.of().copied() {
         let message = EmailMessage::VerificationLink { address };
-        let link = delivery(account, address, message)?.about(address.to_string())?;
+        let link = build_delivery(account, address, message)?.about(address.to_string())?;
         return Ok(vec![marked(link, tables_of(event, directory.tables()))?]);
     }
     if let Some(RecoveryRequested { account, recovery, address }) = event.of().copied() {
         let message = EmailMessage::RecoveryLink { recovery, address };
-        let link = delivery(account, address, message)?.about(recovery.to_string())?;
+        let link = build_delivery(account, address, message)?.about(recovery.to_string())?;
         return Ok(vec![marked(link, tables_of(event, directory.tables()))?]);
     }
     let Some(Notified { notification, .. }) = event.of().copied() else { return Ok(Vec::new()) };
     let Some(mail) = directory.notification(connection, notification).await? else { return Ok(Vec::new()) };
-    let content = content_of(&mail, notification, pages);
+    let content = build_content(&mail, notification, pages);
     let mut deliveries = Vec::with_capacity(mail.addressees.len());
     for to in mail.addressees {
         let notice = Box::new(content.clone());
         let message = EmailMessage::Notification { notification, address: to.address, notice };
-        deliveries.push(delivery(mail.account, to.address_id, message)?.about(notification.to_string())?);
+        deliveries.push(build_delivery(mail.account, to.address_id, message)?.about(notification.to_string())?);
     }
     Ok(deliveries)
 }
 
 /// The destination names the account and the address's id, never the address.
-fn delivery(account: AccountId, address: AddressId, message: EmailMessage) -> Result<NewDelivery, InvalidDelivery> {
+fn build_delivery(
+    account: AccountId,
+    address: AddressId,
+    message: EmailMessage,
+) -> Result<NewDelivery, InvalidDelivery> {
     let payload = EmailPayload { account, message };
     NewDelivery::new(account.to_string(), format!("account {account} address {address}"), &payload)
 }

@@ -14,11 +14,11 @@ use sqlx::PgConnection;
 
 pub use self::payload::{EmailMessage, EmailPayload};
 use super::custom;
-use super::post::{Linking, MailTransport, Prepared};
+use super::transport::{LinkContext, MailTransport, PreparedMail};
 use crate::channels::mail::Mailer;
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
-use crate::channels::mail::relays::ERRORS;
+use crate::channels::mail::relays::MAIL_ERROR_KINDS;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
@@ -38,7 +38,7 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 /// Of the [`Directory`] it asks for `verification`, `recovery` and `notification`. A link's recipient is read when it is sent;
 /// a notification is copied when it is recorded.
 pub struct Email {
-    linking: Option<Linking>,
+    link_context: Option<LinkContext>,
     mailer: Arc<Mailer>,
 }
 
@@ -54,13 +54,13 @@ impl Email {
 
     /// Sends with `mailer`.
     pub fn new(directory: Arc<dyn Directory>, links: Links, mailer: Mailer) -> Self {
-        Self { linking: Some(Linking { directory, links }), mailer: Arc::new(mailer) }
+        Self { link_context: Some(LinkContext { directory, links }), mailer: Arc::new(mailer) }
     }
 
     /// Sends [`Mail`](super::Mail) and notices, and needs no directory, pages or link keys. It records nothing for events.
     /// Verification and recovery links of the [`Directory`] wait for a process that was set up with [`Email::new`].
     pub fn without_links(mailer: Mailer) -> Self {
-        Self { linking: None, mailer: Arc::new(mailer) }
+        Self { link_context: None, mailer: Arc::new(mailer) }
     }
 
     /// Its name.
@@ -75,11 +75,11 @@ impl Channel for Email {
         let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_max_age(Self::MAX_AGE)
-            .with_errors(ERRORS)
+            .with_errors(MAIL_ERROR_KINDS)
             .for_mail()
-            .with_directory_tables(self.linking.as_ref().map(|linking| linking.directory.tables()))
-            .with_offers(self.mailer.offers());
-        self.mailer.describe(policy, self.linking.as_ref().map(|linking| &linking.links))
+            .with_directory_tables(self.link_context.as_ref().map(|link_context| link_context.directory.tables()))
+            .with_offers(self.mailer.advertised_capabilities());
+        self.mailer.extend_policy(policy, self.link_context.as_ref().map(|link_context| &link_context.links))
     }
 
     async fn deliveries(
@@ -87,62 +87,64 @@ impl Channel for Email {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        let Some(Linking { directory, links }) = &self.linking else { return Ok(Vec::new()) };
-        fan_out::deliveries(&**directory, &links.pages, connection, event).await
+        let Some(LinkContext { directory, links }) = &self.link_context else { return Ok(Vec::new()) };
+        fan_out::deliveries_for_event(&**directory, &links.pages, connection, event).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        self.mailer.start(&Self::channel_name());
+        self.mailer.init_metrics(&Self::channel_name());
         Arc::new(MailTransport {
-            linking: self.linking.clone(),
+            link_context: self.link_context.clone(),
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(watched(prepare(transport, lease))),
+            prepare: |transport, lease| Box::pin(watched(prepare_mail(transport, lease))),
         })
     }
 }
 
-async fn prepare(transport: &MailTransport, lease: &Lease) -> Result<Prepared, QueueError> {
+async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(EmailPayload { account, message }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare(&transport.mailer, &transport.reads, lease).await;
+        return custom::prepare_mail(&transport.mailer, &transport.reads, lease).await;
     };
-    match (message, &transport.linking) {
-        (EmailMessage::VerificationLink { address }, Some(Linking { directory, links })) => {
+    match (message, &transport.link_context) {
+        (EmailMessage::VerificationLink { address }, Some(LinkContext { directory, links })) => {
             let found = transport
                 .reads
                 .with_connection(async |connection| directory.verification(connection, account, address).await);
             let Some(to) = found.await? else {
-                let prepared =
-                    transport.without_recipient(lease, directory.tables(), &VERIFICATION_ENDED, move |connection| {
-                        ReferenceDirectory.verification(connection, account, address)
-                    });
+                let prepared = transport.handle_missing_recipient(
+                    lease,
+                    directory.tables(),
+                    &VERIFICATION_ENDED,
+                    move |connection| ReferenceDirectory.verification(connection, account, address),
+                );
                 return prepared.await;
             };
             let token = links.keys.verification_token_for(address, &to.token_digest);
-            let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
+            let Some(token) = token else { return Ok(PreparedMail::Failed(Reason::LinkKey)) };
             let link = links.pages.verification(&token);
-            Ok(Prepared::letter(to.address, VerificationLink { handle: to.handle, link }))
+            Ok(PreparedMail::letter(to.address, VerificationLink { handle: to.handle, link }))
         }
-        (EmailMessage::RecoveryLink { recovery, address }, Some(Linking { directory, links })) => {
+        (EmailMessage::RecoveryLink { recovery, address }, Some(LinkContext { directory, links })) => {
             let found = transport
                 .reads
                 .with_connection(async |connection| directory.recovery(connection, recovery, address).await);
             let Some(found) = found.await? else {
                 let prepared =
-                    transport.without_recipient(lease, directory.tables(), &RECOVERY_ENDED, move |connection| {
+                    transport.handle_missing_recipient(lease, directory.tables(), &RECOVERY_ENDED, move |connection| {
                         ReferenceDirectory.recovery(connection, recovery, address)
                     });
                 return prepared.await;
             };
             let (to, expires_at) = (found.to, found.expires_at);
             let token = links.keys.recovery_token_for(recovery, &to.token_digest);
-            let Some(token) = token else { return Ok(Prepared::Impossible(Reason::LinkKey)) };
+            let Some(token) = token else { return Ok(PreparedMail::Failed(Reason::LinkKey)) };
             let link = links.pages.recovery(&token);
-            Ok(Prepared::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
+            Ok(PreparedMail::letter(to.address, RecoveryLink { handle: to.handle, link, expires_at }))
         }
         (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
-            Ok(Prepared::without_links())
+            Ok(PreparedMail::missing_link_key())
         }
-        (EmailMessage::Notification { address, notice, .. }, _) => Ok(Prepared::letter(address, *notice)),
+        (EmailMessage::Notification { address, notice, .. }, _) => Ok(PreparedMail::letter(address, *notice)),
     }
 }

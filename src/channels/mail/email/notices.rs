@@ -8,7 +8,7 @@ use crate::channels::mail::links::Pages;
 use crate::identity::directory::ids::NotificationId;
 use crate::identity::directory::{Notice, NotificationMail};
 
-pub(super) fn content_of(mail: &NotificationMail, notification: NotificationId, pages: &Pages) -> Content {
+pub(super) fn build_content(mail: &NotificationMail, notification: NotificationId, pages: &Pages) -> Content {
     let NotificationMail { handle, at, notice, .. } = mail;
     let (handle, at, page) = (handle.clone(), *at, pages.notification(notification));
     match notice.clone() {

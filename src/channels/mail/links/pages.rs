@@ -76,7 +76,7 @@ pub enum PagesError {
         Page,
     ),
     /// The path lacks its placeholder, has it twice or has another one.
-    #[error("the path of the {page} page must contain {}", needed(*placeholder))]
+    #[error("the path of the {page} page must contain {}", describe_required_placeholder(*placeholder))]
     Placeholder {
         /// The page that the path is for.
         page: Page,
@@ -101,7 +101,7 @@ pub enum PagesError {
     ),
 }
 
-fn needed(placeholder: Option<&str>) -> String {
+fn describe_required_placeholder(placeholder: Option<&str>) -> String {
     placeholder.map_or_else(|| "no braces".to_owned(), |name| format!("{name} once, and no other braces"))
 }
 
@@ -162,10 +162,10 @@ impl Pages {
             return Err(PagesError::MoreThanAPath);
         }
         let home = url.as_str();
-        if !home.bytes().all(may_stand_in_a_link) {
+        if !home.bytes().all(is_allowed_in_link) {
             return Err(PagesError::BaseCharacter);
         }
-        let below = |page, path| template(home, page, path);
+        let below = |page, path| build_url_template(home, page, path);
         Ok(Self {
             verification: below(Page::Verification, "/email/verify/{token}")?,
             recovery: below(Page::Recovery, "/recover/{token}")?,
@@ -185,7 +185,7 @@ impl Pages {
         if !path.starts_with('/') {
             return Err(PagesError::NoSlash(page));
         }
-        let template = template(&self.home, page, path)?;
+        let template = build_url_template(&self.home, page, path)?;
         match page {
             Page::Verification => self.verification = template,
             Page::Recovery => self.recovery = template,
@@ -235,7 +235,7 @@ impl Pages {
 }
 
 /// Joins `home` and `path`. The template must give a valid URL with any token or id, without further encoding.
-fn template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
+fn build_url_template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
     let template = format!("{}{path}", home.trim_end_matches('/'));
     let (link, placeholder) = match page.placeholder() {
         Some((placeholder, sample)) => (template.replacen(placeholder, sample, 1), Some(placeholder)),
@@ -247,8 +247,8 @@ fn template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
     if page == Page::Unsubscribe && link.contains('#') {
         return Err(PagesError::Fragment);
     }
-    let as_it_stands = Url::parse(&link).is_ok_and(|url| url.as_str() == link);
-    if !as_it_stands || !link.bytes().all(may_stand_in_a_link) {
+    let is_canonical = Url::parse(&link).is_ok_and(|url| url.as_str() == link);
+    if !is_canonical || !link.bytes().all(is_allowed_in_link) {
         return Err(PagesError::PathCharacter(page));
     }
     if link.len() > MAX_URL_BYTES { Err(PagesError::TooLong(page)) } else { Ok(template) }
@@ -256,6 +256,6 @@ fn template(home: &str, page: Page, path: &str) -> Result<String, PagesError> {
 
 /// Accepts the characters of a URI (RFC 3986 2) except the comma, which separates links in List-Unsubscribe (RFC 2369
 /// 2).
-fn may_stand_in_a_link(byte: u8) -> bool {
+fn is_allowed_in_link(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~:/?#[]@!$&'()*+;=%".contains(&byte)
 }

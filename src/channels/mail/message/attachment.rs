@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{charset, check_header_text, header_text};
 
-const MOST_FILES: usize = 100;
-const MAX_FILENAME: usize = 255;
-const MAX_TYPE_OR_ID: usize = 200;
+const MAX_ATTACHMENTS: usize = 100;
+const MAX_FILENAME_BYTES: usize = 255;
+const MAX_TYPE_OR_ID_BYTES: usize = 200;
 /// RFC 2045 6.8.
-const LINE: usize = 76;
-const ANY_BYTES: &str = "application/octet-stream";
+const BASE64_LINE_LENGTH: usize = 76;
+const DEFAULT_MEDIA_TYPE: &str = "application/octet-stream";
 
 /// A file for [`Mail::with_attachment`](crate::channels::mail::Mail::with_attachment). `Debug` shows no part of it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -49,21 +49,22 @@ impl Attachment {
 
     /// Returns the first rule that one of the files breaks.
     pub(in crate::channels::mail) fn check_all(files: &[Self]) -> Result<(), &'static str> {
-        if files.len() > MOST_FILES {
+        if files.len() > MAX_ATTACHMENTS {
             return Err("a mail has at most 100 attachments: put them into an archive");
         }
         files.iter().try_for_each(Self::check)
     }
 
     fn check(&self) -> Result<(), &'static str> {
-        if !(1..=MAX_FILENAME).contains(&self.filename.len()) || check_header_text(&self.filename).is_err() {
+        if !(1..=MAX_FILENAME_BYTES).contains(&self.filename.len()) || check_header_text(&self.filename).is_err() {
             return Err("an attachment's filename is not usable: pass 1 to 255 bytes without a control character");
         }
-        if self.media_type().is_none() {
+        if self.parse_media_type().is_none() {
             return Err("an attachment's content_type is not a media type: pass one such as application/pdf");
         }
         let id = self.content_id.as_deref().unwrap_or_default();
-        if id.len() > MAX_TYPE_OR_ID || !id.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>".contains(&byte)) {
+        if id.len() > MAX_TYPE_OR_ID_BYTES || !id.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>".contains(&byte))
+        {
             return Err("an attachment's content_id is malformed: pass what follows cid: in the HTML, such as logo");
         }
         if !is_base64(&self.content) {
@@ -73,12 +74,12 @@ impl Attachment {
     }
 
     /// The type and its parameters, if they are well-formed (RFC 2045 5.1).
-    fn media_type(&self) -> Option<(&str, Vec<(&str, &str)>)> {
-        let given = self.content_type.as_deref().filter(|given| !given.is_empty()).unwrap_or(ANY_BYTES);
+    fn parse_media_type(&self) -> Option<(&str, Vec<(&str, &str)>)> {
+        let given = self.content_type.as_deref().filter(|given| !given.is_empty()).unwrap_or(DEFAULT_MEDIA_TYPE);
         let mut parts = given.split(';');
         let name = parts.next()?.trim_end_matches(' ');
         let (kind, subtype) = name.split_once('/')?;
-        if given.len() > MAX_TYPE_OR_ID || given.ends_with(' ') || !is_token(kind) || !is_token(subtype) {
+        if given.len() > MAX_TYPE_OR_ID_BYTES || given.ends_with(' ') || !is_token(kind) || !is_token(subtype) {
             return None;
         }
         // These two may not be in base64 (RFC 2045 6.4). Mail clients still open the file by its name.
@@ -91,18 +92,18 @@ impl Attachment {
             let value = quoted.filter(is_plain).or(is_token(value).then_some(value))?;
             is_token(key).then_some((key, value))
         });
-        Some((if is_composite { ANY_BYTES } else { name }, parameters.collect::<Option<_>>()?))
+        Some((if is_composite { DEFAULT_MEDIA_TYPE } else { name }, parameters.collect::<Option<_>>()?))
     }
 
     /// The value of `Content-Type` for the file in these `lines`. The caller's parameters win.
-    fn content_type_of(&self, lines: &str) -> String {
-        let (kind, given) = self.media_type().unwrap_or((ANY_BYTES, Vec::new()));
+    fn format_content_type(&self, lines: &str) -> String {
+        let (kind, given) = self.parse_media_type().unwrap_or((DEFAULT_MEDIA_TYPE, Vec::new()));
         // A key may go on after a star (RFC 2231).
         let keys = || given.iter().filter_map(|(key, _)| key.split('*').next());
         let lacks = |wanted: &str| !keys().any(|key| key.eq_ignore_ascii_case(wanted));
         let is_text = kind.to_ascii_lowercase().starts_with("text/");
-        let charset = if is_text && lacks("charset") { charset::of_base64(lines) } else { None };
-        let name = header_text::parameter(&self.filename);
+        let charset = if is_text && lacks("charset") { charset::detect_in_base64(lines) } else { None };
+        let name = header_text::encode_parameter(&self.filename);
         let added = [charset.map(|charset| ("charset", charset)), lacks("name").then_some(("name", name.as_str()))];
         let parameters = given.iter().copied().chain(added.into_iter().flatten());
         parameters.fold(kind.to_owned(), |all, (key, value)| format!("{all}; {key}=\"{value}\""))
@@ -114,18 +115,20 @@ impl Attachment {
 
     /// The file stays in base64 and only gets new line breaks, so that a large one is not copied twice.
     pub(super) fn into_part(self) -> MimePart<'static> {
-        let mut lines = String::with_capacity(self.content.len() / LINE * (LINE + 2) + LINE);
-        let mut room = LINE;
+        let mut lines = String::with_capacity(
+            self.content.len() / BASE64_LINE_LENGTH * (BASE64_LINE_LENGTH + 2) + BASE64_LINE_LENGTH,
+        );
+        let mut room = BASE64_LINE_LENGTH;
         for mut rest in self.content.split_ascii_whitespace() {
             while let Some((line, after)) = rest.split_at_checked(room).filter(|(_, after)| !after.is_empty()) {
                 lines.extend([line, "\r\n"]);
-                (rest, room) = (after, LINE);
+                (rest, room) = (after, BASE64_LINE_LENGTH);
             }
             lines.push_str(rest);
             room = room.saturating_sub(rest.len());
         }
         let disposition = ContentType::new(if self.is_inline() { "inline" } else { "attachment" });
-        let content_type = Raw::new(self.content_type_of(&lines));
+        let content_type = Raw::new(self.format_content_type(&lines));
         let part = MimePart::raw(lines)
             .header("Content-Type", content_type)
             .transfer_encoding("base64")
@@ -166,7 +169,7 @@ impl fmt::Debug for Attachment {
 mod tests {
     use super::*;
 
-    fn header(filename: &str, content_type: &str, content: &[u8]) -> String {
+    fn content_type_header(filename: &str, content_type: &str, content: &[u8]) -> String {
         let mut part = Vec::new();
         Attachment::new(filename, content_type, content).into_part().write_part(&mut part);
         let unfolded = String::from_utf8_lossy(&part).replace("\r\n ", " ");
@@ -188,14 +191,14 @@ mod tests {
             ("application/pdf", b"%PDF", "application/pdf"),
         ];
         for (given, content, expected) in cases {
-            assert_eq!(header("a", given, content), format!("{expected}; name=\"a\""));
+            assert_eq!(content_type_header("a", given, content), format!("{expected}; name=\"a\""));
         }
     }
 
     #[test]
     fn the_name_of_a_file_also_stands_in_its_type_once() {
-        assert_eq!(header("製粉所", "a/b", b""), r#"a/b; name="=?utf-8?B?6KO957KJ5omA?=""#);
-        assert_eq!(header(r#"a"; b="\"#, "a/b", b""), r#"a/b; name="a\"; b=\"\\""#);
-        assert_eq!(header("a", "a/b; NAME=c", b""), r#"a/b; NAME="c""#);
+        assert_eq!(content_type_header("製粉所", "a/b", b""), r#"a/b; name="=?utf-8?B?6KO957KJ5omA?=""#);
+        assert_eq!(content_type_header(r#"a"; b="\"#, "a/b", b""), r#"a/b; name="a\"; b=\"\\""#);
+        assert_eq!(content_type_header("a", "a/b; NAME=c", b""), r#"a/b; NAME="c""#);
     }
 }

@@ -8,17 +8,17 @@ use mail_send::mail_builder::mime::MimePart;
 
 use super::{Attachment, Draft};
 
-const ALTERNATIVE: &str = "multipart/alternative";
+const MULTIPART_ALTERNATIVE: &str = "multipart/alternative";
 
 /// The parts of a draft that are sent.
 #[derive(Clone, Copy)]
-pub(super) enum Body {
+pub(super) enum BodyFormat {
     Text,
     Html,
     Both,
 }
 
-impl Body {
+impl BodyFormat {
     /// Writes the body's own headers, an empty line and its parts, all in lines of at most 76 octets.
     pub(super) fn write(self, draft: &Draft<'_>, files: Vec<Attachment>, output: &mut Vec<u8>) {
         // Quoted-printable and base64 never contain `=_` (RFC 2045 6.7), and every part uses one of them. So no part can
@@ -26,12 +26,14 @@ impl Body {
         let multipart = |kind: &'static str, mark: &str| {
             ContentType::new(kind).attribute("boundary", format!("=_{mark}{}", draft.delivery))
         };
-        let (text, html) = (|| part("text/plain", draft.text), || part("text/html", draft.html));
+        let (text, html) = (|| encode_part("text/plain", draft.text), || encode_part("text/html", draft.html));
         let (mut body, root) = match self {
             Self::Text => (text(), "text/plain"),
             Self::Html => (html(), "text/html"),
             // The plainest part comes first (RFC 2046 5.1.4).
-            Self::Both => (MimePart::new(multipart(ALTERNATIVE, ""), vec![text(), html()]), ALTERNATIVE),
+            Self::Both => {
+                (MimePart::new(multipart(MULTIPART_ALTERNATIVE, ""), vec![text(), html()]), MULTIPART_ALTERNATIVE)
+            }
         };
         let (images, others): (Vec<_>, Vec<_>) = files.into_iter().partition(Attachment::is_inline);
         let related = multipart("multipart/related", "related_").attribute("type", root);
@@ -46,7 +48,7 @@ impl Body {
 }
 
 /// Writes one part in the shorter of the two encodings. Even short plain ASCII is encoded.
-fn part(content_type: &'static str, content: &str) -> MimePart<'static> {
+fn encode_part(content_type: &'static str, content: &str) -> MimePart<'static> {
     // The canonical form of text ends lines in CRLF (RFC 2046 4.1.1).
     let content = content.replace("\r\n", "\n").replace('\r', "\n").replace('\n', "\r\n");
     let (encoding, encoded) = match qp::BODY.encoded_len_within(&content, MIME.encoded_len(content.len())) {

@@ -10,7 +10,7 @@ const BASE64: GeneralPurpose =
 /// gets no charset makes a better guess, from its user's language.
 ///
 /// It decodes one line at a time, so that a large file is not copied.
-pub(super) fn of_base64(lines: &str) -> Option<&'static str> {
+pub(super) fn detect_in_base64(lines: &str) -> Option<&'static str> {
     let mut unread = Vec::new();
     for (index, line) in lines.lines().enumerate() {
         BASE64.decode_vec(line, &mut unread).ok()?;

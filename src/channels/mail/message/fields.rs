@@ -7,20 +7,20 @@ use super::Mailbox;
 use crate::identity::email_address::EmailAddress;
 
 /// One header field as it stands in the message, with its line ends.
-pub(in crate::channels::mail) struct Field<'a> {
+pub(in crate::channels::mail) struct HeaderField<'a> {
     /// The bytes before the first colon, or all of them if there is none.
     pub(in crate::channels::mail) name: &'a [u8],
     pub(in crate::channels::mail) value: &'a [u8],
-    pub(in crate::channels::mail) whole: &'a [u8],
+    pub(in crate::channels::mail) raw: &'a [u8],
 }
 
-impl<'a> Field<'a> {
-    pub(in crate::channels::mail) fn is(&self, name: &str) -> bool {
+impl<'a> HeaderField<'a> {
+    pub(in crate::channels::mail) fn has_name(&self, name: &str) -> bool {
         self.name.trim_ascii_end().eq_ignore_ascii_case(name.as_bytes())
     }
 
     /// The value in one line (RFC 5322 2.2.3).
-    pub(in crate::channels::mail) fn unfolded(&self) -> Vec<u8> {
+    pub(in crate::channels::mail) fn unfolded_value(&self) -> Vec<u8> {
         self.value.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect()
     }
 
@@ -30,25 +30,25 @@ impl<'a> Field<'a> {
     }
 
     /// The first word of the value.
-    pub(super) fn token(&self) -> String {
+    pub(super) fn first_token(&self) -> String {
         let start = self.value.trim_ascii_start().iter();
         start.take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'-').map(|byte| char::from(*byte)).collect()
     }
 
     /// The one mailbox of a `From` or a `Sender`, read as it was when its domain was checked. The name is not decoded.
     pub(super) fn mailbox(&self) -> Option<Mailbox> {
-        let line = String::from_utf8(self.unfolded()).ok()?.replace('\t', " ");
+        let line = String::from_utf8(self.unfolded_value()).ok()?.replace('\t', " ");
         EmailAddress::parse_with_name(&line).ok().map(|(name, address)| Mailbox { name, address })
     }
 }
 
 /// Splits at the first empty line. Lines must end in CRLF.
-pub(in crate::channels::mail) fn split(bytes: &[u8]) -> (Vec<Field<'_>>, &[u8]) {
+pub(in crate::channels::mail) fn split_message(bytes: &[u8]) -> (Vec<HeaderField<'_>>, &[u8]) {
     let (mut fields, mut rest) = (Vec::new(), bytes);
     while !rest.is_empty() && !rest.starts_with(b"\r\n") {
-        let (whole, after) = rest.split_at(end_of_field(rest));
-        let colon = whole.iter().position(|byte| *byte == b':').unwrap_or(whole.len());
-        fields.push(Field { name: &whole[..colon], value: whole.get(colon + 1..).unwrap_or_default(), whole });
+        let (raw, after) = rest.split_at(end_of_field(rest));
+        let colon = raw.iter().position(|byte| *byte == b':').unwrap_or(raw.len());
+        fields.push(HeaderField { name: &raw[..colon], value: raw.get(colon + 1..).unwrap_or_default(), raw });
         rest = after;
     }
     (fields, rest.get(2..).unwrap_or_default())
@@ -65,9 +65,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_is_no_message_is_taken_apart_without_a_panic() {
+    fn malformed_input_is_split_without_a_panic() {
         for given in [&b""[..], b"\r\n", b":", b"a", b"a\r\n", b" a: b\r\n", b"a: b\r\n\r\n"] {
-            let (fields, rest) = split(given);
+            let (fields, rest) = split_message(given);
             assert!(fields.len() <= 1 && rest.is_empty(), "{given:?}");
         }
     }

@@ -7,8 +7,8 @@ mod compose;
 pub(super) mod decomposed;
 pub(super) mod extra_headers;
 pub(super) mod fields;
-pub(super) mod finished;
 pub(super) mod header_text;
+pub(super) mod raw_mime;
 mod seven_bit;
 mod unsubscribe;
 
@@ -19,14 +19,14 @@ use postrider_actors::{DeliveryId, Reason};
 
 pub use self::attachment::Attachment;
 pub use self::compose::compose;
-pub(super) use self::compose::compose_with;
+pub(super) use self::compose::compose_with_extras;
 pub use self::header_text::check_header_text;
 
 use super::unsent::{INVALID_HEADER, INVALID_SUBJECT};
 use crate::identity::email_address::EmailAddress;
 
 /// The most octets in a line, without its end (RFC 5322 2.1.1).
-pub(super) const MAX_LINE: usize = 998;
+pub(super) const MAX_LINE_BYTES: usize = 998;
 
 /// A sender or the target of replies: an address and a name to show.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,8 +87,8 @@ pub enum ComposeError {
 }
 
 impl ComposeError {
-    /// The reason that a delivery records. Names were checked with their address, so only a subject has a bad text.
-    pub(super) fn cause(self) -> Reason {
+    /// The reason that is stored with a delivery. Names were checked with their address, so only a subject has a bad text.
+    pub(super) fn to_reason(self) -> Reason {
         Reason::declared(if self == Self::HeaderText { &INVALID_SUBJECT } else { &INVALID_HEADER })
     }
 }
@@ -117,8 +117,8 @@ impl Message {
 
     /// The address in `From`. The envelope's sender may be an address for bounces instead.
     pub(super) fn author(&self) -> Option<EmailAddress> {
-        let (header, _) = fields::split(&self.bytes);
-        Some(header.iter().find(|field| field.is("From"))?.mailbox()?.address)
+        let (header, _) = fields::split_message(&self.bytes);
+        Some(header.iter().find(|field| field.has_name("From"))?.mailbox()?.address)
     }
 
     /// The envelope's recipient.
@@ -141,7 +141,7 @@ impl Message {
     }
 
     /// Has bounces sent to `address` instead of the sender.
-    pub(super) fn returning_to(self, address: &EmailAddress) -> Self {
+    pub(super) fn with_bounce_address(self, address: &EmailAddress) -> Self {
         Self { from: address.clone(), needs_smtputf8: self.needs_smtputf8 || address.needs_smtputf8(), ..self }
     }
 

@@ -8,7 +8,7 @@ const SCHEME: &str = "https://";
 
 /// Returns a link that can stand in `List-Unsubscribe` as it is: one https URI (RFC 8058 3.1) without credentials. It
 /// has only URI characters (RFC 3986 2) and no comma, which would separate it from a second URI (RFC 2369 2).
-pub(super) fn checked(uri: &str) -> Result<&str, ComposeError> {
+pub(super) fn check_uri(uri: &str) -> Result<&str, ComposeError> {
     let is_https = uri.get(..SCHEME.len()).is_some_and(|scheme| scheme.eq_ignore_ascii_case(SCHEME));
     if is_https && uri.bytes().all(is_uri_byte) && has_plain_authority(uri) {
         Ok(uri)

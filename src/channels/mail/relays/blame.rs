@@ -17,62 +17,63 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::attempt::Candidate;
-use super::hint::Hint;
-use super::judge::{Blame, Refused, Step};
+use super::attempt::MailProfile;
+use super::hint::RefusalHint;
+use super::judge::{Blame, RelaySendError, SmtpStep};
 
-const WITNESSES: usize = 3;
+const MIN_INDEPENDENT_REFUSALS: usize = 3;
 /// A limit that slides lets single messages through, and a refusal to relay lets local mail through.
 /// So the doubt about a 5xx outlasts a success for this long.
-const DOUBT_LASTS: Duration = Duration::from_secs(120);
+const UNCLEAR_BLAME_WINDOW: Duration = Duration::from_secs(120);
 /// Bots sign up with many dead addresses at once. Such a burst usually ends within this time.
-const BURST: Duration = Duration::from_secs(60);
+const DEAD_ADDRESS_BURST_WINDOW: Duration = Duration::from_secs(60);
 /// The words for a dead address are about the relay only after this time. It leaves a code time to reach the spare.
-const SEEMS_DEAD_FOR: Duration = Duration::from_secs(120);
+const DEAD_ADDRESS_BLAME_DELAY: Duration = Duration::from_secs(120);
 /// A streak of such words can outlast an accepted mail to a domain that may be the relay's own, but only for this long after its
 /// latest refusal. Otherwise it would never end if all users share one domain. Time alone ends no streak.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+const STREAK_EXPIRY: Duration = Duration::from_secs(600);
 
 /// The refusals since a relay last accepted a mail.
 #[derive(Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusalTracker {
     /// By their step, and by whether they were final.
-    streaks: BTreeMap<(Step, bool), Streak>,
+    streaks: BTreeMap<(SmtpStep, bool), RefusalStreak>,
     accepted_at: Option<Instant>,
-    doubts_until: BTreeMap<Step, Instant>,
+    unclear_until: BTreeMap<SmtpStep, Instant>,
 }
 
-struct Streak {
+struct RefusalStreak {
     since: Instant,
     refused_at: Instant,
     /// The witnesses, and the mails that are too weak to be one.
     mails: usize,
-    witnesses: Vec<Candidate>,
+    witnesses: Vec<MailProfile>,
     /// The domain of the latest mail, if it got the words for a dead address.
     refused_domain: Option<u64>,
     /// The only domain for which the relay has accepted mail meanwhile.
     local_domain: Option<u64>,
 }
 
-impl Streak {
+impl RefusalStreak {
     /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own domain.
-    fn outlasts(&mut self, accepted: &Candidate, began: Instant) -> bool {
-        let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain);
-        let may_be_local = is_other_domain && *self.local_domain.get_or_insert(accepted.domain) == accepted.domain;
-        may_be_local && self.witnesses.len() == WITNESSES && began < self.refused_at + FORGOTTEN_AFTER
+    fn survives_acceptance(&mut self, accepted: &MailProfile, began: Instant) -> bool {
+        let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain_hash);
+        let may_be_local =
+            is_other_domain && *self.local_domain.get_or_insert(accepted.domain_hash) == accepted.domain_hash;
+        may_be_local && self.witnesses.len() == MIN_INDEPENDENT_REFUSALS && began < self.refused_at + STREAK_EXPIRY
     }
 }
 
-impl Refusals {
-    pub(super) fn refused(&mut self, why: &Refused, mail: &Candidate, now: Instant) -> Blame {
-        if why.code().is_none() || why.names_mailbox() || why.is_unfit() {
+impl RefusalTracker {
+    pub(super) fn observe_refusal(&mut self, error: &RelaySendError, mail: &MailProfile, now: Instant) -> Blame {
+        if error.code().is_none() || error.is_about_mailbox() || error.is_unsupported_message() {
             return Blame::Mail;
         }
-        let seems_dead = why.hint == Some(Hint::PerhapsNoMailbox);
+        let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
-        let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded;
-        let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && why.is_final());
-        let new = Streak {
+        let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
+        let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && error.is_permanent());
+        let new = RefusalStreak {
             since: now,
             refused_at: now,
             mails: 0,
@@ -80,36 +81,37 @@ impl Refusals {
             refused_domain: None,
             local_domain: None,
         };
-        let Streak { since, refused_at, mails, witnesses, refused_domain, .. } =
-            self.streaks.entry((why.step, why.is_final())).or_insert(new);
+        let RefusalStreak { since, refused_at, mails, witnesses, refused_domain, .. } =
+            self.streaks.entry((error.step, error.is_permanent())).or_insert(new);
         *refused_at = now;
-        *refused_domain = seems_dead.then_some(mail.domain);
+        *refused_domain = seems_dead.then_some(mail.domain_hash);
 
-        let is_other_person = witnesses.iter().all(|other| other.recipient != mail.recipient);
-        let is_independent = is_other_person && witnesses.iter().all(|other| other.call != mail.call);
+        let is_other_person = witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
+        let is_independent = is_other_person && witnesses.iter().all(|other| other.call_id != mail.call_id);
         // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
-        *mails += usize::from((is_other_person && why.step < Step::Dot) || is_independent || is_weak_witness);
-        if is_independent && !is_weak_witness && witnesses.len() < WITNESSES {
+        *mails +=
+            usize::from((is_other_person && error.step < SmtpStep::EndOfData) || is_independent || is_weak_witness);
+        if is_independent && !is_weak_witness && witnesses.len() < MIN_INDEPENDENT_REFUSALS {
             witnesses.push(*mail);
         }
-        let may_be_burst = seems_dead && now - *since < SEEMS_DEAD_FOR;
-        let blame = if witnesses.len() == WITNESSES && !may_be_burst {
+        let may_be_burst = seems_dead && now - *since < DEAD_ADDRESS_BLAME_DELAY;
+        let blame = if witnesses.len() == MIN_INDEPENDENT_REFUSALS && !may_be_burst {
             Blame::Relay
-        } else if *mails >= WITNESSES {
+        } else if *mails >= MIN_INDEPENDENT_REFUSALS {
             Blame::Unclear
         } else {
             Blame::Mail
         };
-        if why.is_final() && !seems_dead {
-            let leaves_doubt = match why.step {
-                Step::Dot => blame != Blame::Mail,
+        if error.is_permanent() && !seems_dead {
+            let leaves_doubt = match error.step {
+                SmtpStep::EndOfData => blame != Blame::Mail,
                 // A burst of dead addresses, or its retries, must not keep later ones from failing.
-                Step::Rcpt => blame == Blame::Relay && !mail.is_retry && now - *since >= BURST,
+                SmtpStep::Rcpt => blame == Blame::Relay && !mail.is_retry && now - *since >= DEAD_ADDRESS_BURST_WINDOW,
                 _ => false,
             };
             if leaves_doubt {
-                self.doubts_until.insert(why.step, now + DOUBT_LASTS);
-            } else if blame == Blame::Mail && self.doubts_until.get(&why.step) > Some(&now) {
+                self.unclear_until.insert(error.step, now + UNCLEAR_BLAME_WINDOW);
+            } else if blame == Blame::Mail && self.unclear_until.get(&error.step) > Some(&now) {
                 return Blame::Unclear;
             }
         }
@@ -117,8 +119,8 @@ impl Refusals {
     }
 
     /// An accepted mail refutes the refusals from before it `began`.
-    pub(super) fn accepted(&mut self, mail: &Candidate, began: Instant) {
-        self.streaks.retain(|_, streak| streak.since > began || streak.outlasts(mail, began));
+    pub(super) fn observe_acceptance(&mut self, mail: &MailProfile, began: Instant) {
+        self.streaks.retain(|_, streak| streak.since > began || streak.survives_acceptance(mail, began));
         self.accepted_at = Some(began);
     }
 }

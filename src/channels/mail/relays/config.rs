@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::names::is_client_name;
+use super::names::is_valid_ehlo_name;
 use super::relay::{Relay, Security};
 use crate::outbound::TlsSetupError;
 
@@ -89,7 +89,7 @@ impl SmtpConfig {
         if self.relays.is_empty() {
             return Err(SmtpSetupError::NoRelay);
         }
-        if !is_client_name(&self.helo) {
+        if !is_valid_ehlo_name(&self.helo) {
             return Err(SmtpSetupError::Helo);
         }
         let StageTimeouts { connect, tls, reply } = self.stage_timeouts;
@@ -106,7 +106,7 @@ impl SmtpConfig {
         if relay.security() != Security::Plain {
             return if relay.server_name().is_some() { Ok(()) } else { Err(SmtpSetupError::TlsName { index }) };
         }
-        match relay.loopback() {
+        match relay.loopback_addresses() {
             Some(_) => Ok(()),
             None if relay.login().is_some() => Err(SmtpSetupError::LoginInClear { index }),
             None if self.allow_plain_to_any_host => Ok(()),

@@ -8,20 +8,20 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
-use super::attempt::FixedTime;
+use super::attempt::FixedDeadlineContext;
 use super::config::StageTimeouts;
-use super::connection::{Connection, Opener, State, Stream};
-use super::envelope::Limits;
-use super::judge::{Blame, Ruling};
+use super::connection::{RelayConnector, SmtpConnection, Stream, TransactionState};
+use super::deadline::AttemptDeadline;
+use super::envelope::EnvelopeTimeouts;
+use super::judge::{Blame, RefusalVerdict};
 pub use super::model::check_matching;
 use super::resolver::Resolver;
-use super::term::Term;
 use crate::channels::mail::Message;
 use crate::outbound::NameFiles;
 
 /// A client without a network.
 #[allow(missing_debug_implementations)] // only the fuzz targets see it
-pub struct Session(Opener);
+pub struct Session(RelayConnector);
 
 impl Session {
     /// Sets up a client. Nothing outside this process is used.
@@ -29,11 +29,11 @@ impl Session {
     /// # Errors
     /// None, because there is no name to look up.
     pub fn new() -> Result<Self, std::convert::Infallible> {
-        Ok(Self(Opener {
+        Ok(Self(RelayConnector {
             resolver: Resolver::new(None, NameFiles::default(), &[]),
-            connector: None,
+            tls_connector: None,
             helo: "client.example.org".into(),
-            stages: StageTimeouts::default(),
+            stage_timeouts: StageTimeouts::default(),
         }))
     }
 
@@ -45,22 +45,26 @@ impl Session {
     {
         let deadline = Instant::now() + Duration::from_secs(10);
         let stream: Box<dyn Stream> = Box::new(stream);
-        let (client, mut offers) = match self.0.greeted(stream, deadline).await {
+        let (client, mut extensions) = match self.0.read_greeting_and_ehlo(stream, deadline).await {
             Ok(greeted) => greeted,
-            Err(refused) => return Outcome::retry(refused.reason),
+            Err(error) => return Outcome::retry(error.reason),
         };
-        offers.capabilities &= !EXT_PIPELINING;
-        let mut connection = Connection { client, offers, state: State::Ready };
+        extensions.capabilities &= !EXT_PIPELINING;
+        let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready };
         let login = Credentials::Plain { username: "mailer".into(), secret: "secret".into() };
         if let Err(reason) = self.0.log_in(&mut connection, &login, deadline).await {
             return Outcome::retry(reason);
         }
-        let (reply, term) = (self.0.stages.reply, Term::begin(&FixedTime, Duration::from_secs(10)));
-        match connection.transact(message, Limits { first_reply: reply, reply, begin_by: deadline }, &term).await {
+        let (reply, attempt_deadline) =
+            (self.0.stage_timeouts.reply, AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10)));
+        match connection
+            .send_message(message, EnvelopeTimeouts { first_reply: reply, reply, deadline }, &attempt_deadline)
+            .await
+        {
             Ok(()) => Outcome::Succeeded,
-            Err(refused) => match refused.ruling(Blame::Mail) {
-                Ruling::Bounce | Ruling::Unfit => Outcome::failed(refused.reason),
-                Ruling::Elsewhere | Ruling::Retry => Outcome::retry(refused.reason),
+            Err(error) => match error.verdict(Blame::Mail) {
+                RefusalVerdict::Bounce | RefusalVerdict::UnsupportedMessage => Outcome::failed(error.reason),
+                RefusalVerdict::TryNextRelay | RefusalVerdict::Retry => Outcome::retry(error.reason),
             },
         }
     }

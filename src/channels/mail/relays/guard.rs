@@ -7,14 +7,14 @@ use std::task::{Context, Poll, ready};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::hint::Hint;
-use super::judge::{Refused, Step};
-use super::reply::{Malformed, ReplyReader};
+use super::hint::RefusalHint;
+use super::judge::{RelaySendError, SmtpStep};
+use super::reply::{MalformedReplyError, ReplyReader};
 use crate::outbound::refusal_log;
 
-/// The fault that ended the session. It is the inner error of the I/O error that the guard returns.
+/// The error that ended the session. It is the inner error of the I/O error that the guard returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Fault {
+pub(super) enum SmtpStreamError {
     /// Bytes that are not a reply, or that answer no command.
     #[error("the relay's answer is not valid SMTP")]
     Protocol,
@@ -26,7 +26,7 @@ pub(super) enum Fault {
     ShuttingDown,
 }
 
-impl Fault {
+impl SmtpStreamError {
     pub(super) fn reason(self) -> Reason {
         match self {
             Self::Protocol => Reason::Protocol,
@@ -36,21 +36,20 @@ impl Fault {
     }
 }
 
-impl From<Fault> for io::Error {
-    fn from(fault: Fault) -> Self {
-        Self::other(fault)
+impl From<SmtpStreamError> for io::Error {
+    fn from(error: SmtpStreamError) -> Self {
+        Self::other(error)
     }
 }
 
-impl From<Malformed> for Fault {
-    fn from(_: Malformed) -> Self {
+impl From<MalformedReplyError> for SmtpStreamError {
+    fn from(_: MalformedReplyError) -> Self {
         Self::Protocol
     }
 }
 
-/// The side that has to speak next.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Turn {
+enum NextSpeaker {
     /// A command has been written, or the greeting is awaited.
     Relay,
     /// The reply has been handed out. The client writes next, and the relay may send nothing before that.
@@ -58,65 +57,74 @@ enum Turn {
 }
 
 /// Allows one reply to each command. If the relay sends more before the next command, the reply still counts but the
-/// next write fails, so that the extra bytes are never read as the answer to that command.
-pub(super) struct Guarded<S> {
+/// next write fails, so that the extra bytes are never read as the reply to that command.
+pub(super) struct GuardedStream<S> {
     stream: S,
-    turn: Turn,
+    next_speaker: NextSpeaker,
     reader: ReplyReader,
     /// Bytes read from the relay and not parsed yet.
     input: Vec<u8>,
     /// The part of a whole reply that has not been handed out yet.
     output: Vec<u8>,
     /// The hint of the last reply.
-    hint: Option<Hint>,
+    hint: Option<RefusalHint>,
     /// The start of the last reply as the relay sent it, for the log of refusals.
     text: Vec<u8>,
     /// A reply has shown that the relay is Exim.
     pub(super) is_exim: bool,
 }
 
-impl<S> Guarded<S> {
+impl<S> GuardedStream<S> {
     /// A new connection, on which the relay speaks first.
     pub(super) fn awaiting_greeting(stream: S) -> Self {
         let (reader, input, output) = (ReplyReader::default(), Vec::new(), Vec::new());
-        Self { stream, turn: Turn::Relay, reader, input, output, hint: None, text: Vec::new(), is_exim: false }
+        Self {
+            stream,
+            next_speaker: NextSpeaker::Relay,
+            reader,
+            input,
+            output,
+            hint: None,
+            text: Vec::new(),
+            is_exim: false,
+        }
     }
 
     /// A connection whose TLS has just been set up after STARTTLS, on which the client speaks first.
     pub(super) fn after_start_tls(stream: S) -> Self {
-        Self { turn: Turn::Client, ..Self::awaiting_greeting(stream) }
+        Self { next_speaker: NextSpeaker::Client, ..Self::awaiting_greeting(stream) }
     }
 
     /// Whether no bytes of the relay are left and no reply is outstanding.
-    pub(super) fn is_quiet(&self) -> bool {
-        self.turn == Turn::Client && self.input.is_empty() && self.output.is_empty()
+    pub(super) fn is_idle(&self) -> bool {
+        self.next_speaker == NextSpeaker::Client && self.input.is_empty() && self.output.is_empty()
     }
 
     /// Lets the next read take the reply to the next command of a group that was written at once.
     pub(super) fn expect_next_reply(&mut self) {
-        self.turn = Turn::Relay;
+        self.next_speaker = NextSpeaker::Relay;
         self.hint = None;
         self.text.clear();
     }
 
     /// The failure of `step`, with the hint of the reply to the last command. Logs the text of a refusal.
-    pub(super) fn refused(&self, step: Step, reason: Reason) -> Refused {
+    pub(super) fn report_failure(&self, step: SmtpStep, reason: Reason) -> RelaySendError {
         if matches!(reason, Reason::Code(_)) {
-            refusal_log::write(name_of(step), &self.text);
+            refusal_log::write(step_name(step), &self.text);
         }
-        Refused::new(step, reason, self.hint)
+        RelaySendError::new(step, reason, self.hint)
     }
 
     /// The inner stream, for a TLS handshake.
     ///
     /// # Errors
-    /// [`Fault::Protocol`] if bytes in clear follow the reply (RFC 3207 4.2).
-    pub(super) fn into_inner(self) -> Result<S, Fault> {
-        if self.is_quiet() { Ok(self.stream) } else { Err(Fault::Protocol) }
+    /// [`SmtpStreamError::Protocol`] if bytes in clear follow the reply (RFC 3207 4.2).
+    pub(super) fn into_inner(self) -> Result<S, SmtpStreamError> {
+        if self.is_idle() { Ok(self.stream) } else { Err(SmtpStreamError::Protocol) }
     }
 
     /// Feeds input to the reader up to the end of a reply.
-    fn parse(&mut self) -> Result<(), Fault> {
+    fn parse_input(&mut self) -> Result<(), SmtpStreamError> {
         let mut taken = 0;
         for byte in &self.input {
             taken += 1;
@@ -134,31 +142,31 @@ impl<S> Guarded<S> {
     }
 }
 
-const fn name_of(step: Step) -> &'static str {
+const fn step_name(step: SmtpStep) -> &'static str {
     match step {
-        Step::Connect | Step::Greeting => "greeting",
-        Step::Login => "AUTH",
-        Step::Mail => "MAIL",
-        Step::Rcpt => "RCPT",
-        Step::Data => "DATA",
-        Step::Dot => "message",
+        SmtpStep::Connect | SmtpStep::Greeting => "greeting",
+        SmtpStep::Login => "AUTH",
+        SmtpStep::Mail => "MAIL",
+        SmtpStep::Rcpt => "RCPT",
+        SmtpStep::Data => "DATA",
+        SmtpStep::EndOfData => "message",
     }
 }
 
-impl<S: AsyncRead + Unpin> Guarded<S> {
+impl<S: AsyncRead + Unpin> GuardedStream<S> {
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut bytes = [0; 4096];
         let mut buffer = ReadBuf::new(&mut bytes);
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
         if buffer.filled().is_empty() {
-            return Poll::Ready(Err(Fault::Closed.into()));
+            return Poll::Ready(Err(SmtpStreamError::Closed.into()));
         }
         self.input.extend_from_slice(buffer.filled());
         Poll::Ready(Ok(()))
     }
 
     /// Checks before a command that the relay has sent nothing since its last reply.
-    fn check_quiet(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+    fn check_no_unsolicited_input(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if self.input.is_empty()
             && let Poll::Ready(read) = self.poll_fill(cx)
         {
@@ -168,40 +176,40 @@ impl<S: AsyncRead + Unpin> Guarded<S> {
             [] => Ok(()),
             [b'4', b'2', b'1', ..] => {
                 self.text.clone_from(&self.input);
-                Err(Fault::ShuttingDown.into())
+                Err(SmtpStreamError::ShuttingDown.into())
             }
-            _ => Err(Fault::Protocol.into()),
+            _ => Err(SmtpStreamError::Protocol.into()),
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for GuardedStream<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.turn == Turn::Client {
-            return Poll::Ready(Err(Fault::Protocol.into())); // mail-send reads on after a whole reply
+        if this.next_speaker == NextSpeaker::Client {
+            return Poll::Ready(Err(SmtpStreamError::Protocol.into())); // mail-send reads on after a whole reply
         }
         while this.output.is_empty() {
             if this.input.is_empty() {
                 ready!(this.poll_fill(cx))?;
             }
-            this.parse()?;
+            this.parse_input()?;
         }
         let count = this.output.len().min(buffer.remaining());
         buffer.put_slice(&this.output[..count]);
         this.output.drain(..count);
         if this.output.is_empty() {
-            this.turn = Turn::Client;
+            this.next_speaker = NextSpeaker::Client;
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        if this.turn == Turn::Client {
-            this.check_quiet(cx)?;
+        if this.next_speaker == NextSpeaker::Client {
+            this.check_no_unsolicited_input(cx)?;
             this.expect_next_reply();
         }
         Pin::new(&mut this.stream).poll_write(cx, bytes)

@@ -6,18 +6,18 @@ use std::ops::RangeInclusive;
 use postrider_actors::ErrorKind;
 
 use super::api::refusal;
-use super::judge::Step;
-use super::limit::{BULK_LIMIT, Limit, RELAY_BUSY, SENDING_LIMIT, TOO_MANY_LOGINS};
+use super::judge::SmtpStep;
+use super::limit::{BULK_LIMIT, RELAY_BUSY, RelayLimit, SENDING_LIMIT, TOO_MANY_LOGINS};
 use crate::channels::mail::unsent;
 use crate::model::directory::{LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR};
 use crate::model::not_sent;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hint {
+pub(super) enum RefusalHint {
     /// The recipient's mailbox takes no message at the moment.
     MailboxFull,
     /// This sender has used up what the relay lets it send.
-    Limit(Limit),
+    Limit(RelayLimit),
     /// The relay does not let this login, address or machine send.
     SenderRefused,
     /// The relay takes mail from this client only for its own domains.
@@ -30,8 +30,8 @@ pub(super) enum Hint {
     PerhapsNoMailbox,
     /// The relay defers each new address, and accepts a later try.
     Greylisted,
-    /// The relay's offers rule this message out.
-    Unfit,
+    /// The relay's extensions rule this message out.
+    UnsupportedMessage,
 }
 
 const MAILBOX_FULL: ErrorKind =
@@ -51,11 +51,11 @@ pub(super) const NO_8BITMIME: ErrorKind = ErrorKind::new(
 );
 
 pub(crate) const NO_RELAY: ErrorKind = ErrorKind::new("no_relay", "there is no mail relay, so e-mail is dropped");
-/// Only a test of the relay reports it. An attempt records `tls`, with this as the cause.
+/// Only a test of the relay reports it. An attempt stores `tls`, with this as the cause.
 pub(super) const NO_STARTTLS: ErrorKind = ErrorKind::new("no_starttls", "the mail relay does not offer STARTTLS");
 
 /// The error kinds that the e-mail channels declare.
-pub(crate) const ERRORS: &[ErrorKind] = &[
+pub(crate) const MAIL_ERROR_KINDS: &[ErrorKind] = &[
     MAILBOX_FULL,
     SENDING_LIMIT,
     RELAY_BUSY,
@@ -100,79 +100,79 @@ pub(crate) const ERRORS: &[ErrorKind] = &[
 ];
 
 /// The words of Postfix, Exim, Sendmail, Stalwart, Exchange and Amazon SES, for replies whose codes say too little.
-const PHRASES: &[(&str, Hint)] = &[
-    ("relay access denied", Hint::RelayingDenied),
-    ("relay not permitted", Hint::RelayingDenied),
-    ("relay not allowed", Hint::RelayingDenied),
-    ("remote domains not supported", Hint::RelayingDenied),
-    ("relaying denied", Hint::RelayingDenied),
-    ("unable to relay", Hint::RelayingDenied),
-    ("4.3.0 ", Hint::RelayFault),
-    ("service unavailable - try again", Hint::RelayFault),
-    ("temporary service failure", Hint::RelayFault),
-    ("sending paused", Hint::SenderRefused),
-    ("sender verify failed", Hint::SenderRefused),
-    ("sender address rejected", Hint::SenderRefused),
-    ("unrouteable address", Hint::NoMailbox),
+const HINT_PHRASES: &[(&str, RefusalHint)] = &[
+    ("relay access denied", RefusalHint::RelayingDenied),
+    ("relay not permitted", RefusalHint::RelayingDenied),
+    ("relay not allowed", RefusalHint::RelayingDenied),
+    ("remote domains not supported", RefusalHint::RelayingDenied),
+    ("relaying denied", RefusalHint::RelayingDenied),
+    ("unable to relay", RefusalHint::RelayingDenied),
+    ("4.3.0 ", RefusalHint::RelayFault),
+    ("service unavailable - try again", RefusalHint::RelayFault),
+    ("temporary service failure", RefusalHint::RelayFault),
+    ("sending paused", RefusalHint::SenderRefused),
+    ("sender verify failed", RefusalHint::SenderRefused),
+    ("sender address rejected", RefusalHint::SenderRefused),
+    ("unrouteable address", RefusalHint::NoMailbox),
 ];
 
 /// These count only if the reply has no other hint. The first is RFC 5321's text for any 550.
-const WEAK_PHRASES: &[(&str, Hint)] = &[
-    ("mailbox unavailable", Hint::PerhapsNoMailbox),
-    ("no such user", Hint::PerhapsNoMailbox),
-    ("unknown user", Hint::PerhapsNoMailbox),
-    ("user unknown", Hint::PerhapsNoMailbox),
-    ("greylist", Hint::Greylisted),
-    ("graylist", Hint::Greylisted),
+const WEAK_HINT_PHRASES: &[(&str, RefusalHint)] = &[
+    ("mailbox unavailable", RefusalHint::PerhapsNoMailbox),
+    ("no such user", RefusalHint::PerhapsNoMailbox),
+    ("unknown user", RefusalHint::PerhapsNoMailbox),
+    ("user unknown", RefusalHint::PerhapsNoMailbox),
+    ("greylist", RefusalHint::Greylisted),
+    ("graylist", RefusalHint::Greylisted),
 ];
 /// A reply with one of these words may be about more than its recipient.
-const BEYOND_THE_MAILBOX: [&str; 4] = ["relay", "sender", "limit", "quota"];
+const NON_MAILBOX_KEYWORDS: [&str; 4] = ["relay", "sender", "limit", "quota"];
 
 /// Looks for the weak phrases in all lines of one refusal.
 #[derive(Default)]
-pub(super) struct WeakWords {
-    found: Option<Hint>,
-    go_beyond_the_mailbox: bool,
+pub(super) struct WeakHintScanner {
+    found: Option<RefusalHint>,
+    has_non_mailbox_keyword: bool,
 }
 
-impl WeakWords {
-    pub(super) fn read(&mut self, line: &[u8]) {
+impl WeakHintScanner {
+    pub(super) fn scan_line(&mut self, line: &[u8]) {
         let line = String::from_utf8_lossy(line).to_ascii_lowercase();
-        let found = WEAK_PHRASES.iter().find(|(phrase, _)| line.contains(phrase));
+        let found = WEAK_HINT_PHRASES.iter().find(|(phrase, _)| line.contains(phrase));
         self.found = found.map(|(_, hint)| *hint).or(self.found);
-        self.go_beyond_the_mailbox |= BEYOND_THE_MAILBOX.iter().any(|word| line.contains(word));
+        self.has_non_mailbox_keyword |= NON_MAILBOX_KEYWORDS.iter().any(|word| line.contains(word));
     }
 
-    pub(super) fn hint(&self) -> Option<Hint> {
-        self.found.filter(|hint| *hint != Hint::PerhapsNoMailbox || !self.go_beyond_the_mailbox)
+    pub(super) fn hint(&self) -> Option<RefusalHint> {
+        self.found.filter(|hint| *hint != RefusalHint::PerhapsNoMailbox || !self.has_non_mailbox_keyword)
     }
 }
 
-impl Hint {
+impl RefusalHint {
     /// Whether the hint means anything in a reply with this code, at this step.
-    pub(super) fn applies(self, step: Step, code: u16) -> bool {
+    pub(super) fn applies_to(self, step: SmtpStep, code: u16) -> bool {
         match self {
-            Self::PerhapsNoMailbox => step == Step::Rcpt && code >= 500,
-            Self::Greylisted => step >= Step::Rcpt && code < 500,
+            Self::PerhapsNoMailbox => step == SmtpStep::Rcpt && code >= 500,
+            Self::Greylisted => step >= SmtpStep::Rcpt && code < 500,
             _ => true,
         }
     }
 
     /// The hint in the words of one line of a refusal.
-    pub(super) fn named_in(text: &[u8]) -> Option<Self> {
+    pub(super) fn from_reply_text(text: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();
-        let known = PHRASES.iter().find(|(phrase, _)| text.contains(phrase)).map(|(_, hint)| *hint);
+        let known = HINT_PHRASES.iter().find(|(phrase, _)| text.contains(phrase)).map(|(_, hint)| *hint);
         // Postfix also says "Sender address rejected" for a greylist among its sender restrictions.
         let known = known.filter(|hint| *hint != Self::SenderRefused || !text.contains("greylist"));
-        Limit::named_in(&text).map(Self::Limit).or(known)
+        RelayLimit::from_reply_text(&text).map(Self::Limit).or(known)
     }
 
-    /// The error that is recorded in place of the code.
-    pub(super) fn kind(self, step: Step) -> Option<&'static ErrorKind> {
+    /// The error that is stored in place of the code.
+    pub(super) fn error_kind(self, step: SmtpStep) -> Option<&'static ErrorKind> {
         match self {
-            Self::MailboxFull if step >= Step::Rcpt => Some(&MAILBOX_FULL),
-            Self::Limit(limit) => Some(limit.kind()),
-            Self::SenderRefused if step >= Step::Mail => Some(&SENDER_REFUSED),
+            Self::MailboxFull if step >= SmtpStep::Rcpt => Some(&MAILBOX_FULL),
+            Self::Limit(limit) => Some(limit.error_kind()),
+            Self::SenderRefused if step >= SmtpStep::Mail => Some(&SENDER_REFUSED),
             Self::RelayingDenied => Some(&RELAYING_DENIED),
             _ => None,
         }
@@ -185,37 +185,37 @@ impl Hint {
 /// reports in Exchange Online" and "Continuous Error Throttling for SMTP AUTH Submissions" (Microsoft Learn).
 ///
 /// 5.7.1 is not here. Google uses it for a daily limit too, but everyone uses it for spam, so its words decide.
-const HINTS: [(u16, RangeInclusive<u16>, Hint); 18] = [
-    (1, 1..=3, Hint::NoMailbox),
-    (1, 10..=10, Hint::NoMailbox),
+const ENHANCED_STATUS_HINTS: [(u16, RangeInclusive<u16>, RefusalHint); 18] = [
+    (1, 1..=3, RefusalHint::NoMailbox),
+    (1, 10..=10, RefusalHint::NoMailbox),
     // Sender address or domain not accepted. At Microsoft 365, 5.1.8 also blocks an account that sent spam.
-    (1, 7..=8, Hint::SenderRefused),
+    (1, 7..=8, RefusalHint::SenderRefused),
     // Microsoft 365: recipients in a day.
-    (1, 90..=90, Hint::Limit(Limit::Quota)),
+    (1, 90..=90, RefusalHint::Limit(RelayLimit::Quota)),
     // Mailbox full.
-    (2, 2..=2, Hint::MailboxFull),
+    (2, 2..=2, RefusalHint::MailboxFull),
     // Microsoft 365: the recipient gets too many messages in this hour.
-    (2, 121..=122, Hint::MailboxFull),
+    (2, 121..=122, RefusalHint::MailboxFull),
     // Microsoft 365: the login may not send as this address, or is slowed down after too many other refusals.
-    (2, 252..=252, Hint::SenderRefused),
-    (2, 251..=255, Hint::Limit(Limit::Quota)),
-    (3, 1..=1, Hint::RelayFault),
+    (2, 252..=252, RefusalHint::SenderRefused),
+    (2, 251..=255, RefusalHint::Limit(RelayLimit::Quota)),
+    (3, 1..=1, RefusalHint::RelayFault),
     // Google: the daily limit of the account. In RFC 3463, a congestion.
-    (4, 5..=5, Hint::Limit(Limit::Quota)),
+    (4, 5..=5, RefusalHint::Limit(RelayLimit::Quota)),
     // Microsoft 365: may not send as this address; no connector fits this machine.
-    (7, 60..=60, Hint::SenderRefused),
-    (7, 64..=64, Hint::SenderRefused),
+    (7, 60..=60, RefusalHint::SenderRefused),
+    (7, 64..=64, RefusalHint::SenderRefused),
     // Microsoft 365: the organization's recipients in a day.
-    (7, 232..=233, Hint::Limit(Limit::Quota)),
+    (7, 232..=233, RefusalHint::Limit(RelayLimit::Quota)),
     // Microsoft 365: the account is banned.
-    (7, 501..=503, Hint::SenderRefused),
+    (7, 501..=503, RefusalHint::SenderRefused),
     // Microsoft 365: too many messages from this network; the account is banned.
-    (7, 508..=508, Hint::Limit(Limit::Quota)),
-    (7, 511..=511, Hint::SenderRefused),
+    (7, 508..=508, RefusalHint::Limit(RelayLimit::Quota)),
+    (7, 511..=511, RefusalHint::SenderRefused),
     // Microsoft 365: the address of this machine is banned.
-    (7, 606..=649, Hint::SenderRefused),
+    (7, 606..=649, RefusalHint::SenderRefused),
     // Microsoft 365: the organization sends too much, or from a domain that is not registered.
-    (7, 700..=750, Hint::SenderRefused),
+    (7, 700..=750, RefusalHint::SenderRefused),
 ];
 
 /// An enhanced status code without its class, which the basic code says too.
@@ -228,23 +228,23 @@ pub(super) struct EnhancedStatus {
 impl EnhancedStatus {
     /// Reads the code at the start of a line's text. `None` if there is none, or if its class is not that of the basic
     /// code `code`.
-    pub(super) fn read(code: u16, text: &[u8]) -> Option<Self> {
+    pub(super) fn parse(code: u16, text: &[u8]) -> Option<Self> {
         let word = text.split(|byte| *byte == b' ').next()?;
-        let mut parts = std::str::from_utf8(word).ok()?.split('.').map(number);
+        let mut parts = std::str::from_utf8(word).ok()?.split('.').map(parse_status_number);
         let (class, subject, detail) = (parts.next()??, parts.next()??, parts.next()??);
         (parts.next().is_none() && class == code / 100).then_some(Self { subject, detail })
     }
 
-    pub(super) fn hint(self) -> Option<Hint> {
-        let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, Hint)| {
+    pub(super) fn hint(self) -> Option<RefusalHint> {
+        let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, RefusalHint)| {
             *subject == self.subject && details.contains(&self.detail)
         };
-        HINTS.iter().find(is_it).map(|(.., hint)| *hint)
+        ENHANCED_STATUS_HINTS.iter().find(is_it).map(|(.., hint)| *hint)
     }
 }
 
 /// One to three digits (RFC 3463 2).
-fn number(text: &str) -> Option<u16> {
+fn parse_status_number(text: &str) -> Option<u16> {
     let is_number = (1..=3).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     if is_number { text.parse().ok() } else { None }
 }
@@ -253,16 +253,16 @@ fn number(text: &str) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn hint(code: u16, text: &str) -> Option<Hint> {
-        EnhancedStatus::read(code, text.as_bytes())?.hint()
+    fn hint(code: u16, text: &str) -> Option<RefusalHint> {
+        EnhancedStatus::parse(code, text.as_bytes())?.hint()
     }
 
     #[test]
     fn a_code_counts_only_at_the_start_whole_and_with_the_class_of_the_reply() {
-        assert_eq!(hint(552, "5.2.2 The account is over quota"), Some(Hint::MailboxFull));
-        assert_eq!(hint(552, "5.2.2"), Some(Hint::MailboxFull));
-        assert_eq!(hint(452, "4.2.2 The account is over quota"), Some(Hint::MailboxFull));
-        assert_eq!(hint(550, "5.7.705 Access denied, tenant has exceeded threshold"), Some(Hint::SenderRefused));
+        assert_eq!(hint(552, "5.2.2 The account is over quota"), Some(RefusalHint::MailboxFull));
+        assert_eq!(hint(552, "5.2.2"), Some(RefusalHint::MailboxFull));
+        assert_eq!(hint(452, "4.2.2 The account is over quota"), Some(RefusalHint::MailboxFull));
+        assert_eq!(hint(550, "5.7.705 Access denied, tenant has exceeded threshold"), Some(RefusalHint::SenderRefused));
         for text in [
             "",
             "full",
@@ -281,19 +281,21 @@ mod tests {
 
     #[test]
     fn a_rejected_sender_is_named_unless_it_is_only_greylisted() {
-        let rejected = |why: &str| Hint::named_in(format!("<a@b.example>: Sender address rejected: {why}").as_bytes());
-        assert_eq!(rejected("not owned by user post"), Some(Hint::SenderRefused));
-        assert_eq!(rejected("User unknown in virtual mailbox table"), Some(Hint::SenderRefused));
+        let rejected = |why: &str| {
+            RefusalHint::from_reply_text(format!("<a@b.example>: Sender address rejected: {why}").as_bytes())
+        };
+        assert_eq!(rejected("not owned by user post"), Some(RefusalHint::SenderRefused));
+        assert_eq!(rejected("User unknown in virtual mailbox table"), Some(RefusalHint::SenderRefused));
         assert_eq!(rejected("Greylisted for 300 seconds"), None);
     }
 
     #[test]
-    fn what_says_that_the_mailbox_is_not_there_or_the_message_unwanted_does_not_pass() {
+    fn dead_address_codes_give_a_hint_and_policy_codes_give_none() {
         for text in ["5.1.1", "5.1.2", "5.1.10"] {
-            assert_eq!(hint(550, text), Some(Hint::NoMailbox), "{text}");
+            assert_eq!(hint(550, text), Some(RefusalHint::NoMailbox), "{text}");
         }
         for text in ["5.2.1", "5.2.3", "5.4.1", "5.7.1", "5.7.26", "5.7.504", "5.7.509"] {
-            assert!(EnhancedStatus::read(550, text.as_bytes()).is_some(), "{text}");
+            assert!(EnhancedStatus::parse(550, text.as_bytes()).is_some(), "{text}");
             assert_eq!(hint(550, text), None, "{text}");
         }
     }

@@ -4,9 +4,9 @@
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use super::guard::Fault;
-use super::hint::Hint;
-use super::limit::Limit;
+use super::guard::SmtpStreamError;
+use super::hint::RefusalHint;
+use super::limit::RelayLimit;
 use crate::model::cause::ErrorCause;
 use crate::outbound::connect::is_tls;
 
@@ -22,7 +22,7 @@ pub enum Stage {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Step {
+pub(super) enum SmtpStep {
     Connect,
     /// The greeting, EHLO and TLS.
     Greeting,
@@ -31,22 +31,22 @@ pub(super) enum Step {
     Rcpt,
     /// DATA and the message.
     Data,
-    /// The answer to the whole message.
-    Dot,
+    /// The reply to the whole message.
+    EndOfData,
 }
 
 /// Why a relay did not accept a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Refused {
-    pub(super) step: Step,
+pub(super) struct RelaySendError {
+    pub(super) step: SmtpStep,
     pub(super) reason: Reason,
-    pub(super) hint: Option<Hint>,
+    pub(super) hint: Option<RefusalHint>,
     /// An operator sees this beside the reason.
     pub(super) cause: Option<ErrorCause>,
     /// The session ended before the message. A kept connection may only have been idle for too long, or have carried enough.
     pub(super) is_stale: bool,
     /// The relay has just refused other mail in this way too.
-    pub(super) is_common: bool,
+    pub(super) affects_other_mail: bool,
     /// The refusal of an API, with its HTTP status. `reason` is then only its translation for the rules.
     pub(super) api_reason: Option<Reason>,
 }
@@ -64,78 +64,86 @@ pub(super) enum Blame {
 
 /// The fate of a refused message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ruling {
+pub(super) enum RefusalVerdict {
     /// It goes to the next relay, or else is retried.
-    Elsewhere,
+    TryNextRelay,
     /// It goes to the next relay, and fails if it fits none.
-    Unfit,
+    UnsupportedMessage,
     /// It is retried, and no other relay gets it now.
     Retry,
     /// It fails at once.
     Bounce,
 }
 
-impl Refused {
-    pub(super) fn new(step: Step, reason: Reason, hint: Option<Hint>) -> Self {
-        let hint = hint.filter(|hint| matches!(reason, Reason::Code(code) if hint.applies(step, code.get())));
-        let reason = match (reason, hint.and_then(|hint| hint.kind(step))) {
-            (Reason::Code(code), Some(kind)) if !is_of_the_login(code) || matches!(hint, Some(Hint::Limit(_))) => {
+impl RelaySendError {
+    pub(super) fn new(step: SmtpStep, reason: Reason, hint: Option<RefusalHint>) -> Self {
+        let hint = hint.filter(|hint| matches!(reason, Reason::Code(code) if hint.applies_to(step, code.get())));
+        let reason = match (reason, hint.and_then(|hint| hint.error_kind(step))) {
+            (Reason::Code(code), Some(kind))
+                if !is_auth_failure(code) || matches!(hint, Some(RefusalHint::Limit(_))) =>
+            {
                 Reason::Code(code.with_kind(kind))
             }
             _ => reason,
         };
         let cause = match (step, reason) {
             (_, Reason::Code(code)) if code.kind().is_some() => None,
-            (Step::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
-            (Step::Greeting | Step::Login, Reason::Code(_)) => Some(ErrorCause::SessionRefused),
-            (_, Reason::Code(code)) if is_of_the_login(code) => Some(ErrorCause::LoginRefused),
-            (Step::Mail, Reason::Code(code)) if code.get() != 552 => Some(ErrorCause::MailRefused),
+            (SmtpStep::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
+            (SmtpStep::Greeting | SmtpStep::Login, Reason::Code(_)) => Some(ErrorCause::SessionRefused),
+            (_, Reason::Code(code)) if is_auth_failure(code) => Some(ErrorCause::LoginRefused),
+            (SmtpStep::Mail, Reason::Code(code)) if code.get() != 552 => Some(ErrorCause::MailRefused),
             (_, Reason::Code(_)) => None,
-            (Step::Dot, _) => Some(ErrorCause::NoReplyAfterData),
-            (Step::Connect, Reason::Timeout) => Some(ErrorCause::ConnectTimeout),
-            (Step::Greeting, Reason::Timeout) => Some(ErrorCause::SlowGreeting),
-            (Step::Login | Step::Mail | Step::Rcpt | Step::Data, Reason::Timeout) => Some(ErrorCause::SlowReply),
+            (SmtpStep::EndOfData, _) => Some(ErrorCause::NoReplyAfterData),
+            (SmtpStep::Connect, Reason::Timeout) => Some(ErrorCause::ConnectTimeout),
+            (SmtpStep::Greeting, Reason::Timeout) => Some(ErrorCause::SlowGreeting),
+            (SmtpStep::Login | SmtpStep::Mail | SmtpStep::Rcpt | SmtpStep::Data, Reason::Timeout) => {
+                Some(ErrorCause::SlowReply)
+            }
             _ => None,
         };
-        Self { step, reason, hint, cause, is_stale: false, is_common: false, api_reason: None }
+        Self { step, reason, hint, cause, is_stale: false, affects_other_mail: false, api_reason: None }
     }
 
-    /// The reason that is recorded.
+    /// The reason that is stored.
     pub(super) fn reported_reason(&self) -> Reason {
         self.api_reason.unwrap_or(self.reason)
     }
 
-    /// The cause that is recorded. The refusal of an API needs none, because its kind names the cause.
+    /// The cause that is stored. The refusal of an API needs none, because its kind names the cause.
     pub(super) fn reported_cause(&self) -> Option<ErrorCause> {
         self.cause.filter(|_| self.api_reason.is_none())
     }
 
-    pub(super) fn limit(&self) -> Option<Limit> {
-        if let Some(Hint::Limit(limit)) = self.hint { Some(limit) } else { None }
+    pub(super) fn limit(&self) -> Option<RelayLimit> {
+        if let Some(RefusalHint::Limit(limit)) = self.hint { Some(limit) } else { None }
     }
 
     /// Whether the relay has named a limit that cannot be one recipient's.
-    pub(super) fn is_senders_limit(&self) -> bool {
+    pub(super) fn is_sender_limit(&self) -> bool {
         match self.limit() {
             None => false,
-            Some(Limit::Rate) => true,
-            Some(Limit::UnknownRate) => self.step <= Step::Mail,
-            Some(_) => self.step != Step::Rcpt || self.is_common,
+            Some(RelayLimit::Rate) => true,
+            Some(RelayLimit::UnknownRate) => self.step <= SmtpStep::Mail,
+            Some(_) => self.step != SmtpStep::Rcpt || self.affects_other_mail,
         }
     }
 
-    /// Whether a new connection may get another answer. Stalwart ends a session's messages with the code of a quota.
-    pub(super) fn may_be_sessions_limit(&self) -> bool {
-        self.api_reason.is_none() && self.is_4xx() && matches!(self.hint, None | Some(Hint::Limit(Limit::Quota)))
+    /// Whether a new connection may get another reply. Stalwart ends a session's messages with the code of a quota.
+    pub(super) fn is_possible_session_limit(&self) -> bool {
+        self.api_reason.is_none()
+            && self.is_4xx()
+            && matches!(self.hint, None | Some(RefusalHint::Limit(RelayLimit::Quota)))
     }
 
-    pub(super) fn names_mailbox(&self) -> bool {
-        self.step > Step::Mail && matches!(self.hint, Some(Hint::NoMailbox | Hint::MailboxFull))
+    pub(super) fn is_about_mailbox(&self) -> bool {
+        self.step > SmtpStep::Mail && matches!(self.hint, Some(RefusalHint::NoMailbox | RefusalHint::MailboxFull))
     }
 
     /// Whether the message is too large for the relay, or needs an extension. The size is a parameter of MAIL (RFC 1870 6.1).
-    pub(super) fn is_unfit(&self) -> bool {
-        self.hint.map_or(self.step == Step::Mail && self.code() == Some(552), |hint| hint == Hint::Unfit)
+    pub(super) fn is_unsupported_message(&self) -> bool {
+        self.hint.map_or(self.step == SmtpStep::Mail && self.code() == Some(552), |hint| {
+            hint == RefusalHint::UnsupportedMessage
+        })
     }
 
     pub(super) fn is_4xx(&self) -> bool {
@@ -146,35 +154,39 @@ impl Refused {
         if let Reason::Code(code) = self.reason { Some(code.get()) } else { None }
     }
 
-    pub(super) fn is_final(&self) -> bool {
-        matches!(self.reason, Reason::Code(code) if is_final(code))
+    pub(super) fn is_permanent(&self) -> bool {
+        matches!(self.reason, Reason::Code(code) if is_permanent_code(code))
     }
 
     /// Whether the fault lasts until an operator fixes it: the login or its file, or the relay's certificate.
-    pub(super) fn wants_mending(&self) -> bool {
+    pub(super) fn needs_operator_fix(&self) -> bool {
         matches!(self.reason, Reason::Tls | Reason::Secret)
             || matches!(self.cause, Some(ErrorCause::LoginRefused | ErrorCause::TokenRequired))
     }
 
     /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.
-    pub(super) fn is_late(&self, is_bulk: bool) -> bool {
-        self.is_final() && self.step >= Step::Mail && (is_bulk || self.names_mailbox())
+    pub(super) fn needs_long_backoff(&self, is_bulk: bool) -> bool {
+        self.is_permanent() && self.step >= SmtpStep::Mail && (is_bulk || self.is_about_mailbox())
     }
 
-    pub(super) fn ruling(&self, blame: Blame) -> Ruling {
-        let is_the_relays = self.step <= Step::Mail
-            || is_of_the_session(self.reason)
-            || self.is_senders_limit()
+    pub(super) fn verdict(&self, blame: Blame) -> RefusalVerdict {
+        let is_relay_at_fault = self.step <= SmtpStep::Mail
+            || is_session_failure(self.reason)
+            || self.is_sender_limit()
             || blame == Blame::Relay;
         match self.hint {
-            _ if self.is_unfit() => Ruling::Unfit,
-            _ if self.cause == Some(ErrorCause::NoReplyAfterData) => Ruling::Retry,
-            _ if is_the_relays => Ruling::Elsewhere,
-            Some(Hint::SenderRefused | Hint::RelayingDenied | Hint::RelayFault) => Ruling::Elsewhere,
-            None | Some(Hint::NoMailbox | Hint::PerhapsNoMailbox) if self.is_final() && blame == Blame::Mail => {
-                Ruling::Bounce
+            _ if self.is_unsupported_message() => RefusalVerdict::UnsupportedMessage,
+            _ if self.cause == Some(ErrorCause::NoReplyAfterData) => RefusalVerdict::Retry,
+            _ if is_relay_at_fault => RefusalVerdict::TryNextRelay,
+            Some(RefusalHint::SenderRefused | RefusalHint::RelayingDenied | RefusalHint::RelayFault) => {
+                RefusalVerdict::TryNextRelay
             }
-            _ => Ruling::Retry,
+            None | Some(RefusalHint::NoMailbox | RefusalHint::PerhapsNoMailbox)
+                if self.is_permanent() && blame == Blame::Mail =>
+            {
+                RefusalVerdict::Bounce
+            }
+            _ => RefusalVerdict::Retry,
         }
     }
 }
@@ -187,30 +199,30 @@ impl Refused {
 #[doc(hidden)]
 pub const fn judge(stage: Stage, reason: Reason) -> Outcome {
     match (stage, reason) {
-        (Stage::Envelope | Stage::Data, Reason::Code(code)) if is_final(code) => Outcome::failed(reason),
+        (Stage::Envelope | Stage::Data, Reason::Code(code)) if is_permanent_code(code) => Outcome::failed(reason),
         _ => Outcome::retry(reason),
     }
 }
 
-const fn is_final(code: ReplyCode) -> bool {
-    matches!(code.get(), 500..=599) && !is_of_the_login(code)
+const fn is_permanent_code(code: ReplyCode) -> bool {
+    matches!(code.get(), 500..=599) && !is_auth_failure(code)
 }
 
-const fn is_of_the_login(code: ReplyCode) -> bool {
+const fn is_auth_failure(code: ReplyCode) -> bool {
     matches!(code.get(), 530 | 534 | 535)
 }
 
 /// Whether a failure after MAIL says nothing about the message: the session broke, the relay ended it (RFC 5321 3.8),
 /// or the relay no longer accepts the login.
-pub(super) const fn is_of_the_session(reason: Reason) -> bool {
+pub(super) const fn is_session_failure(reason: Reason) -> bool {
     match reason {
-        Reason::Code(code) => code.get() == 421 || is_of_the_login(code),
+        Reason::Code(code) => code.get() == 421 || is_auth_failure(code),
         _ => true,
     }
 }
 
 /// Classifies an unexpected reply: 4xx and 5xx keep their code, and every other code is a protocol error.
-pub(super) fn unexpected(code: u16) -> Reason {
+pub(super) fn classify_unexpected_reply(code: u16) -> Reason {
     match code {
         400..=599 => ReplyCode::new(code).map_or(Reason::Protocol, Reason::Code),
         _ => Reason::Protocol,
@@ -218,20 +230,20 @@ pub(super) fn unexpected(code: u16) -> Reason {
 }
 
 /// The reason for a failed step of mail-send. Never show its errors, because they may hold a peer's text.
-pub(super) fn reason_of(error: &Error) -> Reason {
+pub(super) fn classify_smtp_error(error: &Error) -> Reason {
     match error {
-        Error::Io(error) => reason_of_io(error),
+        Error::Io(error) => classify_io_error(error),
         Error::Tls(_) => Reason::Tls,
-        Error::UnexpectedReply(reply) | Error::AuthenticationFailed(reply) => unexpected(reply.code),
+        Error::UnexpectedReply(reply) | Error::AuthenticationFailed(reply) => classify_unexpected_reply(reply.code),
         Error::Timeout => Reason::Timeout,
         _ => Reason::Protocol,
     }
 }
 
-/// The reason for a failed read or write: the guard's fault, TLS, or the connection under it.
-pub(super) fn reason_of_io(error: &std::io::Error) -> Reason {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
-        Some(fault) => fault.reason(),
+/// The reason for a failed read or write: the guard's error, TLS, or the connection under it.
+pub(super) fn classify_io_error(error: &std::io::Error) -> Reason {
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<SmtpStreamError>()) {
+        Some(stream_error) => stream_error.reason(),
         None if is_tls(error) => Reason::Tls,
         None => Reason::Connection,
     }

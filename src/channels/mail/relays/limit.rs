@@ -7,7 +7,7 @@ use postrider_actors::ErrorKind;
 
 /// A limit that a reply names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Limit {
+pub(super) enum RelayLimit {
     /// Messages in a second or a minute.
     Rate,
     /// A rate that may also be that of one mailbox or domain.
@@ -29,42 +29,45 @@ pub(super) const BULK_LIMIT: ErrorKind =
     ErrorKind::new("bulk_limit", "bulk mail has reached its limit for a day (--bulk-per-day)");
 
 /// A line names a limit if it has all phrases of a row. The first such row counts.
-const PHRASES: &[(&[&str], Limit)] = &[
-    (&["daily ", " quota"], Limit::Quota),
-    (&["daily ", " limit"], Limit::Quota),
-    (&["sending quota"], Limit::Quota),
-    (&["storedrv.submission", "quotaexceeded"], Limit::Quota),
-    (&["credits exceeded"], Limit::Quota),
-    (&["limited to", "messages / hour"], Limit::Quota),
-    (&["limit exceeded, try again after"], Limit::Rate),
-    (&["not allowed to send", " limit"], Limit::Quota),
-    (&["too many login"], Limit::Logins),
-    (&["too many auth"], Limit::Logins),
-    (&["too many", " connections"], Limit::Connections),
-    (&["too many", " sessions"], Limit::Connections),
-    (&["concurrent connections"], Limit::Connections),
-    (&["thread limit"], Limit::Connections),
-    (&["too much load"], Limit::Connections),
-    (&["server busy"], Limit::Connections),
-    (&["try again later, closing connection"], Limit::Connections),
-    (&["sending rate"], Limit::Rate),
-    (&["submission rate"], Limit::Rate),
-    (&["relay limit"], Limit::Rate),
-    (&["throttling failure"], Limit::Rate),
-    (&["too much mail from"], Limit::Rate),
-    (&["too many recipients from"], Limit::Rate),
-    (&["too many messages from"], Limit::Rate),
-    (&["too many", " per second"], Limit::Rate),
-    (&["rate limit"], Limit::UnknownRate),
+const LIMIT_PHRASES: &[(&[&str], RelayLimit)] = &[
+    (&["daily ", " quota"], RelayLimit::Quota),
+    (&["daily ", " limit"], RelayLimit::Quota),
+    (&["sending quota"], RelayLimit::Quota),
+    (&["storedrv.submission", "quotaexceeded"], RelayLimit::Quota),
+    (&["credits exceeded"], RelayLimit::Quota),
+    (&["limited to", "messages / hour"], RelayLimit::Quota),
+    (&["limit exceeded, try again after"], RelayLimit::Rate),
+    (&["not allowed to send", " limit"], RelayLimit::Quota),
+    (&["too many login"], RelayLimit::Logins),
+    (&["too many auth"], RelayLimit::Logins),
+    (&["too many", " connections"], RelayLimit::Connections),
+    (&["too many", " sessions"], RelayLimit::Connections),
+    (&["concurrent connections"], RelayLimit::Connections),
+    (&["thread limit"], RelayLimit::Connections),
+    (&["too much load"], RelayLimit::Connections),
+    (&["server busy"], RelayLimit::Connections),
+    (&["try again later, closing connection"], RelayLimit::Connections),
+    (&["sending rate"], RelayLimit::Rate),
+    (&["submission rate"], RelayLimit::Rate),
+    (&["relay limit"], RelayLimit::Rate),
+    (&["throttling failure"], RelayLimit::Rate),
+    (&["too much mail from"], RelayLimit::Rate),
+    (&["too many recipients from"], RelayLimit::Rate),
+    (&["too many messages from"], RelayLimit::Rate),
+    (&["too many", " per second"], RelayLimit::Rate),
+    (&["rate limit"], RelayLimit::UnknownRate),
 ];
 
-impl Limit {
+impl RelayLimit {
     /// The limit that one line of a refusal names. `text` is in lower case.
-    pub(super) fn named_in(text: &str) -> Option<Self> {
-        PHRASES.iter().find(|(phrases, _)| phrases.iter().all(|phrase| text.contains(phrase))).map(|(_, limit)| *limit)
+    pub(super) fn from_reply_text(text: &str) -> Option<Self> {
+        LIMIT_PHRASES
+            .iter()
+            .find(|(phrases, _)| phrases.iter().all(|phrase| text.contains(phrase)))
+            .map(|(_, limit)| *limit)
     }
 
-    pub(super) const fn kind(self) -> &'static ErrorKind {
+    pub(super) const fn error_kind(self) -> &'static ErrorKind {
         match self {
             Self::Rate | Self::UnknownRate | Self::Connections => &RELAY_BUSY,
             Self::Logins => &TOO_MANY_LOGINS,

@@ -10,11 +10,11 @@ use super::relay::{MAX_CREDENTIAL_BYTES, RelayError};
 use crate::keys::secrets::{SecretError, read_line};
 
 /// The parameters of a URL that name a file with the login.
-const PASSWORD_FILE: &str = "password-file";
-const TOKEN_FILE: &str = "token-file";
+const PASSWORD_FILE_PARAMETER: &str = "password-file";
+const TOKEN_FILE_PARAMETER: &str = "token-file";
 
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Login {
+pub(super) enum RelayLogin {
     /// User and password, as the URL has them.
     Password(Credentials<String>),
     /// A user, and the file with the password.
@@ -23,20 +23,20 @@ pub(super) enum Login {
     TokenFile(String, PathBuf),
 }
 
-impl Login {
+impl RelayLogin {
     /// Reads the login of a relay's URL: user and password, or a user and `?password-file=PATH` or `?token-file=PATH`.
-    pub(super) fn of(url: &Url) -> Result<Option<Self>, RelayError> {
-        let file = url.query().map(file).transpose()?;
+    pub(super) fn from_url(url: &Url) -> Result<Option<Self>, RelayError> {
+        let file = url.query().map(parse_file_parameter).transpose()?;
         match (url.username(), url.password(), file) {
             ("", None, None) => Ok(None),
             (user, Some(password), None) => {
-                let (username, secret) = (text(user)?, text(password)?);
+                let (username, secret) = (decode_url_part(user)?, decode_url_part(password)?);
                 let fits = username.len() + secret.len() <= MAX_CREDENTIAL_BYTES;
                 let login = Self::Password(Credentials::Plain { username, secret });
                 if fits { Ok(Some(login)) } else { Err(RelayError::Credentials) }
             }
-            (user, None, Some((TOKEN_FILE, file))) => Ok(Some(Self::TokenFile(text(user)?, file))),
-            (user, None, Some((_, file))) => Ok(Some(Self::PasswordFile(text(user)?, file))),
+            (user, None, Some((TOKEN_FILE_PARAMETER, file))) => Ok(Some(Self::TokenFile(decode_url_part(user)?, file))),
+            (user, None, Some((_, file))) => Ok(Some(Self::PasswordFile(decode_url_part(user)?, file))),
             _ => Err(RelayError::Credentials),
         }
     }
@@ -45,7 +45,7 @@ impl Login {
     ///
     /// # Errors
     /// The file cannot be read, or does not hold one line that fits.
-    pub(super) fn read(&self) -> Result<Credentials<String>, SecretError> {
+    pub(super) fn read_credentials(&self) -> Result<Credentials<String>, SecretError> {
         match self {
             Self::Password(credentials) => Ok(credentials.clone()),
             Self::PasswordFile(user, file) => {
@@ -60,7 +60,7 @@ impl Login {
     }
 
     /// The file that holds the password or the token.
-    pub(super) fn file(&self) -> Option<&Path> {
+    pub(super) fn secret_file(&self) -> Option<&Path> {
         match self {
             Self::Password(_) => None,
             Self::PasswordFile(_, file) | Self::TokenFile(_, file) => Some(file),
@@ -68,14 +68,17 @@ impl Login {
     }
 }
 
-fn file(query: &str) -> Result<(&'static str, PathBuf), RelayError> {
+fn parse_file_parameter(query: &str) -> Result<(&'static str, PathBuf), RelayError> {
     let (name, path) = query.split_once('=').ok_or(RelayError::Trailing)?;
-    let name = [PASSWORD_FILE, TOKEN_FILE].into_iter().find(|known| *known == name).ok_or(RelayError::Trailing)?;
-    if path.contains('&') { Err(RelayError::Trailing) } else { Ok((name, text(path)?.into())) }
+    let name = [PASSWORD_FILE_PARAMETER, TOKEN_FILE_PARAMETER]
+        .into_iter()
+        .find(|known| *known == name)
+        .ok_or(RelayError::Trailing)?;
+    if path.contains('&') { Err(RelayError::Trailing) } else { Ok((name, decode_url_part(path)?.into())) }
 }
 
 /// A part of the URL without its percent-encoding.
-fn text(part: &str) -> Result<String, RelayError> {
+fn decode_url_part(part: &str) -> Result<String, RelayError> {
     let text = percent_decode_str(part).decode_utf8().map_err(|_| RelayError::Credentials)?;
     let usable = !text.is_empty() && !text.chars().any(char::is_control);
     if usable { Ok(text.into_owned()) } else { Err(RelayError::Credentials) }

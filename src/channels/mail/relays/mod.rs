@@ -1,8 +1,9 @@
-//! Hands messages to relays by SMTP (RFC 5321) or through a provider's HTTP API, and judges their answers. The mailer calls it for each attempt.
+//! Hands messages to relays by SMTP (RFC 5321) or through a provider's HTTP API, and judges their replies. The mailer calls it
+//! for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
-//! -> for each relay a `visit`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up, connect,
-//! TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
+//! -> for each relay a `relay_attempt`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up,
+//! connect, TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
 //! `blame` and `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
 //! For a provider, `api` takes the place of `connection` and `transaction`.
 //!
@@ -13,8 +14,10 @@ mod attempt;
 mod blame;
 mod budget;
 mod config;
+mod configured_rate;
 mod connection;
 mod data;
+mod deadline;
 mod envelope;
 #[cfg(fuzzing)]
 pub mod fuzzing;
@@ -28,6 +31,7 @@ mod model;
 mod names;
 mod pool;
 mod relay;
+mod relay_attempt;
 mod relay_order;
 mod reply;
 mod resolver;
@@ -36,17 +40,14 @@ mod session;
 mod sharing;
 #[cfg(test)]
 mod simulation;
-mod stated_rate;
-mod term;
 mod transaction;
-mod visit;
 mod wire;
 
 #[cfg(feature = "embed")]
 pub(crate) use self::api::{KeyStatus, example_url};
-pub(crate) use self::attempt::{AttemptContext, Facts, LARGE, Pace};
+pub(crate) use self::attempt::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
-pub(crate) use self::hint::{ERRORS, NO_RELAY};
+pub(crate) use self::hint::{MAIL_ERROR_KINDS, NO_RELAY};
 pub use self::judge::{Stage, judge};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};

@@ -9,34 +9,34 @@ use postrider_actors::{DeliveryId, Reason};
 use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 
-use super::attempt::FixedTime;
-use super::connection::over;
-use super::envelope::Limits;
-use super::judge::unexpected;
-use super::term::Term;
+use super::attempt::FixedDeadlineContext;
+use super::connection::connection_from_stream;
+use super::deadline::AttemptDeadline;
+use super::envelope::EnvelopeTimeouts;
+use super::judge::classify_unexpected_reply;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use crate::model::cause::ErrorCause;
 
-const MESSAGES: usize = 6;
+const MESSAGES_PER_RUN: usize = 6;
 
 /// The relay's record of the current message.
 #[derive(Clone, Copy, Default)]
-struct Fate {
+struct ExpectedOutcome {
     /// The first reply that was no acceptance, or else the acceptance of the message.
-    end: Option<Result<(), Reason>>,
+    result: Option<Result<(), Reason>>,
     has_the_message: bool,
 }
 
-struct Relay<'a, 'b> {
+struct ScriptedRelay<'a, 'b> {
     stream: BufReader<DuplexStream>,
     choices: &'a mut std::slice::Iter<'b, u8>,
     is_pipelined: bool,
     current: &'a Cell<usize>,
-    fate: &'a Cell<Fate>,
+    expected_outcome: &'a Cell<ExpectedOutcome>,
     has_sender: bool,
     has_recipient: bool,
     /// Replies that wait for the end of the group.
-    held: Vec<u8>,
+    buffered_replies: Vec<u8>,
     /// Gives neighbouring refusals different codes.
     refusals: u16,
 }
@@ -48,36 +48,38 @@ struct Relay<'a, 'b> {
 #[allow(unreachable_pub)] // only a build for fuzzing exports it
 pub async fn check_matching(choices: &[u8]) {
     let mut choices = choices.iter();
-    let (current, fate) = (Cell::new(0), Cell::new(Fate::default()));
-    while current.get() < MESSAGES {
+    let (current, expected_outcome) = (Cell::new(0), Cell::new(ExpectedOutcome::default()));
+    while current.get() < MESSAGES_PER_RUN {
         let is_pipelined = choices.next().is_none_or(|choice| choice % 4 > 0);
         let (ours, theirs) = duplex(8192);
         let client = async {
-            let mut connection = over(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
+            let mut connection = connection_from_stream(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
             loop {
-                fate.take();
-                let (reply, term) = (Duration::from_secs(4), Term::begin(&FixedTime, Duration::from_secs(60)));
-                let limits = Limits { first_reply: reply, reply, begin_by: term.begin_by() };
-                let end = connection.transact(&message(current.get()), limits, &term).await;
-                let expected = fate.get();
-                assert_eq!(Some(end.map_err(|refused| refused.reason)), expected.end);
-                let is_open = expected.has_the_message && end.is_err_and(|end| !matches!(end.reason, Reason::Code(_)));
-                assert_eq!(end.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)), is_open);
-                if !connection.can_go_on() || current.get() + 1 == MESSAGES {
+                expected_outcome.take();
+                let (reply, deadline) =
+                    (Duration::from_secs(4), AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(60)));
+                let timeouts = EnvelopeTimeouts { first_reply: reply, reply, deadline: deadline.latest_send_start() };
+                let result = connection.send_message(&numbered_message(current.get()), timeouts, &deadline).await;
+                let expected = expected_outcome.get();
+                assert_eq!(Some(result.map_err(|refused| refused.reason)), expected.result);
+                let is_open =
+                    expected.has_the_message && result.is_err_and(|result| !matches!(result.reason, Reason::Code(_)));
+                assert_eq!(result.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)), is_open);
+                if !connection.is_reusable() || current.get() + 1 == MESSAGES_PER_RUN {
                     break;
                 }
                 current.set(current.get() + 1);
             }
         };
-        let relay = Relay {
+        let relay = ScriptedRelay {
             stream: BufReader::new(theirs),
             choices: &mut choices,
             is_pipelined,
             current: &current,
-            fate: &fate,
+            expected_outcome: &expected_outcome,
             has_sender: false,
             has_recipient: false,
-            held: Vec::new(),
+            buffered_replies: Vec::new(),
             refusals: 0,
         };
         tokio::join!(client, relay.serve());
@@ -85,11 +87,11 @@ pub async fn check_matching(choices: &[u8]) {
     }
 }
 
-pub(super) fn message(number: usize) -> Message {
-    message_at(number, "mail.example")
+pub(super) fn numbered_message(number: usize) -> Message {
+    numbered_message_at(number, "mail.example")
 }
 
-pub(super) fn message_at(number: usize, domain: &str) -> Message {
+pub(super) fn numbered_message_at(number: usize, domain: &str) -> Message {
     let address = |name: &str| EmailAddress::parse(&format!("{name}-{number}@{domain}")).unwrap();
     let draft = Draft {
         delivery: DeliveryId::from_uuid(uuid::Uuid::nil()),
@@ -105,11 +107,11 @@ pub(super) fn message_at(number: usize, domain: &str) -> Message {
     compose(&draft).unwrap()
 }
 
-impl Relay<'_, '_> {
+impl ScriptedRelay<'_, '_> {
     /// Returns when either side has ended the connection.
     async fn serve(mut self) -> Option<()> {
         loop {
-            let (line, number) = (self.line().await?, self.current.get());
+            let (line, number) = (self.read_line().await?, self.current.get());
             assert!(self.is_pipelined || self.stream.buffer().is_empty(), "a group, although none is allowed");
             match line.as_str() {
                 "RSET\r\n" => {
@@ -119,7 +121,7 @@ impl Relay<'_, '_> {
                 "DATA\r\n" => {
                     assert!(self.stream.buffer().is_empty(), "DATA does not end its group");
                     if self.reply(354, self.has_recipient).await? {
-                        self.take_message().await?;
+                        self.receive_message().await?;
                     }
                 }
                 _ if line.starts_with("MAIL") => {
@@ -135,28 +137,28 @@ impl Relay<'_, '_> {
         }
     }
 
-    async fn take_message(&mut self) -> Option<()> {
-        let mut heard = String::new();
-        while heard != ".\r\n" && !heard.ends_with("\r\n.\r\n") {
-            heard += &self.line().await?;
+    async fn receive_message(&mut self) -> Option<()> {
+        let mut received = String::new();
+        while received != ".\r\n" && !received.ends_with("\r\n.\r\n") {
+            received += &self.read_line().await?;
         }
-        if self.fate.get().end.is_some() {
-            assert!(heard == ".\r\n" && !self.has_recipient, "a message after a refusal");
+        if self.expected_outcome.get().result.is_some() {
+            assert!(received == ".\r\n" && !self.has_recipient, "a message after a refusal");
         } else {
-            assert!(heard.as_bytes() == [message(self.current.get()).bytes(), b".\r\n"].concat());
-            self.fate.set(Fate { end: None, has_the_message: true });
+            assert!(received.as_bytes() == [numbered_message(self.current.get()).bytes(), b".\r\n"].concat());
+            self.expected_outcome.set(ExpectedOutcome { result: None, has_the_message: true });
         }
         let is_possible = self.has_recipient;
         (self.has_sender, self.has_recipient) = (false, false);
         if self.reply(250, is_possible).await? {
-            self.ends(Ok(()));
+            self.set_expected_result(Ok(()));
         }
         Some(())
     }
 
     /// Answers one command, usually with `accepting` if that `is_possible`. Returns whether it did.
     async fn reply(&mut self, accepting: u16, is_possible: bool) -> Option<bool> {
-        let (choice, form) = (self.choose() % 32, self.choose());
+        let (choice, form) = (self.next_choice() % 32, self.next_choice());
         self.refusals = (self.refusals + 1) % 20;
         let code = match choice {
             0..20 if is_possible => accepting,
@@ -165,48 +167,49 @@ impl Relay<'_, '_> {
             8..24 => 550 + self.refusals,
             24..28 => 450 + self.refusals,
             28 => 421,
-            29 => return self.break_off(Reason::Connection, "").await,
-            30 => return self.break_off(Reason::Timeout, "250-and then silence\r\n").await,
-            _ => return self.break_off(Reason::Protocol, "hello\r\n").await,
+            29 => return self.abort_session(Reason::Connection, "").await,
+            30 => return self.abort_session(Reason::Timeout, "250-and then silence\r\n").await,
+            _ => return self.abort_session(Reason::Protocol, "hello\r\n").await,
         };
         if code != accepting {
-            self.ends(Err(unexpected(code)));
+            self.set_expected_result(Err(classify_unexpected_reply(code)));
         }
         let more_lines = format!("{code}-250 354\r\n").repeat(usize::from(form % 3));
-        self.held.extend(format!("{more_lines}{code} 550\r\n").bytes());
+        self.buffered_replies.extend(format!("{more_lines}{code} 550\r\n").bytes());
         if self.stream.buffer().is_empty() || form % 2 == 0 {
             self.flush(usize::from(form / 2) + 1).await?;
         }
         Some(code == accepting)
     }
 
-    async fn break_off(&mut self, reason: Reason, last_words: &str) -> Option<bool> {
-        self.ends(Err(reason));
-        self.held.extend(last_words.bytes());
+    async fn abort_session(&mut self, reason: Reason, last_words: &str) -> Option<bool> {
+        self.set_expected_result(Err(reason));
+        self.buffered_replies.extend(last_words.bytes());
         self.flush(usize::MAX).await?;
-        while reason == Reason::Timeout && self.line().await.is_some() {}
+        while reason == Reason::Timeout && self.read_line().await.is_some() {}
         None
     }
 
     async fn flush(&mut self, piece: usize) -> Option<()> {
-        for piece in std::mem::take(&mut self.held).chunks(piece) {
+        for piece in std::mem::take(&mut self.buffered_replies).chunks(piece) {
             tokio::task::yield_now().await;
             self.stream.write_all(piece).await.ok()?;
         }
         Some(())
     }
 
-    fn ends(&self, end: Result<(), Reason>) {
-        let fate = self.fate.get();
-        self.fate.set(Fate { end: fate.end.or(Some(end)), ..fate });
+    fn set_expected_result(&self, result: Result<(), Reason>) {
+        let expected_outcome = self.expected_outcome.get();
+        self.expected_outcome
+            .set(ExpectedOutcome { result: expected_outcome.result.or(Some(result)), ..expected_outcome });
     }
 
-    async fn line(&mut self) -> Option<String> {
+    async fn read_line(&mut self) -> Option<String> {
         let mut line = String::new();
         (self.stream.read_line(&mut line).await.ok()? > 0).then_some(line)
     }
 
-    fn choose(&mut self) -> u8 {
+    fn next_choice(&mut self) -> u8 {
         self.choices.next().copied().unwrap_or_default()
     }
 }

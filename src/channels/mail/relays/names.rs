@@ -16,7 +16,7 @@ fn is_host_name(name: &str) -> bool {
 
 /// Whether a client may use `name` in EHLO (RFC 5321 4.1.1.1): a fully qualified name, or an address literal such as
 /// `[192.0.2.1]` or `[IPv6:2001:db8::1]`.
-pub(super) fn is_client_name(name: &str) -> bool {
+pub(super) fn is_valid_ehlo_name(name: &str) -> bool {
     let literal = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     match literal {
         Some(literal) => match literal.strip_prefix("IPv6:") {
@@ -34,7 +34,7 @@ mod tests {
     #[test]
     fn a_client_is_called_by_a_qualified_name_or_a_literal() {
         for good in ["mail.example.com", "a.b", "[192.0.2.1]", "[IPv6:2001:db8::1]", "xn--bcher-kva.example"] {
-            assert!(is_client_name(good), "{good}");
+            assert!(is_valid_ehlo_name(good), "{good}");
         }
         let long = format!("{}.example", "a".repeat(64));
         let bad = [
@@ -57,7 +57,7 @@ mod tests {
             &long,
         ];
         for bad in bad {
-            assert!(!is_client_name(bad), "{bad:?}");
+            assert!(!is_valid_ehlo_name(bad), "{bad:?}");
         }
     }
 }

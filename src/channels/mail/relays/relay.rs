@@ -7,8 +7,8 @@ use std::str::FromStr;
 use rustls::pki_types::ServerName;
 use url::{Host, Url};
 
-use super::api::Api;
-use super::login::Login;
+use super::api::ProviderApi;
+use super::login::RelayLogin;
 
 /// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
 /// 4.5.3.1.4, RFC 4954 4).
@@ -26,14 +26,14 @@ pub enum Security {
 }
 
 impl Security {
-    const ALL: [(Self, &'static str, u16); 3] =
+    const SCHEMES_AND_PORTS: [(Self, &'static str, u16); 3] =
         [(Self::Implicit, "smtps", 465), (Self::StartTls, "smtp", 587), (Self::Plain, "smtp+plain", 25)];
 
     const fn scheme(self) -> &'static str {
         match self {
-            Self::Implicit => Self::ALL[0].1,
-            Self::StartTls => Self::ALL[1].1,
-            Self::Plain => Self::ALL[2].1,
+            Self::Implicit => Self::SCHEMES_AND_PORTS[0].1,
+            Self::StartTls => Self::SCHEMES_AND_PORTS[1].1,
+            Self::Plain => Self::SCHEMES_AND_PORTS[2].1,
         }
     }
 }
@@ -82,9 +82,9 @@ pub struct Relay {
     security: Security,
     host: Host<String>,
     port: u16,
-    login: Option<Login>,
+    login: Option<RelayLogin>,
     /// `None` for SMTP.
-    api: Option<Api>,
+    api: Option<ProviderApi>,
 }
 
 impl Relay {
@@ -109,7 +109,8 @@ impl Relay {
         if text.chars().any(|c| c.is_control() || c.is_whitespace()) {
             return Err(RelayError::Syntax); // the URL parser would drop them silently
         }
-        Self::parse_url(text).map_err(|error| if has_bare_password(text) { RelayError::Credentials } else { error })
+        Self::parse_url(text)
+            .map_err(|error| if has_unescaped_password(text) { RelayError::Credentials } else { error })
     }
 
     fn parse_url(text: &str) -> Result<Self, RelayError> {
@@ -118,12 +119,13 @@ impl Relay {
             url::ParseError::EmptyHost | url::ParseError::InvalidDomainCharacter => RelayError::Host,
             _ => RelayError::Syntax,
         })?;
-        let api = Api::take_from(&mut url)?;
+        let api = ProviderApi::take_from_url(&mut url)?;
         let (security, _, default_port) = match &api {
             Some(api) => (Security::Implicit, api.scheme(), 443),
-            None => {
-                Security::ALL.into_iter().find(|(_, scheme, _)| *scheme == url.scheme()).ok_or(RelayError::Scheme)?
-            }
+            None => Security::SCHEMES_AND_PORTS
+                .into_iter()
+                .find(|(_, scheme, _)| *scheme == url.scheme())
+                .ok_or(RelayError::Scheme)?,
         };
         if !matches!(url.path(), "" | "/") || url.fragment().is_some() {
             return Err(RelayError::Trailing);
@@ -132,9 +134,9 @@ impl Relay {
         if port == 0 {
             return Err(RelayError::Port);
         }
-        let host = host(&url)?;
-        let login = Login::of(&url)?;
-        if api.is_some() && matches!(login, None | Some(Login::TokenFile(..))) {
+        let host = parse_host(&url)?;
+        let login = RelayLogin::from_url(&url)?;
+        if api.is_some() && matches!(login, None | Some(RelayLogin::TokenFile(..))) {
             return Err(RelayError::Credentials);
         }
         Ok(Self { security, host, port, login, api })
@@ -154,17 +156,17 @@ impl Relay {
         &self.host
     }
 
-    pub(super) const fn api(&self) -> Option<&Api> {
+    pub(super) const fn api(&self) -> Option<&ProviderApi> {
         self.api.as_ref()
     }
 
-    pub(super) const fn login(&self) -> Option<&Login> {
+    pub(super) const fn login(&self) -> Option<&RelayLogin> {
         self.login.as_ref()
     }
 
     /// The addresses of a relay that is surely on this machine, without a look-up: a loopback address, or `localhost`
     /// (RFC 6761 6.3).
-    pub(super) fn loopback(&self) -> Option<Vec<IpAddr>> {
+    pub(super) fn loopback_addresses(&self) -> Option<Vec<IpAddr>> {
         match &self.host {
             Host::Ipv4(v4) if v4.is_loopback() => Some(vec![(*v4).into()]),
             Host::Ipv6(v6) if v6.is_loopback() => Some(vec![(*v6).into()]),
@@ -187,12 +189,12 @@ impl Relay {
 
 /// Whether an `@` follows a `/`, `?` or `#`. These end the host, so the URL parser takes a password with one of them
 /// for a port.
-fn has_bare_password(text: &str) -> bool {
+fn has_unescaped_password(text: &str) -> bool {
     let login = text.split_once("://").and_then(|(_, rest)| rest.split_once(['/', '?', '#']));
     login.is_some_and(|(_, rest)| rest.contains('@'))
 }
 
-fn host(url: &Url) -> Result<Host<String>, RelayError> {
+fn parse_host(url: &Url) -> Result<Host<String>, RelayError> {
     match url.host() {
         Some(Host::Ipv6(v6)) => Ok(Host::Ipv6(v6)),
         Some(Host::Ipv4(v4)) => Ok(Host::Ipv4(v4)),
@@ -217,7 +219,7 @@ impl FromStr for Relay {
 
 impl fmt::Display for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = self.api.as_ref().map_or(self.security.scheme(), Api::scheme);
+        let scheme = self.api.as_ref().map_or(self.security.scheme(), ProviderApi::scheme);
         write!(f, "{scheme}://{}:{}", self.host, self.port)
     }
 }
@@ -236,11 +238,11 @@ mod tests {
 
     use super::*;
 
-    fn login(text: &str) -> Option<(String, String)> {
+    fn parse_login(text: &str) -> Option<(String, String)> {
         match Relay::parse(text).unwrap().login {
-            Some(Login::Password(Credentials::Plain { username, secret })) => Some((username, secret)),
-            Some(Login::PasswordFile(user, file)) => Some((user, format!("password in {}", file.display()))),
-            Some(Login::TokenFile(user, file)) => Some((user, format!("token in {}", file.display()))),
+            Some(RelayLogin::Password(Credentials::Plain { username, secret })) => Some((username, secret)),
+            Some(RelayLogin::PasswordFile(user, file)) => Some((user, format!("password in {}", file.display()))),
+            Some(RelayLogin::TokenFile(user, file)) => Some((user, format!("token in {}", file.display()))),
             _ => None,
         }
     }
@@ -268,8 +270,8 @@ mod tests {
 
     #[test]
     fn a_login_is_percent_decoded() {
-        assert_eq!(login("smtps://relay.example"), None);
-        let plain = login("smtps://mailer%40example.com:p%40s%3As%2F%C3%A9@relay.example");
+        assert_eq!(parse_login("smtps://relay.example"), None);
+        let plain = parse_login("smtps://mailer%40example.com:p%40s%3As%2F%C3%A9@relay.example");
         assert_eq!(plain, Some(("mailer@example.com".into(), "p@s:s/é".into())));
     }
 
@@ -281,13 +283,13 @@ mod tests {
             ("ses://me@api.example?region=eu-west-1&password-file=/run/a%20b+c", "password in /run/a b+c"),
             ("postmark://me@api.example?password-file=key&bulk-stream=news", "password in key"),
         ] {
-            assert_eq!(login(text), Some(("me".into(), login_in.into())));
+            assert_eq!(parse_login(text), Some(("me".into(), login_in.into())));
             assert!(!format!("{:?}", Relay::parse(text).unwrap()).contains("me@"));
         }
     }
 
     #[test]
-    fn what_names_no_relay_is_refused_by_kind() {
+    fn each_invalid_url_gets_its_kind_of_error() {
         use RelayError::*;
         let long = format!("smtps://u:{}@h.example", "p".repeat(MAX_CREDENTIAL_BYTES));
         for (text, kind) in [
@@ -346,10 +348,10 @@ mod tests {
     #[test]
     fn only_loopback_is_this_machine() {
         for here in ["smtp+plain://127.9.9.9", "smtp+plain://[::1]", "smtp+plain://LOCALHOST"] {
-            assert!(Relay::parse(here).unwrap().loopback().is_some(), "{here}");
+            assert!(Relay::parse(here).unwrap().loopback_addresses().is_some(), "{here}");
         }
         for there in ["smtp+plain://10.0.0.1", "smtp+plain://localhost.example", "smtp+plain://[::ffff:127.0.0.1]"] {
-            assert!(Relay::parse(there).unwrap().loopback().is_none(), "{there}");
+            assert!(Relay::parse(there).unwrap().loopback_addresses().is_none(), "{there}");
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::model::mutex::IgnorePoison;
 
 /// How long a relay is tried last after it could not be used.
-pub(super) const TRIED_LAST: Duration = Duration::from_secs(30);
+pub(super) const DEMOTION_PERIOD: Duration = Duration::from_secs(30);
 
 /// The last failure of each relay, unless it has worked since. A restart forgets it.
 pub(super) struct RelayOrder(Mutex<Vec<Option<Instant>>>);
@@ -30,22 +30,22 @@ impl RelayOrder {
         self.0.locked()[relay].is_some()
     }
 
-    pub(super) fn is_tried_last(&self, relay: usize) -> bool {
+    pub(super) fn is_demoted(&self, relay: usize) -> bool {
         self.0.locked()[relay].as_ref().is_some_and(is_recent)
     }
 
     /// Notes that a relay could not be used. Returns whether this is news: it had not failed recently.
-    pub(super) fn failed(&self, relay: usize) -> bool {
+    pub(super) fn mark_failed(&self, relay: usize) -> bool {
         self.0.locked()[relay].replace(Instant::now()).filter(is_recent).is_none()
     }
 
-    pub(super) fn accepted(&self, relay: usize) {
+    pub(super) fn mark_healthy(&self, relay: usize) {
         self.0.locked()[relay] = None;
     }
 }
 
 fn is_recent(failed_at: &Instant) -> bool {
-    failed_at.elapsed() < TRIED_LAST
+    failed_at.elapsed() < DEMOTION_PERIOD
 }
 
 #[cfg(test)]
@@ -58,16 +58,16 @@ mod tests {
     async fn a_relay_that_failed_is_tried_last_for_thirty_seconds() {
         let relay_order = RelayOrder::new(3);
         assert_eq!(relay_order.order(), [0, 1, 2]);
-        assert!(relay_order.failed(0));
+        assert!(relay_order.mark_failed(0));
         assert_eq!(relay_order.order(), [1, 2, 0]);
-        advance(TRIED_LAST - Duration::from_millis(1)).await;
-        assert!(!relay_order.failed(0), "known already");
-        assert!(relay_order.failed(1));
+        advance(DEMOTION_PERIOD - Duration::from_millis(1)).await;
+        assert!(!relay_order.mark_failed(0), "known already");
+        assert!(relay_order.mark_failed(1));
         assert_eq!(relay_order.order(), [2, 0, 1]);
-        advance(TRIED_LAST).await;
+        advance(DEMOTION_PERIOD).await;
         assert_eq!(relay_order.order(), [0, 1, 2]);
-        assert!(relay_order.failed(0));
-        relay_order.accepted(0);
+        assert!(relay_order.mark_failed(0));
+        relay_order.mark_healthy(0);
         assert_eq!(relay_order.order(), [0, 1, 2]);
     }
 }

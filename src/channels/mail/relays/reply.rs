@@ -2,7 +2,7 @@
 
 use postrider_actors::ReplyCode;
 
-use super::hint::{EnhancedStatus, Hint, WeakWords};
+use super::hint::{EnhancedStatus, RefusalHint, WeakHintScanner};
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -11,23 +11,23 @@ pub const MAX_REPLY_BYTES: usize = 128 * 1024;
 pub const MAX_REPLY_LINES: usize = 100;
 
 /// The most bytes of a line that are kept (RFC 5321 4.5.3.1.5). The rest of the line is read and dropped.
-const KEPT_OF_LINE: usize = 510;
+const MAX_KEPT_LINE_BYTES: usize = 510;
 
 /// The most bytes that are kept of all lines but the last: mail-send accepts no more in one reply.
-const KEPT_OF_REPLY: usize = 3 * 1024;
+const MAX_KEPT_REPLY_BYTES: usize = 3 * 1024;
 
 /// The codes whose text a client must read, so it is kept: capabilities, and the challenge of an AUTH.
-const TEXT_MATTERS: [u16; 2] = [250, 334];
+const CODES_WITH_KEPT_TEXT: [u16; 2] = [250, 334];
 
 /// The bytes are not a reply: no code from 200 to 599, codes that differ between lines, or over a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Malformed;
+pub(super) struct MalformedReplyError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Reply {
+pub(super) struct SmtpReply {
     pub(super) code: ReplyCode,
     /// By its words, or else by its first enhanced status code. A dead address stays dead, whatever words it has.
-    pub(super) hint: Option<Hint>,
+    pub(super) hint: Option<RefusalHint>,
     pub(super) is_from_exim: bool,
     /// The reply in the form that mail-send reads: CRLF after each line, a space after the last code, only printable
     /// ASCII. The text is dropped unless a client must read it.
@@ -39,17 +39,17 @@ pub(super) struct Reply {
 pub(super) struct ReplyReader {
     code: Option<u16>,
     status: Option<EnhancedStatus>,
-    by_words: Option<Hint>,
-    weak_words: WeakWords,
+    text_hint: Option<RefusalHint>,
+    weak_hints: WeakHintScanner,
     is_from_exim: bool,
     wire: Vec<u8>,
-    line: Line,
+    line: ReplyLine,
     lines: usize,
     bytes: usize,
 }
 
 #[derive(Default)]
-struct Line {
+struct ReplyLine {
     head: [u8; 4],
     length: usize,
     text: Vec<u8>,
@@ -57,10 +57,10 @@ struct Line {
 
 impl ReplyReader {
     /// Takes the next byte. Returns the reply once its last line has ended.
-    pub(super) fn push(&mut self, byte: u8) -> Result<Option<Reply>, Malformed> {
+    pub(super) fn push(&mut self, byte: u8) -> Result<Option<SmtpReply>, MalformedReplyError> {
         self.bytes += 1;
         if self.bytes > MAX_REPLY_BYTES {
-            return Err(Malformed);
+            return Err(MalformedReplyError);
         }
         if byte == b'\n' {
             return self.end_line();
@@ -69,41 +69,44 @@ impl ReplyReader {
         Ok(None)
     }
 
-    fn end_line(&mut self) -> Result<Option<Reply>, Malformed> {
+    fn end_line(&mut self) -> Result<Option<SmtpReply>, MalformedReplyError> {
         let mut line = std::mem::take(&mut self.line);
         line.text.pop_if(|byte| *byte == b'\r');
         let (code, is_last) = line.code()?;
         self.lines += 1;
         if *self.code.get_or_insert(code) != code || self.lines > MAX_REPLY_LINES {
-            return Err(Malformed);
+            return Err(MalformedReplyError);
         }
         // Stalwart refuses to relay with the status of a domain that does not exist.
         if !line.text.starts_with(b"5.1.2 Relay not allowed") {
-            self.status = self.status.or_else(|| EnhancedStatus::read(code, &line.text));
+            self.status = self.status.or_else(|| EnhancedStatus::parse(code, &line.text));
         }
         if code >= 400 {
             // The last line decides: Exim explains a refused sender with the words for a dead address first.
-            self.by_words = Hint::named_in(&line.text).or(self.by_words);
-            self.weak_words.read(&line.text);
+            self.text_hint = RefusalHint::from_reply_text(&line.text).or(self.text_hint);
+            self.weak_hints.scan_line(&line.text);
         }
-        // Operators often change the greeting, but hardly the answer to a message.
+        // Operators often change the greeting, but hardly the reply to a message.
         self.is_from_exim |= line.text.starts_with(b"OK id=") || line.text.windows(4).any(|word| word == b"Exim");
-        self.keep(code, is_last, &line.text);
+        self.append_wire_line(code, is_last, &line.text);
         if !is_last {
             return Ok(None);
         }
-        let (code, wire) = (ReplyCode::new(code).ok_or(Malformed)?, std::mem::take(&mut self.wire));
+        let (code, wire) = (ReplyCode::new(code).ok_or(MalformedReplyError)?, std::mem::take(&mut self.wire));
         let by_status = self.status.and_then(EnhancedStatus::hint);
-        let hint =
-            self.by_words.filter(|_| by_status != Some(Hint::NoMailbox)).or(by_status).or(self.weak_words.hint());
-        let reply = Reply { code, hint, is_from_exim: self.is_from_exim, wire };
+        let hint = self
+            .text_hint
+            .filter(|_| by_status != Some(RefusalHint::NoMailbox))
+            .or(by_status)
+            .or(self.weak_hints.hint());
+        let reply = SmtpReply { code, hint, is_from_exim: self.is_from_exim, wire };
         *self = Self::default();
         Ok(Some(reply))
     }
 
-    fn keep(&mut self, code: u16, is_last: bool, text: &[u8]) {
-        let text = if TEXT_MATTERS.contains(&code) { text } else { &[] };
-        let is_kept = is_last || (!text.is_empty() && self.wire.len() + text.len() <= KEPT_OF_REPLY);
+    fn append_wire_line(&mut self, code: u16, is_last: bool, text: &[u8]) {
+        let text = if CODES_WITH_KEPT_TEXT.contains(&code) { text } else { &[] };
+        let is_kept = is_last || (!text.is_empty() && self.wire.len() + text.len() <= MAX_KEPT_REPLY_BYTES);
         if is_kept {
             self.wire.extend_from_slice(code.to_string().as_bytes());
             self.wire.push(if is_last { b' ' } else { b'-' });
@@ -113,8 +116,8 @@ impl ReplyReader {
     }
 }
 
-impl Line {
-    fn push(&mut self, byte: u8) -> Result<(), Malformed> {
+impl ReplyLine {
+    fn push(&mut self, byte: u8) -> Result<(), MalformedReplyError> {
         let fits = match self.length {
             0 => matches!(byte, b'2'..=b'5'),
             1 | 2 => byte.is_ascii_digit(),
@@ -122,11 +125,11 @@ impl Line {
             _ => self.head[3] != b'\r', // a code and CR without LF
         };
         if !fits {
-            return Err(Malformed);
+            return Err(MalformedReplyError);
         }
         match self.head.get_mut(self.length) {
-            Some(place) => *place = byte,
-            None if self.text.len() < KEPT_OF_LINE => self.text.push(byte),
+            Some(slot) => *slot = byte,
+            None if self.text.len() < MAX_KEPT_LINE_BYTES => self.text.push(byte),
             None => {}
         }
         self.length += 1;
@@ -134,10 +137,10 @@ impl Line {
     }
 
     /// The code, and whether this is the reply's last line.
-    fn code(&self) -> Result<(u16, bool), Malformed> {
+    fn code(&self) -> Result<(u16, bool), MalformedReplyError> {
         let [hundreds, tens, units, separator] = self.head;
         if self.length < 3 {
-            return Err(Malformed);
+            return Err(MalformedReplyError);
         }
         let code = [hundreds, tens, units].iter().fold(0, |code, digit| code * 10 + u16::from(digit - b'0'));
         Ok((code, separator != b'-'))
@@ -153,7 +156,7 @@ mod tests {
 
     use super::*;
 
-    fn read(bytes: &[u8]) -> Result<Option<Reply>, Malformed> {
+    fn parse_reply(bytes: &[u8]) -> Result<Option<SmtpReply>, MalformedReplyError> {
         let mut reader = ReplyReader::default();
         for (index, byte) in bytes.iter().enumerate() {
             if let Some(reply) = reader.push(*byte)? {
@@ -164,31 +167,31 @@ mod tests {
         Ok(None)
     }
 
-    fn wire(bytes: &[u8]) -> Option<String> {
-        read(bytes).ok().flatten().map(|reply| String::from_utf8_lossy(&reply.wire).into_owned())
+    fn wire_form(bytes: &[u8]) -> Option<String> {
+        parse_reply(bytes).ok().flatten().map(|reply| String::from_utf8_lossy(&reply.wire).into_owned())
     }
 
     #[test]
     fn c17_a_reply_ends_at_a_code_without_hyphen_and_keeps_one_code() {
-        assert_eq!(wire(b"250-a\r\n250 b\r\n").as_deref(), Some("250-a\r\n250 b\r\n"));
-        assert_eq!(wire(b"220-mx ESMTP\r\n220-no spam\r\n220 ok\r\n").as_deref(), Some("220 \r\n"));
-        assert_eq!(read(b"220-mx\r\n521 5.7.1 blocked\r\n"), Err(Malformed));
-        assert_eq!(read(b"250-a\r\n"), Ok(None));
+        assert_eq!(wire_form(b"250-a\r\n250 b\r\n").as_deref(), Some("250-a\r\n250 b\r\n"));
+        assert_eq!(wire_form(b"220-mx ESMTP\r\n220-no spam\r\n220 ok\r\n").as_deref(), Some("220 \r\n"));
+        assert_eq!(parse_reply(b"220-mx\r\n521 5.7.1 blocked\r\n"), Err(MalformedReplyError));
+        assert_eq!(parse_reply(b"250-a\r\n"), Ok(None));
     }
 
     #[test]
     fn c17_a_reply_is_bounded_in_lines_and_bytes() {
         let lines = |count: usize| [b"550-x\r\n".repeat(count - 1), b"550 x\r\n".to_vec()].concat();
-        assert!(read(&lines(MAX_REPLY_LINES)).is_ok_and(|reply| reply.is_some()));
-        assert_eq!(read(&lines(MAX_REPLY_LINES + 1)), Err(Malformed));
+        assert!(parse_reply(&lines(MAX_REPLY_LINES)).is_ok_and(|reply| reply.is_some()));
+        assert_eq!(parse_reply(&lines(MAX_REPLY_LINES + 1)), Err(MalformedReplyError));
         let line = |length: usize| [b"550 ".to_vec(), vec![b'x'; length], b"\r\n".to_vec()].concat();
-        assert_eq!(wire(&line(100_000)).as_deref(), Some("550 \r\n"));
-        assert_eq!(read(&line(1_000_000)), Err(Malformed));
-        let kept = wire(&[b"250 ".to_vec(), vec![b'x'; 100_000], b"\r\n".to_vec()].concat());
-        assert_eq!(kept.map(|kept| kept.len()), Some("250 \r\n".len() + KEPT_OF_LINE));
+        assert_eq!(wire_form(&line(100_000)).as_deref(), Some("550 \r\n"));
+        assert_eq!(parse_reply(&line(1_000_000)), Err(MalformedReplyError));
+        let kept = wire_form(&[b"250 ".to_vec(), vec![b'x'; 100_000], b"\r\n".to_vec()].concat());
+        assert_eq!(kept.map(|kept| kept.len()), Some("250 \r\n".len() + MAX_KEPT_LINE_BYTES));
         let many =
             [b"250-xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\r\n".repeat(99), b"250 y\r\n".to_vec()];
-        assert!(wire(&many.concat()).is_some_and(|kept| kept.len() < 4096 && kept.ends_with("250 y\r\n")));
+        assert!(wire_form(&many.concat()).is_some_and(|kept| kept.len() < 4096 && kept.ends_with("250 y\r\n")));
     }
 
     #[test]
@@ -201,7 +204,7 @@ mod tests {
             (b"250 a\rb\r\n", "250 a?b\r\n"),
             (b"550 no\n", "550 \r\n"),
         ] {
-            assert_eq!(wire(bytes).as_deref(), Some(kept), "{bytes:?}");
+            assert_eq!(wire_form(bytes).as_deref(), Some(kept), "{bytes:?}");
         }
         for bytes in [
             &b"25\r\n"[..],
@@ -219,18 +222,18 @@ mod tests {
             b"250_x\r\n",
             "\u{ff15}\u{ff15}\u{ff10} no\r\n".as_bytes(),
         ] {
-            assert_eq!(read(bytes), Err(Malformed), "{bytes:?}");
+            assert_eq!(parse_reply(bytes), Err(MalformedReplyError), "{bytes:?}");
         }
     }
 
     #[test]
     fn no_text_of_a_refusal_is_kept() {
         let refusal = b"550-5.1.1 <user@rcpt.example>: no such user\r\n550 \x1b[31mred\x07\r\n";
-        assert_eq!(wire(refusal).as_deref(), Some("550 \r\n"));
+        assert_eq!(wire_form(refusal).as_deref(), Some("550 \r\n"));
     }
 
     /// The text of a line: any bytes, or something like an enhanced status code (RFC 3463 2).
-    fn text() -> impl Strategy<Value = Vec<u8>> {
+    fn arbitrary_text() -> impl Strategy<Value = Vec<u8>> {
         let any_bytes = vec(any::<u8>().prop_filter("a line's end", |byte| *byte != b'\n'), 0..100);
         prop_oneof![any_bytes, vec(prop_oneof![b'0'..=b'9', Just(b'.')], 0..12), Just(vec![b'x'; 2000])]
     }
@@ -242,14 +245,14 @@ mod tests {
         #[test]
         fn whatever_comes_mail_send_reads_it_as_one_reply(
             code in prop_oneof![Just(250u16), Just(334), 200u16..600],
-            others in vec(text(), 0..20),
-            last in text(),
+            others in vec(arbitrary_text(), 0..20),
+            last in arbitrary_text(),
         ) {
             let line = |separator: &str, text: &[u8]| [code.to_string().as_bytes(), separator.as_bytes(), text, b"\r\n"].concat();
-            let mut said: Vec<u8> = others.iter().flat_map(|text| line("-", text)).collect();
-            said.extend(line(" ", &last));
-            let reply = read(&said).ok().flatten();
-            prop_assert!(reply.is_some(), "{:?}", said);
+            let mut sent: Vec<u8> = others.iter().flat_map(|text| line("-", text)).collect();
+            sent.extend(line(" ", &last));
+            let reply = parse_reply(&sent).ok().flatten();
+            prop_assert!(reply.is_some(), "{:?}", sent);
             let wire = reply.map(|reply| reply.wire).unwrap_or_default();
             let mut rest = wire.iter();
             let read_again = ResponseReceiver::default().parse(&mut rest).map(|response| response.code);
@@ -269,7 +272,7 @@ mod tests {
                 match reader.push(byte) {
                     Ok(Some(reply)) => prop_assert!(reply.wire.len() < 4096),
                     Ok(None) => {}
-                    Err(Malformed) => break,
+                    Err(MalformedReplyError) => break,
                 }
             }
         }

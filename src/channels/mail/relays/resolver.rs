@@ -17,13 +17,13 @@ pub(super) struct Resolver {
 impl Resolver {
     /// Asks only `name_server` if there is one, and otherwise follows `files`.
     pub(super) fn new(name_server: Option<SocketAddr>, files: NameFiles, relays: &[Relay]) -> Self {
-        let has_names = relays.iter().any(|relay| known(relay).is_none());
+        let has_names = relays.iter().any(|relay| addresses_without_lookup(relay).is_none());
         Self { names: has_names.then(|| Names::new(name_server, files)) }
     }
 
     /// The addresses to connect to, in order. [`Reason::Dns`] if the name has no address or the look-up fails.
     pub(super) async fn resolve(&self, relay: &Relay) -> Result<Vec<SocketAddr>, Reason> {
-        let ips = match (known(relay), relay.host(), &self.names) {
+        let ips = match (addresses_without_lookup(relay), relay.host(), &self.names) {
             (Some(ips), _, _) => ips,
             (None, Host::Domain(name), Some(names)) => names.of_operator(name).await.map_err(|_| Reason::Dns)?,
             _ => return Err(Reason::Dns),
@@ -33,10 +33,10 @@ impl Resolver {
 }
 
 /// The addresses that need no look-up: those of an address literal and of `localhost`.
-fn known(relay: &Relay) -> Option<Vec<IpAddr>> {
+fn addresses_without_lookup(relay: &Relay) -> Option<Vec<IpAddr>> {
     match relay.host() {
         Host::Ipv4(v4) => Some(vec![(*v4).into()]),
         Host::Ipv6(v6) => Some(vec![(*v6).into()]),
-        Host::Domain(_) => relay.loopback(),
+        Host::Domain(_) => relay.loopback_addresses(),
     }
 }

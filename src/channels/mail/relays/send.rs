@@ -10,26 +10,26 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::api::KeyStatus;
-use super::attempt::{AttemptContext, FixedTime, Pace};
+use super::attempt::{AttemptContext, FixedDeadlineContext, RetryPace};
 use super::config::{SmtpConfig, SmtpSetupError};
-use super::connection::Opener;
+use super::configured_rate::ConfiguredRate;
+use super::connection::RelayConnector;
+use super::deadline::AttemptDeadline;
 use super::hint::NO_STARTTLS;
-use super::judge::Ruling;
+use super::judge::RefusalVerdict;
 use super::relay::{Relay, Security};
+use super::relay_attempt::{RelayAttempt, RelayOutcome};
 use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
-use super::session::Session;
-use super::sharing::Sharing;
-use super::stated_rate::StatedRate;
-use super::term::Term;
-use super::visit::{Tried, Visit};
+use super::session::RelaySession;
+use super::sharing::ReplicaCoordinator;
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::outbound::{NameFiles, note_cause, tls, with_last_code};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
-const SHORT_WAIT: Duration = Duration::from_secs(60);
+const MAX_WAIT_TO_SKIP_FAILED_RELAYS: Duration = Duration::from_secs(60);
 
 /// Hands messages to relays. Make one, and give each channel a clone: clones share their connections and each relay's
 /// limits. Create and use it within one tokio runtime.
@@ -38,12 +38,12 @@ const SHORT_WAIT: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct Smtp {
     pub(super) relays: Vec<Relay>,
-    pub(super) opener: Arc<Opener>,
-    pub(super) sharing: Arc<Sharing>,
+    pub(super) connector: Arc<RelayConnector>,
+    pub(super) coordinator: Arc<ReplicaCoordinator>,
     pub(super) relay_order: Arc<RelayOrder>,
     hasher: RandomState,
     total_timeout: Duration,
-    pub(super) rate: StatedRate,
+    pub(super) rate: ConfiguredRate,
     pub(super) bulk_per_day: Option<NonZeroU32>,
 }
 
@@ -70,20 +70,20 @@ impl Smtp {
             None
         };
         let resolver = Resolver::new(config.name_server, files, &config.relays);
-        let opener = Opener {
+        let connector = RelayConnector {
             resolver,
-            connector: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
+            tls_connector: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
             helo: config.helo,
-            stages: config.stage_timeouts,
+            stage_timeouts: config.stage_timeouts,
         };
         Ok(Self {
-            sharing: Arc::new(Sharing::new(&config.relays, config.connections)),
+            coordinator: Arc::new(ReplicaCoordinator::new(&config.relays, config.connections)),
             relay_order: Arc::new(RelayOrder::new(config.relays.len())),
             relays: config.relays,
-            opener: Arc::new(opener),
+            connector: Arc::new(connector),
             hasher: RandomState::new(),
             total_timeout: config.total_timeout,
-            rate: StatedRate::default(),
+            rate: ConfiguredRate::default(),
             bulk_per_day: None,
         })
     }
@@ -92,17 +92,17 @@ impl Smtp {
     /// `bulk_per_day` of the channel `announcement` in any 24 hours. The database keeps the counts, so a direct call of
     /// [`send`](Self::send) is not limited.
     pub fn with_limits(self, per_second: Option<NonZeroU32>, bulk_per_day: Option<NonZeroU32>) -> Self {
-        Self { rate: StatedRate { per_second, ..self.rate }, bulk_per_day, ..self }
+        Self { rate: ConfiguredRate { per_second, ..self.rate }, bulk_per_day, ..self }
     }
 
     /// Lets the channels of all replicas together send each relay at most `per_minute` messages in any minute, evenly spaced.
     /// If [`with_limits`](Self::with_limits) states a rate too, the slower one counts. A direct call of [`send`](Self::send) is
     /// not limited.
     pub fn with_limit_per_minute(self, per_minute: Option<NonZeroU32>) -> Self {
-        Self { rate: StatedRate { per_minute, ..self.rate }, ..self }
+        Self { rate: ConfiguredRate { per_minute, ..self.rate }, ..self }
     }
 
-    pub(crate) fn relays(&self) -> usize {
+    pub(crate) fn relay_count(&self) -> usize {
         self.relays.len()
     }
 
@@ -113,122 +113,134 @@ impl Smtp {
     /// The message fails only at a permanent refusal of its own, or if it fits no relay. It is deferred if a relay is at a
     /// limit, or if none had a connection free or took the login lately.
     pub async fn send(&self, message: &Message) -> Outcome {
-        self.send_with(message, &FixedTime).await
+        self.send_with_context(message, &FixedDeadlineContext).await
     }
 
     /// Like [`send`](Self::send), in an attempt that can give a slow relay more time.
-    pub(crate) async fn send_with(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
-        let message = match wire::sendable(message) {
+    pub(crate) async fn send_with_context(&self, message: &Message, context: &dyn AttemptContext) -> Outcome {
+        let message = match wire::ensure_sendable(message) {
             Ok(message) => message,
             Err(reason) => return Outcome::failed(reason),
         };
         if let Some(reads) = context.database() {
-            self.sharing.start(reads);
+            self.coordinator.ensure_polling(reads);
         }
-        let term = Term::begin(context, self.total_timeout);
-        let tried = tokio::select! { biased; tried = self.visit_all(&message, &term) => tried, never = term.keep_up() => never };
-        let (outcome, cause) = match tried {
-            Tried::Accepted => (Outcome::Succeeded, None),
-            Tried::Waits(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
-            Tried::ComesBack(reason, wait) => (Outcome::Deferred { reason, wait }, None),
-            Tried::Refused(why, Ruling::Bounce | Ruling::Unfit) => {
-                (Outcome::failed(why.reported_reason()), why.reported_cause())
+        let deadline = AttemptDeadline::start(context, self.total_timeout);
+        let result = tokio::select! { biased; result = self.try_each_relay(&message, &deadline) => result, never = deadline.keep_extending() => never };
+        let (outcome, cause) = match result {
+            RelayOutcome::Accepted => (Outcome::Succeeded, None),
+            RelayOutcome::Deferred(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
+            RelayOutcome::DeferredWithoutFailover(reason, wait) => (Outcome::Deferred { reason, wait }, None),
+            RelayOutcome::Refused(error, RefusalVerdict::Bounce | RefusalVerdict::UnsupportedMessage) => {
+                (Outcome::failed(error.reported_reason()), error.reported_cause())
             }
-            Tried::Refused(why, _) => {
-                let pace = if why.is_late(context.facts().is_bulk) { Pace::Late } else { Pace::Usual };
-                context.set_pace(if why.cause == Some(ErrorCause::NoReplyAfterData) { Pace::Unanswered } else { pace });
-                (Outcome::retry(why.reported_reason()), why.reported_cause())
+            RelayOutcome::Refused(error, _) => {
+                let pace =
+                    if error.needs_long_backoff(context.info().is_bulk) { RetryPace::Late } else { RetryPace::Usual };
+                context.set_retry_pace(if error.cause == Some(ErrorCause::NoReplyAfterData) {
+                    RetryPace::Unanswered
+                } else {
+                    pace
+                });
+                (Outcome::retry(error.reported_reason()), error.reported_cause())
             }
         };
         note_cause(cause);
         outcome
     }
 
-    async fn visit_all(&self, message: &Message, term: &Term<'_>) -> Tried {
-        let (facts, order) = (term.context.facts(), self.relay_order.order());
+    async fn try_each_relay(&self, message: &Message, deadline: &AttemptDeadline<'_>) -> RelayOutcome {
+        let (info, order) = (deadline.context.info(), self.relay_order.order());
         let recipient = message.to().to_string();
         let domain = recipient.rsplit('@').next().map(str::to_ascii_lowercase);
         let mail =
-            facts.candidate(message.bytes().len(), self.hasher.hash_one(recipient), self.hasher.hash_one(domain));
+            info.mail_profile(message.bytes().len(), self.hasher.hash_one(recipient), self.hasher.hash_one(domain));
         let is_ready = |relay: &&usize| {
             !self.relay_order.has_failed(**relay)
-                && !self.sharing.budgets[**relay].admission().is_stopped(&mail, Instant::now())
+                && !self.coordinator.budgets[**relay].admission().is_paused(&mail, Instant::now())
         };
-        let (mut all, mut refusing_spare) = (Vec::new(), usize::MAX);
+        let (mut results, mut refusing_spare) = (Vec::new(), usize::MAX);
         for (nth, &relay) in order.iter().enumerate() {
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
-            let comes_back_soon = all.iter().filter_map(Tried::wait_for_turn).any(|wait| wait <= SHORT_WAIT);
-            if relay > refusing_spare || (comes_back_soon && self.relay_order.is_tried_last(relay)) {
+            let comes_back_soon = results
+                .iter()
+                .filter_map(RelayOutcome::throttled_delay)
+                .any(|wait| wait <= MAX_WAIT_TO_SKIP_FAILED_RELAYS);
+            if relay > refusing_spare || (comes_back_soon && self.relay_order.is_demoted(relay)) {
                 continue;
             }
             let ready = order[nth + 1..].iter().filter(is_ready).count();
             // With a fixed time, even a relay that has failed needs a part of it.
-            let (time, parts) = match facts.can_extend {
+            let (time, parts) = match info.can_extend {
                 true => (self.total_timeout, ready + 1),
-                false => (term.begin_by() - Instant::now(), order.len() - nth),
+                false => (deadline.latest_send_start() - Instant::now(), order.len() - nth),
             };
-            let (share, has_other) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
-            let is_standing_in =
-                all.iter().filter(|tried| matches!(tried, Tried::Refused(_, Ruling::Unfit))).count() < relay;
-            match (Visit {
+            let (time_budget, has_fallback) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
+            let is_standing_in = results
+                .iter()
+                .filter(|result| matches!(result, RelayOutcome::Refused(_, RefusalVerdict::UnsupportedMessage)))
+                .count()
+                < relay;
+            match (RelayAttempt {
                 smtp: self,
                 relay,
-                budget: &self.sharing.budgets[relay],
+                budget: &self.coordinator.budgets[relay],
                 message,
-                term,
+                deadline,
                 mail,
-                share,
-                has_other,
+                time_budget,
+                has_fallback,
             })
             .run()
             .await
             {
                 // A spare that is set up wrongly refuses every mail, and an earlier relay may still accept this one.
-                Tried::Refused(why, Ruling::Bounce | Ruling::Retry)
-                    if is_standing_in && why.code().is_some() && !why.names_mailbox() =>
+                RelayOutcome::Refused(error, RefusalVerdict::Bounce | RefusalVerdict::Retry)
+                    if is_standing_in && error.code().is_some() && !error.is_about_mailbox() =>
                 {
                     refusing_spare = relay;
-                    all.push(Tried::Refused(why, Ruling::Retry));
+                    results.push(RelayOutcome::Refused(error, RefusalVerdict::Retry));
                 }
-                tried
-                @ (Tried::Accepted | Tried::Refused(_, Ruling::Bounce | Ruling::Retry) | Tried::ComesBack(..)) => {
-                    return tried;
+                result @ (RelayOutcome::Accepted
+                | RelayOutcome::Refused(_, RefusalVerdict::Bounce | RefusalVerdict::Retry)
+                | RelayOutcome::DeferredWithoutFailover(..)) => {
+                    return result;
                 }
-                tried => all.push(tried),
+                result => results.push(result),
             }
         }
-        let best = all.into_iter().min_by_key(Tried::rank);
-        best.unwrap_or(Tried::Waits(Reason::Connection, None, Duration::ZERO))
+        let best = results.into_iter().min_by_key(RelayOutcome::rank);
+        best.unwrap_or(RelayOutcome::Deferred(Reason::Connection, None, Duration::ZERO))
     }
 
     /// Opens a session with each relay, login included, and ends it. Returns each relay without its login, with the
     /// reason if it cannot be used. A relay that lacks STARTTLS has the kind `no_starttls`. An API gets a request that
-    /// checks the key and sends no mail. It counts as usable if its answer says nothing about the key.
+    /// checks the key and sends no mail. It counts as usable if its response says nothing about the key.
     pub async fn try_out(&self) -> Vec<(String, Result<(), Reason>)> {
-        let tried = self.examine().await.into_iter();
-        tried.map(|(relay, usable)| (relay, usable.map(|_| ()).map_err(|(reason, _)| reason))).collect()
+        let results = self.check_relays().await.into_iter();
+        results.map(|(relay, usable)| (relay, usable.map(|_| ()).map_err(|(reason, _)| reason))).collect()
     }
 
     /// Like [`try_out`](Self::try_out), with the cause beside each reason.
-    pub(crate) async fn examine(&self) -> Vec<(String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)> {
-        let mut tried = Vec::with_capacity(self.relays.len());
+    pub(crate) async fn check_relays(&self) -> Vec<(String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)> {
+        let mut results = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
-            let checking = Session::check(&self.opener, relay, Instant::now() + self.total_timeout);
+            let checking = RelaySession::check(&self.connector, relay, Instant::now() + self.total_timeout);
             let usable = match with_last_code(checking).await.0 {
                 Ok(status) => Ok(status),
-                Err(refused) if refused.cause == Some(ErrorCause::NoStartTls) => {
-                    Err((Reason::declared(&NO_STARTTLS), refused.cause))
+                Err(error) if error.cause == Some(ErrorCause::NoStartTls) => {
+                    Err((Reason::declared(&NO_STARTTLS), error.cause))
                 }
-                Err(refused) => Err((refused.reported_reason(), refused.reported_cause())),
+                Err(error) => Err((error.reported_reason(), error.reported_cause())),
             };
-            tried.push((relay.to_string(), usable));
+            results.push((relay.to_string(), usable));
         }
-        tried
+        results
     }
 
     /// Closes the idle connections in order. Connections made later are kept as before.
     pub async fn close(&self) {
-        for connection in (0..self.relays.len()).flat_map(|relay| self.sharing.pool.shed(relay, usize::MAX)) {
+        for connection in (0..self.relays.len()).flat_map(|relay| self.coordinator.pool.evict(relay, usize::MAX)) {
             connection.quit().await;
         }
     }

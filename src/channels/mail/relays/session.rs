@@ -3,30 +3,38 @@
 use tokio::time::Instant;
 
 use super::api::{ApiConnection, KeyStatus};
-use super::connection::{Connection, Opener};
-use super::envelope::Limits;
-use super::judge::Refused;
+use super::connection::{RelayConnector, SmtpConnection};
+use super::deadline::AttemptDeadline;
+use super::envelope::EnvelopeTimeouts;
+use super::judge::RelaySendError;
 use super::relay::Relay;
-use super::term::Term;
 use crate::channels::mail::Message;
 use crate::outbound::note_code;
 
-pub(super) enum Session {
-    Smtp(Box<Connection>),
+pub(super) enum RelaySession {
+    Smtp(Box<SmtpConnection>),
     Api(Box<ApiConnection>),
 }
 
-impl Session {
-    pub(super) async fn open(opener: &Opener, relay: &Relay, deadline: Instant) -> Result<Self, Refused> {
+impl RelaySession {
+    pub(super) async fn open(
+        connector: &RelayConnector,
+        relay: &Relay,
+        deadline: Instant,
+    ) -> Result<Self, RelaySendError> {
         Ok(match relay.api() {
-            None => Self::Smtp(Box::new(opener.open(relay, deadline).await?)),
-            Some(api) => Self::Api(Box::new(ApiConnection::open(opener, relay, api, deadline).await?)),
+            None => Self::Smtp(Box::new(connector.open(relay, deadline).await?)),
+            Some(api) => Self::Api(Box::new(ApiConnection::open(connector, relay, api, deadline).await?)),
         })
     }
 
     /// Checks the relay and its credentials without sending mail.
-    pub(super) async fn check(opener: &Opener, relay: &Relay, deadline: Instant) -> Result<KeyStatus, Refused> {
-        match Self::open(opener, relay, deadline).await? {
+    pub(super) async fn check(
+        connector: &RelayConnector,
+        relay: &Relay,
+        deadline: Instant,
+    ) -> Result<KeyStatus, RelaySendError> {
+        match Self::open(connector, relay, deadline).await? {
             Self::Smtp(connection) => {
                 connection.quit().await;
                 Ok(KeyStatus::Valid)
@@ -35,20 +43,25 @@ impl Session {
         }
     }
 
-    /// Sends a message once. The `limits` are those of SMTP's envelope.
-    pub(super) async fn transact(&mut self, message: &Message, limits: Limits, term: &Term<'_>) -> Result<(), Refused> {
+    /// Sends a message once. The `timeouts` are those of SMTP's envelope.
+    pub(super) async fn send_message(
+        &mut self,
+        message: &Message,
+        timeouts: EnvelopeTimeouts,
+        deadline: &AttemptDeadline<'_>,
+    ) -> Result<(), RelaySendError> {
         // The history must not show an earlier relay's code beside this one's error.
         note_code(None);
         match self {
-            Self::Smtp(connection) => connection.transact(message, limits, term).await,
-            Self::Api(connection) => connection.send(message, term).await,
+            Self::Smtp(connection) => connection.send_message(message, timeouts, deadline).await,
+            Self::Api(connection) => connection.send(message, deadline).await,
         }
     }
 
     /// Whether the session can carry another message.
-    pub(super) fn can_go_on(&mut self) -> bool {
+    pub(super) fn is_reusable(&mut self) -> bool {
         match self {
-            Self::Smtp(connection) => connection.can_go_on(),
+            Self::Smtp(connection) => connection.is_reusable(),
             Self::Api(connection) => connection.is_ready(),
         }
     }

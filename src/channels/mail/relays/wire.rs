@@ -5,29 +5,29 @@ use std::borrow::Cow;
 use postrider_actors::Reason;
 
 use crate::channels::mail::Message;
-use crate::channels::mail::message::MAX_LINE;
+use crate::channels::mail::message::MAX_LINE_BYTES;
 use crate::channels::mail::unsent::INVALID_LINE;
 
 /// The most octets in an envelope address (RFC 5321 4.5.3.1.3, less the angle brackets).
-const MAX_ADDRESS: usize = 254;
+const MAX_ADDRESS_BYTES: usize = 254;
 
 /// Checks the envelope and the bytes, and encodes the parts whose lines are too long. Each error is final, because the
 /// message never changes.
-pub(super) fn sendable(message: &Message) -> Result<Cow<'_, Message>, Reason> {
+pub(super) fn ensure_sendable(message: &Message) -> Result<Cow<'_, Message>, Reason> {
     let envelope = [message.from(), message.to()];
-    if !envelope.into_iter().all(|address| is_path(&address.to_string())) {
+    if !envelope.into_iter().all(|address| is_safe_envelope_address(&address.to_string())) {
         return Err(Reason::InvalidAddress);
     }
-    if is_mail(message.bytes()) {
+    if is_valid_smtp_data(message.bytes()) {
         return Ok(Cow::Borrowed(message));
     }
-    let encoded = message.seven_bit().filter(|encoded| is_mail(encoded.bytes()));
+    let encoded = message.to_seven_bit().filter(|encoded| is_valid_smtp_data(encoded.bytes()));
     encoded.map(Cow::Owned).ok_or(Reason::declared(&INVALID_LINE))
 }
 
 /// Whether an address stays within its angle brackets. It has no control character, and white space, brackets and
 /// quotation marks only inside a quoted string (RFC 5321 4.1.2).
-fn is_path(address: &str) -> bool {
+fn is_safe_envelope_address(address: &str) -> bool {
     let Some((local_part, domain)) = address.rsplit_once('@') else { return false };
     let quoted = local_part.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     let local_part_fits = match quoted {
@@ -36,7 +36,7 @@ fn is_path(address: &str) -> bool {
     };
     let ends = |c: char| is_delimiter(c) && c != '[' && c != ']' && c != ':';
     let clean = !address.chars().any(char::is_control);
-    clean && local_part_fits && !domain.is_empty() && !domain.chars().any(ends) && address.len() <= MAX_ADDRESS
+    clean && local_part_fits && !domain.is_empty() && !domain.chars().any(ends) && address.len() <= MAX_ADDRESS_BYTES
 }
 
 fn is_delimiter(c: char) -> bool {
@@ -56,10 +56,10 @@ fn is_quoted_text(text: &str) -> bool {
 
 /// Whether bytes can go out after DATA (RFC 5322 2.1.1, 2.3): CR and LF only together, no NUL, no line over 998 octets,
 /// and no dot at the start of the first line.
-fn is_mail(bytes: &[u8]) -> bool {
+fn is_valid_smtp_data(bytes: &[u8]) -> bool {
     let fits = |line: &[u8]| {
         let text = line.strip_suffix(b"\r\n").unwrap_or(line);
-        text.len() <= MAX_LINE && !text.ends_with(b"\n") && !text.contains(&b'\r') && !text.contains(&0)
+        text.len() <= MAX_LINE_BYTES && !text.ends_with(b"\n") && !text.contains(&b'\r') && !text.contains(&0)
     };
     !bytes.is_empty() && !bytes.starts_with(b".") && bytes.split_inclusive(|byte| *byte == b'\n').all(fits)
 }
@@ -80,7 +80,7 @@ mod tests {
             "user@[192.0.2.1]",
             "o'neil+x@b.example",
         ] {
-            assert!(is_path(good), "{good}");
+            assert!(is_safe_envelope_address(good), "{good}");
         }
         let long = format!("{}@b.example", "a".repeat(250));
         for bad in [
@@ -103,14 +103,14 @@ mod tests {
             "\"@e.x",
             &long,
         ] {
-            assert!(!is_path(bad), "{bad:?}");
+            assert!(!is_safe_envelope_address(bad), "{bad:?}");
         }
     }
 
     #[test]
     fn smtp_message_35_bytes_with_a_bare_cr_or_lf_never_go_out() {
         for good in [&b"A: b\r\n\r\nx\r\n"[..], b"A: b\r\n\r\n.\r\n", b"A: b\r\n\r\nx"] {
-            assert!(is_mail(good), "{good:?}");
+            assert!(is_valid_smtp_data(good), "{good:?}");
         }
         for bad in [
             &b""[..],
@@ -124,9 +124,9 @@ mod tests {
             b"A\0",
             b".\r\n",
         ] {
-            assert!(!is_mail(bad), "{bad:?}");
+            assert!(!is_valid_smtp_data(bad), "{bad:?}");
         }
-        assert!(is_mail(&[b"x".repeat(998), b"\r\n".to_vec()].concat()));
-        assert!(!is_mail(&[b"x".repeat(999), b"\r\n".to_vec()].concat()));
+        assert!(is_valid_smtp_data(&[b"x".repeat(998), b"\r\n".to_vec()].concat()));
+        assert!(!is_valid_smtp_data(&[b"x".repeat(999), b"\r\n".to_vec()].concat()));
     }
 }

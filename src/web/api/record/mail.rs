@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::bounded::AtMost;
 use super::{Accepted, Call, Recording, Refusal, seconds, traceparent};
-use crate::channels::mail::content::Fields;
+use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::{self, Mail};
 use crate::channels::offload::{SLOW_TO_ENCODE, offload};
 use crate::web::api::inputs::whole_number;
@@ -75,7 +75,7 @@ pub(super) struct NewMail {
 /// The values for a template, by name.
 #[derive(Deserialize, ToSchema)]
 #[schema(value_type = BTreeMap<String, serde_json::Value>)]
-struct TemplateFields(Fields);
+struct TemplateFields(FieldValues);
 
 /// Further headers by name, such as `X-Tenant`.
 #[derive(Deserialize, ToSchema)]
@@ -122,7 +122,7 @@ impl NewMail {
         let has_text = self.subject.is_some() || self.text.is_some();
         match (self.template.take(), self.mime.take()) {
             (Some(name), None) if !has_text => {
-                Ok(Mail::of_fields(name, self.fields.take().map(|fields| fields.0).unwrap_or_default()))
+                Ok(Mail::from_template_fields(name, self.fields.take().map(|fields| fields.0).unwrap_or_default()))
             }
             (None, Some(mime)) if !has_text && self.fields.is_none() => Ok(Mail::mime(decoded("mime", &mime)?)),
             (None, None) if self.subject.is_some() && self.fields.is_none() => {
@@ -189,7 +189,8 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
     let bytes = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let encode = move || {
         let fits = new.fields.iter().try_for_each(|fields| fields.check_size(own_key.is_some()));
-        fits.and_then(|()| new.into_mail()).map(|mail| mail.within(traceparent(&headers)).prepared(own_key.as_ref()))
+        fits.and_then(|()| new.into_mail())
+            .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(own_key.as_ref()))
     };
     let mail = if bytes.is_some_and(|bytes| bytes < SLOW_TO_ENCODE) { encode() } else { offload(encode).await };
     let mut recording = Recording::begin(&call).await?;
@@ -201,6 +202,6 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
             "this replica has no key to seal the mail with; give every replica a --seal-key (Settings.seal_keys)",
         ));
     }
-    let deliveries = mail??.call(&mut recording.transaction).await?;
+    let deliveries = mail??.execute(&mut recording.transaction).await?;
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
 }

@@ -9,10 +9,10 @@ use icu_locale::subtags::Region;
 use icu_locale::{LanguageIdentifier, Locale, LocaleCanonicalizer, LocaleExpander, LocaleFallbacker};
 
 /// Bounds the work for a list that a stranger's browser sent.
-const MOST_WISHES: usize = 32;
+const MAX_ACCEPTED_LANGUAGES: usize = 32;
 
 /// A language tag as it is compared: `de_CH` and `de-ch` are the same.
-pub(super) fn normalised(language: &str) -> String {
+pub(super) fn normalise_tag(language: &str) -> String {
     language.to_ascii_lowercase().replace('_', "-")
 }
 
@@ -24,38 +24,40 @@ pub(super) fn is_english(tag: &str) -> bool {
 /// The best tag of a list as in `Accept-Language` (RFC 9110 12.5.4) that has templates.
 ///
 /// `default` is the language of the default templates. If it is unknown, they may be in the reader's first language, so only that counts.
-pub(super) fn preferred<'a>(list: &'a str, folders: &[&str], default: Option<&str>) -> &'a str {
-    let weighted = list.split(',').take(MOST_WISHES).filter_map(|wish| {
-        let (tag, weight) = wish.split_once(';').unwrap_or((wish, "q=1"));
+pub(super) fn preferred_tag<'a>(list: &'a str, folders: &[&str], default: Option<&str>) -> &'a str {
+    let weighted = list.split(',').take(MAX_ACCEPTED_LANGUAGES).filter_map(|entry| {
+        let (tag, weight) = entry.split_once(';').unwrap_or((entry, "q=1"));
         let weight: f32 = weight.trim().strip_prefix("q=")?.parse().ok()?;
         (weight > 0.0).then_some((tag.trim(), weight))
     });
-    let mut wishes: Vec<(&str, f32)> = weighted.collect();
-    wishes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+    let mut preferences: Vec<(&str, f32)> = weighted.collect();
+    preferences.sort_by(|(_, weight_a), (_, weight_b)| weight_b.total_cmp(weight_a));
     let is_default = |tag: &str| default.is_none_or(|default| is_english(default) && is_english(tag));
-    let has_templates = |tag: &&str| wishes.len() == 1 || is_default(tag) || closest(tag, folders).len() > 1;
-    wishes.iter().map(|(tag, _)| *tag).find(has_templates).unwrap_or_default()
+    let has_templates =
+        |tag: &&str| preferences.len() == 1 || is_default(tag) || closest_folders(tag, folders).len() > 1;
+    preferences.iter().map(|(tag, _)| *tag).find(has_templates).unwrap_or_default()
 }
 
 /// The `folders` whose templates `tag` inherits, the closest first. The last is the empty language.
-pub(super) fn inherited<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
-    choose(tag, folders, false)
+pub(super) fn inherited_folders<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
+    choose_folders(tag, folders, false)
 }
 
-/// Like [`inherited`]. If no folder is meant for the language, those of its other regions are next.
+/// Like [`inherited_folders`]. If no folder is meant for the language, those of its other regions are next.
 ///
 /// English is the exception: the built-in templates are English, and `en-GB` is there for the British.
-pub(super) fn closest<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
-    choose(tag, folders, !is_english(tag))
+pub(super) fn closest_folders<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str> {
+    choose_folders(tag, folders, !is_english(tag))
 }
 
-fn choose<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) -> Vec<&'a str> {
+fn choose_folders<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) -> Vec<&'a str> {
     let prefixes: Vec<&str> = [tag].into_iter().chain(tag.rmatch_indices('-').map(|(at, _)| &tag[..at])).collect();
     // Extensions and private subtags, as in `de-x-formal`, match only as they are written.
-    let known = prefixes.iter().position(|prefix| !lineage(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
+    let known = prefixes.iter().position(|prefix| !fallback_chain(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
     let (longer, shorter) = prefixes.split_at(known + 1);
-    let own = lineage(prefixes[known]);
-    let others: Vec<(&str, Vec<LanguageIdentifier>)> = folders.iter().map(|name| (*name, lineage(name))).collect();
+    let own = fallback_chain(prefixes[known]);
+    let others: Vec<(&str, Vec<LanguageIdentifier>)> =
+        folders.iter().map(|name| (*name, fallback_chain(name))).collect();
     let written = |prefix: &&str| folders.iter().copied().find(|name| name == prefix && !name.is_empty());
 
     let mut chosen: Vec<&str> = longer.iter().filter_map(written).collect();
@@ -78,7 +80,7 @@ fn choose<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) -> Vec<&
 }
 
 /// The canonical form of a tag, and then its parents. Empty if the tag is malformed or has extensions.
-fn lineage(tag: &str) -> Vec<LanguageIdentifier> {
+fn fallback_chain(tag: &str) -> Vec<LanguageIdentifier> {
     let Ok(mut locale) = LanguageIdentifier::try_from_str(tag).map(Locale::from) else { return Vec::new() };
     LocaleCanonicalizer::new_common().canonicalize(&mut locale);
     let mut parents =
@@ -116,7 +118,7 @@ mod tests {
             ("en,fr", "de fr", Some("de"), "fr"),
         ] {
             let folders: Vec<&str> = folders.split(' ').chain([""]).collect();
-            assert_eq!(preferred(list, &folders, default), expected, "{list} among {folders:?}");
+            assert_eq!(preferred_tag(list, &folders, default), expected, "{list} among {folders:?}");
         }
     }
 
@@ -153,8 +155,8 @@ mod tests {
         ] {
             let folders: Vec<&str> = folders.split(' ').chain([""]).collect();
             let expected: Vec<&str> = expected.split_whitespace().chain([""]).collect();
-            assert_eq!(closest(tag, &folders), expected, "{tag} among {folders:?}");
+            assert_eq!(closest_folders(tag, &folders), expected, "{tag} among {folders:?}");
         }
-        assert_eq!(inherited("de-at", &["", "de-de"]), [""]);
+        assert_eq!(inherited_folders("de-at", &["", "de-de"]), [""]);
     }
 }

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::UnsupportedError;
-use super::part::Part;
-use super::text::{single_line, value_of};
-use crate::channels::mail::message::header_text::escaped;
+use super::part::ParsedPart;
+use super::text::{header_value, require_single_line};
+use crate::channels::mail::message::header_text::escape_quoted;
 
 /// Common media types with their extensions. A file without a name gets the first.
 const EXTENSIONS: &[(&str, &[&str])] = &[
@@ -23,7 +23,7 @@ const EXTENSIONS: &[(&str, &[&str])] = &[
     ("text/plain", &["txt"]),
 ];
 
-pub(crate) struct File<'a> {
+pub(crate) struct AttachedFile<'a> {
     pub(crate) name: String,
     /// With its parameters, such as a character set, but without the name.
     pub(crate) content_type: String,
@@ -35,16 +35,16 @@ pub(crate) struct File<'a> {
     is_attachment: bool,
 }
 
-impl<'a> File<'a> {
-    pub(super) fn of(part: &Part<'a>) -> Result<Self, UnsupportedError> {
-        let content_id = part.field("Content-ID").map(value_of).transpose()?;
-        if content_id.is_none() && part.field("Content-Location").is_some() {
+impl<'a> AttachedFile<'a> {
+    pub(super) fn from_part(part: &ParsedPart<'a>) -> Result<Self, UnsupportedError> {
+        let content_id = part.header_field("Content-ID").map(header_value).transpose()?;
+        if content_id.is_none() && part.header_field("Content-Location").is_some() {
             return Err(UnsupportedError("a file that is found by its Content-Location"));
         }
         let known = EXTENSIONS.iter().find(|(media_type, _)| *media_type == part.media_type);
         let extensions = known.map(|(_, extensions)| *extensions).unwrap_or_default();
         let name = match (part.filename(), extensions.first()) {
-            (Some(name), _) => single_line(name)?.to_owned(),
+            (Some(name), _) => require_single_line(name)?.to_owned(),
             (None, Some(extension)) => format!("attachment.{extension}"),
             (None, None) => match part.media_type.split_once('/') {
                 Some(("image", subtype)) => format!("attachment.{subtype}"),
@@ -54,9 +54,9 @@ impl<'a> File<'a> {
         };
         Ok(Self {
             name,
-            content_type: content_type_of(part)?,
+            content_type: format_content_type(part)?,
             content_id: content_id.map(|id| id.trim_matches(['<', '>']).to_owned()),
-            bytes: part.bytes()?,
+            bytes: part.decoded_bytes()?,
             extensions,
             is_attachment: part.is_attachment(),
         })
@@ -81,15 +81,15 @@ impl<'a> File<'a> {
     }
 }
 
-fn content_type_of(part: &Part<'_>) -> Result<String, UnsupportedError> {
+fn format_content_type(part: &ParsedPart<'_>) -> Result<String, UnsupportedError> {
     let mut content_type = part.media_type.clone();
     let parameters = part.content_type.as_ref().and_then(|given| given.attributes()).unwrap_or_default();
     for parameter in parameters.iter().filter(|parameter| parameter.name != "name") {
-        let value = single_line(&parameter.value)?;
+        let value = require_single_line(&parameter.value)?;
         if value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             content_type.push_str(&format!("; {}={value}", parameter.name));
         } else {
-            content_type.push_str(&format!("; {}=\"{}\"", parameter.name, escaped(value)));
+            content_type.push_str(&format!("; {}=\"{}\"", parameter.name, escape_quoted(value)));
         }
     }
     Ok(content_type)

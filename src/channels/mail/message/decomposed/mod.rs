@@ -12,11 +12,11 @@ mod text;
 
 use mail_parser::parsers::MessageStream;
 
-use self::content::Content;
-pub(crate) use self::file::File;
-use self::text::{check_charsets, decode_words, single_line, value_of};
-use super::fields::{self, Field};
-use super::header_text::escaped;
+use self::content::ExtractedContent;
+pub(crate) use self::file::AttachedFile;
+use self::text::{check_charsets, decode_words, header_value, require_single_line};
+use super::fields::{self, HeaderField};
+use super::header_text::escape_quoted;
 use crate::identity::email_address::EmailAddress;
 
 /// The provider writes these itself. An API would mail everybody in `To` and `Cc`, and a new message breaks any signature.
@@ -32,22 +32,22 @@ pub(crate) struct UnsupportedError(pub(crate) &'static str);
 
 /// A message without its recipients. It has a text, HTML or both.
 #[derive(Default)]
-pub(crate) struct Decomposed<'a> {
+pub(crate) struct DecomposedMessage<'a> {
     /// `Name <address>` in UTF-8, or only the address. `reply_to` has the same form.
     pub(crate) from: String,
     pub(crate) reply_to: Vec<String>,
     pub(crate) subject: String,
     pub(crate) text: Option<String>,
     pub(crate) html: Option<String>,
-    pub(crate) files: Vec<File<'a>>,
+    pub(crate) files: Vec<AttachedFile<'a>>,
     /// The names and values of all other headers, unfolded but not decoded.
     pub(crate) headers: Vec<(String, String)>,
 }
 
-impl<'a> Decomposed<'a> {
+impl<'a> DecomposedMessage<'a> {
     /// Lines must end in CRLF.
     pub(crate) fn parse(message: &'a [u8]) -> Result<Self, UnsupportedError> {
-        let Content { text, html, mut files } = Content::parse(message)?;
+        let ExtractedContent { text, html, mut files } = ExtractedContent::parse(message)?;
         if text.is_none() && html.is_none() {
             return Err(UnsupportedError("neither a text nor HTML"));
         }
@@ -56,43 +56,43 @@ impl<'a> Decomposed<'a> {
         }
         let mut mail = Self { text, html, files, ..Self::default() };
 
-        let (header, _) = fields::split(message);
-        let from = header.iter().find(|field| field.is("From")).and_then(Field::mailbox);
+        let (header, _) = fields::split_message(message);
+        let from = header.iter().find(|field| field.has_name("From")).and_then(HeaderField::mailbox);
         let from = from.ok_or(UnsupportedError("no valid From"))?;
-        mail.from = mailbox(&decode_words(&from.name.unwrap_or_default())?, &from.address)?;
+        mail.from = format_mailbox(&decode_words(&from.name.unwrap_or_default())?, &from.address)?;
         for field in &header {
             let name = String::from_utf8_lossy(field.name).into_owned();
             match name.to_ascii_lowercase().as_str() {
                 "from" => {}
-                "reply-to" => mail.reply_to.extend(mailboxes(field)?),
-                "subject" => mail.subject = decode_words(&value_of(field)?)?,
+                "reply-to" => mail.reply_to.extend(parse_mailboxes(field)?),
+                "subject" => mail.subject = decode_words(&header_value(field)?)?,
                 "sender" if field.mailbox().is_some_and(|sender| sender.address == from.address) => {}
                 "sender" => return Err(UnsupportedError("a Sender that differs from its From")),
                 lower if REPLACED_HEADERS.contains(&lower) => {}
-                _ => mail.headers.push((name, value_of(field)?)),
+                _ => mail.headers.push((name, header_value(field)?)),
             }
         }
         Ok(mail)
     }
 }
 
-fn mailboxes(field: &Field<'_>) -> Result<Vec<String>, UnsupportedError> {
-    check_charsets(&value_of(field)?)?;
+fn parse_mailboxes(field: &HeaderField<'_>) -> Result<Vec<String>, UnsupportedError> {
+    check_charsets(&header_value(field)?)?;
     let parsed = MessageStream::new(field.value).parse_address();
     let mut mailboxes = Vec::new();
     for entry in parsed.as_address().into_iter().flat_map(|list| list.iter()) {
         let address = EmailAddress::parse(entry.address().unwrap_or_default());
         let address = address.map_err(|_| UnsupportedError("a Reply-To that is no list of addresses"))?;
-        mailboxes.push(mailbox(entry.name().unwrap_or_default(), &address)?);
+        mailboxes.push(format_mailbox(entry.name().unwrap_or_default(), &address)?);
     }
     Ok(mailboxes)
 }
 
 /// Quotes the name only if it needs that (RFC 5322 3.2.3), as the providers' own examples do.
-fn mailbox(name: &str, address: &EmailAddress) -> Result<String, UnsupportedError> {
-    Ok(match single_line(name)? {
+fn format_mailbox(name: &str, address: &EmailAddress) -> Result<String, UnsupportedError> {
+    Ok(match require_single_line(name)? {
         "" => address.to_string(),
-        name if name.contains(|c| "()<>[]:;@\\,.\"".contains(c)) => format!("\"{}\" <{address}>", escaped(name)),
+        name if name.contains(|c| "()<>[]:;@\\,.\"".contains(c)) => format!("\"{}\" <{address}>", escape_quoted(name)),
         name => format!("{name} <{address}>"),
     })
 }

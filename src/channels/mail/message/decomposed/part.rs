@@ -7,13 +7,13 @@ use encodify::qp;
 use mail_parser::ContentType;
 
 use super::UnsupportedError;
-use super::text::{check_charsets, decode_text, value_of};
-use crate::channels::mail::message::fields::{self, Field};
+use super::text::{check_charsets, decode_text, header_value};
+use crate::channels::mail::message::fields::{self, HeaderField};
 
-const MALFORMED: UnsupportedError = UnsupportedError("a malformed part");
+const MALFORMED_PART_ERROR: UnsupportedError = UnsupportedError("a malformed part");
 
-pub(super) struct Part<'a> {
-    header: Vec<Field<'a>>,
+pub(super) struct ParsedPart<'a> {
+    header: Vec<HeaderField<'a>>,
     body: &'a [u8],
     /// Type and subtype in lower case, without parameters.
     pub(super) media_type: String,
@@ -21,23 +21,26 @@ pub(super) struct Part<'a> {
     disposition: Option<ContentType<'a>>,
 }
 
-impl<'a> Part<'a> {
+impl<'a> ParsedPart<'a> {
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, UnsupportedError> {
-        let (header, body) = fields::split(bytes);
+        let (header, body) = fields::split_message(bytes);
         // Without an empty line before it, a text would be lost among the headers.
-        let is_header = |field: &Field<'_>| field.whole.contains(&b':') && field.name.iter().all(u8::is_ascii_graphic);
+        let is_header =
+            |field: &HeaderField<'_>| field.raw.contains(&b':') && field.name.iter().all(u8::is_ascii_graphic);
         if !header.iter().all(is_header) {
-            return Err(MALFORMED);
+            return Err(MALFORMED_PART_ERROR);
         }
         let with_parameters = |name: &str| -> Result<Option<ContentType<'a>>, UnsupportedError> {
-            let Some(field) = header.iter().find(|field| field.is(name)) else { return Ok(None) };
-            check_charsets(&value_of(field)?)?;
-            field.content_type().map(Some).ok_or(MALFORMED)
+            let Some(field) = header.iter().find(|field| field.has_name(name)) else { return Ok(None) };
+            check_charsets(&header_value(field)?)?;
+            field.content_type().map(Some).ok_or(MALFORMED_PART_ERROR)
         };
         let content_type = with_parameters("Content-Type")?;
         let disposition = with_parameters("Content-Disposition")?;
         let media_type = match &content_type {
-            Some(given) => format!("{}/{}", given.ctype(), given.subtype().ok_or(MALFORMED)?).to_ascii_lowercase(),
+            Some(given) => {
+                format!("{}/{}", given.ctype(), given.subtype().ok_or(MALFORMED_PART_ERROR)?).to_ascii_lowercase()
+            }
             None => "text/plain".to_owned(),
         };
         Ok(Self { header, body, media_type, content_type, disposition })
@@ -45,7 +48,7 @@ impl<'a> Part<'a> {
 
     /// The parts between the delimiters of a multipart (RFC 2046 5.1.1).
     pub(super) fn children(&self) -> Result<Vec<Self>, UnsupportedError> {
-        let delimiter = format!("--{}", self.parameter("boundary").ok_or(MALFORMED)?);
+        let delimiter = format!("--{}", self.content_type_parameter("boundary").ok_or(MALFORMED_PART_ERROR)?);
         let mut children = Vec::new();
         let mut child_start = None;
         let mut offset = 0;
@@ -64,15 +67,15 @@ impl<'a> Part<'a> {
             offset += line.len();
         }
         // Readers accept a multipart without its last delimiter.
-        children.push(Self::parse(&self.body[child_start.ok_or(MALFORMED)?..])?);
+        children.push(Self::parse(&self.body[child_start.ok_or(MALFORMED_PART_ERROR)?..])?);
         Ok(children)
     }
 
-    pub(super) fn field(&self, name: &str) -> Option<&Field<'a>> {
-        self.header.iter().find(|field| field.is(name))
+    pub(super) fn header_field(&self, name: &str) -> Option<&HeaderField<'a>> {
+        self.header.iter().find(|field| field.has_name(name))
     }
 
-    fn parameter(&self, name: &str) -> Option<&str> {
+    fn content_type_parameter(&self, name: &str) -> Option<&str> {
         self.content_type.as_ref()?.attribute(name)
     }
 
@@ -82,27 +85,28 @@ impl<'a> Part<'a> {
 
     pub(super) fn filename(&self) -> Option<&str> {
         let in_disposition = self.disposition.as_ref().and_then(|disposition| disposition.attribute("filename"));
-        in_disposition.or_else(|| self.parameter("name"))
+        in_disposition.or_else(|| self.content_type_parameter("name"))
     }
 
     /// The body without its transfer encoding.
-    pub(super) fn bytes(&self) -> Result<Cow<'a, [u8]>, UnsupportedError> {
-        let encoding = self.field("Content-Transfer-Encoding").map(|field| field.token().to_ascii_lowercase());
+    pub(super) fn decoded_bytes(&self) -> Result<Cow<'a, [u8]>, UnsupportedError> {
+        let encoding =
+            self.header_field("Content-Transfer-Encoding").map(|field| field.first_token().to_ascii_lowercase());
         match encoding.as_deref() {
             None | Some("7bit" | "8bit" | "binary") => Ok(Cow::Borrowed(self.body)),
-            Some("base64") => MIME.decode(self.body).map(Cow::Owned).map_err(|_| MALFORMED),
-            Some("quoted-printable") => qp::BODY.decode(self.body).map_err(|_| MALFORMED),
+            Some("base64") => MIME.decode(self.body).map(Cow::Owned).map_err(|_| MALFORMED_PART_ERROR),
+            Some("quoted-printable") => qp::BODY.decode(self.body).map_err(|_| MALFORMED_PART_ERROR),
             Some(_) => Err(UnsupportedError("an unknown transfer encoding")),
         }
     }
 
     /// The body in UTF-8. `None` if it is empty.
-    pub(super) fn text(&self) -> Result<Option<String>, UnsupportedError> {
+    pub(super) fn decoded_text(&self) -> Result<Option<String>, UnsupportedError> {
         // A reader joins such lines again (RFC 3676), also those of a long link. The provider's message would not say so.
-        if self.parameter("format").is_some_and(|format| format.eq_ignore_ascii_case("flowed")) {
+        if self.content_type_parameter("format").is_some_and(|format| format.eq_ignore_ascii_case("flowed")) {
             return Err(UnsupportedError("a text with format=flowed"));
         }
-        let text = decode_text(&self.bytes()?, self.parameter("charset").unwrap_or("utf-8"))?;
+        let text = decode_text(&self.decoded_bytes()?, self.content_type_parameter("charset").unwrap_or("utf-8"))?;
         Ok(Some(text).filter(|text| !text.is_empty()))
     }
 }

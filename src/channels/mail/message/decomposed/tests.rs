@@ -7,18 +7,18 @@ use proptest::prelude::any;
 use support::{Cases, sized};
 
 use super::*;
-use crate::channels::mail::message::{Attachment, Draft, Mailbox, compose_with};
+use crate::channels::mail::message::{Attachment, Draft, Mailbox, compose_with_extras};
 
-const SUBJECT: &str = "[!-~äß日🙂]([ -~äß日🙂]{0,150}[!-~])?";
-const TEXT: &str = "([ -~äß日🙂\t]{1,120}|\r\n|\r\n--|\r\n\\.|=\r\n){1,12}";
-const FILE_NAME: &str = "[a-zä日][a-z ä日;'%]{0,50}\\.bin";
+const SUBJECT_PATTERN: &str = "[!-~äß日🙂]([ -~äß日🙂]{0,150}[!-~])?";
+const TEXT_PATTERN: &str = "([ -~äß日🙂\t]{1,120}|\r\n|\r\n--|\r\n\\.|=\r\n){1,12}";
+const FILE_NAME_PATTERN: &str = "[a-zä日][a-z ä日;'%]{0,50}\\.bin";
 
-fn crlf(text: &str) -> String {
+fn to_crlf(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\n', "\r\n")
 }
 
 /// The name, the content id and the bytes of each file.
-fn files_of(mail: &Decomposed<'_>) -> Vec<(String, Option<String>, Vec<u8>)> {
+fn files_of(mail: &DecomposedMessage<'_>) -> Vec<(String, Option<String>, Vec<u8>)> {
     mail.files.iter().map(|file| (file.name.clone(), file.content_id.clone(), file.bytes.to_vec())).collect()
 }
 
@@ -29,10 +29,15 @@ fn any_composed_message_comes_apart_into_its_draft() {
     for _ in 0..sized(200, 3000) {
         let from =
             Mailbox { name: Some(cases.next("[A-Zä日][a-zä日 ,.\"\\\\@<]{0,70}[a-z]")), address: address.clone() };
-        let subject = cases.next(SUBJECT);
-        let text = cases.next(proptest::option::of(TEXT));
-        let html = if text.is_some() { cases.next(proptest::option::of(TEXT)) } else { Some(cases.next(TEXT)) };
-        let mut files = cases.next(vec((FILE_NAME, proptest::option::of("[a-z]{8}"), vec(any::<u8>(), 0..300)), 0..4));
+        let subject = cases.next(SUBJECT_PATTERN);
+        let text = cases.next(proptest::option::of(TEXT_PATTERN));
+        let html = if text.is_some() {
+            cases.next(proptest::option::of(TEXT_PATTERN))
+        } else {
+            Some(cases.next(TEXT_PATTERN))
+        };
+        let mut files =
+            cases.next(vec((FILE_NAME_PATTERN, proptest::option::of("[a-z]{8}"), vec(any::<u8>(), 0..300)), 0..4));
         files.sort_by_key(|(_, content_id, _)| content_id.is_none());
         let attachments = files.iter().map(|(name, content_id, bytes)| {
             let content_type = cases.next("text/plain|text/html|image/png|application/pdf");
@@ -49,9 +54,9 @@ fn any_composed_message_comes_apart_into_its_draft() {
             html: html.as_deref().unwrap_or_default(),
             unsubscribe: Some("https://mill.example/u"),
         };
-        let message = compose_with(&draft, &[], attachments.collect()).unwrap();
+        let message = compose_with_extras(&draft, &[], attachments.collect()).unwrap();
         let shown = String::from_utf8_lossy(message.bytes());
-        let mail = Decomposed::parse(message.bytes()).unwrap();
+        let mail = DecomposedMessage::parse(message.bytes()).unwrap();
         assert_eq!((&mail.subject, &mail.text, &mail.html), (&subject, &text, &html), "{shown}");
         assert_eq!(files_of(&mail), files, "{shown}");
         for mailbox in [&mail.from, &mail.reply_to[0]] {
@@ -68,7 +73,7 @@ fn any_composed_message_comes_apart_into_its_draft() {
         let mut damaged = message.bytes().to_vec();
         let start = cases.next(0..damaged.len());
         damaged.drain(start..cases.next(start..=damaged.len()));
-        _ = Decomposed::parse(&damaged);
+        _ = DecomposedMessage::parse(&damaged);
     }
 }
 
@@ -76,14 +81,14 @@ fn any_composed_message_comes_apart_into_its_draft() {
 fn any_message_of_another_builder_keeps_its_content() {
     let mut cases = Cases::new();
     for _ in 0..sized(100, 1000) {
-        let text = cases.next(TEXT);
-        let html = cases.next(TEXT);
-        let name = cases.next(FILE_NAME);
+        let text = cases.next(TEXT_PATTERN);
+        let html = cases.next(TEXT_PATTERN);
+        let name = cases.next(FILE_NAME_PATTERN);
         let bytes = cases.next(vec(any::<u8>(), 0..300));
         let builder = MessageBuilder::new().from("post@mill.example").text_body(text.as_str()).html_body(html.as_str());
         let builder = builder.attachment("application/pdf", name.as_str(), bytes.clone());
         let message = builder.inline("image/png", "logo", bytes.clone()).write_to_vec().unwrap();
-        let mail = Decomposed::parse(&message).unwrap();
+        let mail = DecomposedMessage::parse(&message).unwrap();
         assert_eq!(
             files_of(&mail),
             [(name, None, bytes.clone()), ("attachment.png".into(), Some("logo".into()), bytes)]
@@ -97,8 +102,8 @@ fn any_message_of_another_builder_keeps_its_content() {
 fn the_messages_of_django_nodemailer_and_lettre_keep_their_content() {
     for library in ["django", "nodemailer", "lettre"] {
         let file = support::repository(&format!("tests/data/mime/{library}.eml"));
-        let message = crlf(&std::fs::read_to_string(file).unwrap());
-        let mail = Decomposed::parse(message.as_bytes()).unwrap();
+        let message = to_crlf(&std::fs::read_to_string(file).unwrap());
+        let mail = DecomposedMessage::parse(message.as_bytes()).unwrap();
         assert_eq!(
             [&mail.from, &mail.subject],
             ["\"Mühle, Inc.\" <post@mill.example>", "Grüße aus der Mühle"],
@@ -123,12 +128,12 @@ fn multipart(subtype: &str, second_part: &str) -> String {
 #[test]
 fn a_text_is_converted_to_utf_8_and_an_attached_one_is_not() {
     let latin = "Content-Type: text/plain; charset=ISO-8859-1\nContent-Transfer-Encoding: quoted-printable\n\nM=E4rz";
-    let message = crlf(&format!("From: a@mill.example\n{latin}"));
-    assert_eq!(Decomposed::parse(message.as_bytes()).unwrap().text.unwrap(), "März");
+    let message = to_crlf(&format!("From: a@mill.example\n{latin}"));
+    assert_eq!(DecomposedMessage::parse(message.as_bytes()).unwrap().text.unwrap(), "März");
 
     let attached = multipart("mixed", &format!("Content-Disposition: attachment\nContent-ID: <unused>\n{latin}"));
-    let message = crlf(&format!("From: a@mill.example\n{attached}"));
-    let mail = Decomposed::parse(message.as_bytes()).unwrap();
+    let message = to_crlf(&format!("From: a@mill.example\n{attached}"));
+    let mail = DecomposedMessage::parse(message.as_bytes()).unwrap();
     assert_eq!(files_of(&mail), [("attachment.txt".to_owned(), None, b"M\xe4rz".to_vec())]);
     assert_eq!(mail.files[0].content_type, "text/plain; charset=ISO-8859-1");
 }
@@ -158,8 +163,8 @@ fn a_message_that_its_reader_would_see_changed_is_refused() {
         ("Sender: b@mill.example\n\nx".into(), "Sender"),
         ("Reply-To: the desk\n\nx".into(), "Reply-To"),
     ] {
-        let message = crlf(&format!("From: a@mill.example\n{rest}"));
-        let error = Decomposed::parse(message.as_bytes()).err();
+        let message = to_crlf(&format!("From: a@mill.example\n{rest}"));
+        let error = DecomposedMessage::parse(message.as_bytes()).err();
         assert!(error.is_some_and(|UnsupportedError(named)| named.contains(part)), "{error:?}: {rest}");
     }
 }

@@ -4,11 +4,12 @@ use mail_parser::decoders::charsets::map::charset_decoder;
 use mail_parser::parsers::MessageStream;
 
 use super::UnsupportedError;
-use crate::channels::mail::message::fields::Field;
+use crate::channels::mail::message::fields::HeaderField;
 
 /// The value of a header in one line, still encoded.
-pub(super) fn value_of(field: &Field<'_>) -> Result<String, UnsupportedError> {
-    let value = String::from_utf8(field.unfolded()).map_err(|_| UnsupportedError("a header that is not UTF-8"))?;
+pub(super) fn header_value(field: &HeaderField<'_>) -> Result<String, UnsupportedError> {
+    let value =
+        String::from_utf8(field.unfolded_value()).map_err(|_| UnsupportedError("a header that is not UTF-8"))?;
     Ok(value.trim_ascii().to_owned())
 }
 
@@ -17,7 +18,7 @@ pub(super) fn decode_words(value: &str) -> Result<String, UnsupportedError> {
     check_charsets(value)?;
     let line = format!("{value}\r\n");
     let parsed = MessageStream::new(line.as_bytes()).parse_unstructured();
-    single_line(parsed.as_text().unwrap_or_default()).map(str::to_owned)
+    require_single_line(parsed.as_text().unwrap_or_default()).map(str::to_owned)
 }
 
 /// mail-parser would read an encoded word in an unknown character set as UTF-8.
@@ -31,7 +32,7 @@ pub(super) fn check_charsets(value: &str) -> Result<(), UnsupportedError> {
 }
 
 /// An encoded word can hide a line break, which might start another header in the provider's message.
-pub(super) fn single_line(text: &str) -> Result<&str, UnsupportedError> {
+pub(super) fn require_single_line(text: &str) -> Result<&str, UnsupportedError> {
     if text.contains(['\r', '\n', '\0']) { Err(UnsupportedError("a line break in a header")) } else { Ok(text) }
 }
 

@@ -4,75 +4,76 @@ use mail_parser::parsers::MessageStream;
 use mail_parser::{Address, ContentType, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
-use crate::channels::mail::message::fields::Field;
+use crate::channels::mail::message::fields::HeaderField;
 use crate::channels::mail::message::header_text;
 use crate::identity::email_address::EmailAddress;
 
 /// The fields beside those with `X-` whose value is any text.
-const TEXTS: [&str; 5] = ["subject", "comments", "content-description", "organization", "thread-topic"];
+const UNSTRUCTURED_HEADERS: [&str; 5] = ["subject", "comments", "content-description", "organization", "thread-topic"];
 /// The fields whose address was checked against the allowed domains.
-const SENDERS: [&str; 2] = ["from", "sender"];
-const ADDRESS_LISTS: [&str; 3] = ["to", "cc", "reply-to"];
-const WITH_PARAMETERS: [&str; 2] = ["content-type", "content-disposition"];
+const SENDER_HEADERS: [&str; 2] = ["from", "sender"];
+const ADDRESS_LIST_HEADERS: [&str; 3] = ["to", "cc", "reply-to"];
+const HEADERS_WITH_PARAMETERS: [&str; 2] = ["content-type", "content-disposition"];
 /// The characters in one section of a parameter's value. Some readers decode each section alone.
-const SECTION: usize = 16;
+const PARAMETER_SECTION_CHARS: usize = 16;
 
 /// Writes a field in ASCII, or as it is if it has no such form.
-pub(super) fn write(field: &Field<'_>, output: &mut Vec<u8>) {
-    match encoded(field) {
+pub(super) fn write(field: &HeaderField<'_>, output: &mut Vec<u8>) {
+    match encode_field(field) {
         Some(encoded) => output.extend_from_slice(encoded.as_bytes()),
-        None => output.extend_from_slice(field.whole),
+        None => output.extend_from_slice(field.raw),
     }
     if !output.ends_with(b"\r\n") {
         output.extend_from_slice(b"\r\n");
     }
 }
 
-fn encoded(field: &Field<'_>) -> Option<String> {
-    if field.whole.is_ascii() {
+fn encode_field(field: &HeaderField<'_>) -> Option<String> {
+    if field.raw.is_ascii() {
         return None;
     }
-    let (name, line) = (str::from_utf8(field.name).ok()?, String::from_utf8(field.unfolded()).ok()?.replace('\t', " "));
+    let (name, line) =
+        (str::from_utf8(field.name).ok()?, String::from_utf8(field.unfolded_value()).ok()?.replace('\t', " "));
     let lower = name.trim_end().to_ascii_lowercase();
     let value = match lower.as_str() {
-        known if TEXTS.contains(&known) || known.starts_with("x-") => {
+        known if UNSTRUCTURED_HEADERS.contains(&known) || known.starts_with("x-") => {
             // This decodes the words that are encoded already.
             let text = MessageStream::new(format!("{line}\r\n").as_bytes()).parse_unstructured().into_owned();
-            header_text::unstructured(text.as_text()?, name).ok()?
+            header_text::encode_unstructured(text.as_text()?, name).ok()?
         }
-        known if SENDERS.contains(&known) => {
+        known if SENDER_HEADERS.contains(&known) => {
             // Another parser might find another address.
-            let (shown, address) = EmailAddress::parse_with_name(&line).ok()?;
-            mailbox(shown.as_deref(), &address, name)?
+            let (display_name, address) = EmailAddress::parse_with_name(&line).ok()?;
+            encode_mailbox(display_name.as_deref(), &address, name)?
         }
-        known if ADDRESS_LISTS.contains(&known) => address_list(field, name)?,
-        known if WITH_PARAMETERS.contains(&known) => with_parameters(&field.content_type()?),
+        known if ADDRESS_LIST_HEADERS.contains(&known) => encode_address_list(field, name)?,
+        known if HEADERS_WITH_PARAMETERS.contains(&known) => encode_with_parameters(&field.content_type()?),
         _ => return None,
     };
     value.is_ascii().then(|| format!("{name}: {value}\r\n"))
 }
 
-fn mailbox(shown: Option<&str>, address: &EmailAddress, name: &str) -> Option<String> {
-    header_text::mailbox(shown, &address.to_string(), name).ok()
+fn encode_mailbox(display_name: Option<&str>, address: &EmailAddress, name: &str) -> Option<String> {
+    header_text::encode_mailbox(display_name, &address.to_string(), name).ok()
 }
 
-fn address_list(field: &Field<'_>, name: &str) -> Option<String> {
+fn encode_address_list(field: &HeaderField<'_>, name: &str) -> Option<String> {
     let HeaderValue::Address(Address::List(list)) = MessageStream::new(field.value).parse_address() else {
         return None;
     };
-    let all = list.iter().map(|one| mailbox(one.name(), &EmailAddress::parse(one.address()?).ok()?, name));
+    let all = list.iter().map(|entry| encode_mailbox(entry.name(), &EmailAddress::parse(entry.address()?).ok()?, name));
     Some(all.collect::<Option<Vec<_>>>()?.join(",\r\n "))
 }
 
-fn with_parameters(given: &ContentType<'_>) -> String {
+fn encode_with_parameters(given: &ContentType<'_>) -> String {
     let mut value = given.subtype().map_or_else(|| given.ctype().to_owned(), |sub| format!("{}/{sub}", given.ctype()));
     for parameter in given.attributes().unwrap_or_default() {
         let (name, text) = (&parameter.name, &parameter.value);
         if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-            value += &format!(";\r\n {name}=\"{}\"", header_text::escaped(text));
+            value += &format!(";\r\n {name}=\"{}\"", header_text::escape_quoted(text));
             continue;
         }
-        for (number, section) in text.chars().collect::<Vec<_>>().chunks(SECTION).enumerate() {
+        for (number, section) in text.chars().collect::<Vec<_>>().chunks(PARAMETER_SECTION_CHARS).enumerate() {
             let (charset, section) = (if number == 0 { "utf-8''" } else { "" }, String::from_iter(section));
             value +=
                 &format!(";\r\n {name}*{number}*={charset}{}", percent_encode(section.as_bytes(), NON_ALPHANUMERIC));

@@ -11,41 +11,43 @@ use encodify::base64::MIME;
 use encodify::qp;
 use mail_parser::ContentType;
 
-use super::fields::{self, Field};
-use super::{MAX_LINE, Message};
+use super::fields::{self, HeaderField};
+use super::{MAX_LINE_BYTES, Message};
 
 /// Parts that are nested deeper stay as they are.
-const DEEPEST: usize = 20;
-const ENCODING: &str = "Content-Transfer-Encoding";
+const MAX_NESTING_DEPTH: usize = 20;
+const TRANSFER_ENCODING_HEADER: &str = "Content-Transfer-Encoding";
 
 impl Message {
     /// The message in 7 bits, as far as that is possible. `None` if there is nothing to encode, or if that would break
     /// a DKIM signature.
-    pub(in crate::channels::mail) fn seven_bit(&self) -> Option<Self> {
-        if is_plain(&self.bytes) || fields::split(&self.bytes).0.iter().any(|field| field.is("DKIM-Signature")) {
+    pub(in crate::channels::mail) fn to_seven_bit(&self) -> Option<Self> {
+        if is_seven_bit_safe(&self.bytes)
+            || fields::split_message(&self.bytes).0.iter().any(|field| field.has_name("DKIM-Signature"))
+        {
             return None;
         }
         // Room for base64, so that a large message is not moved while it grows.
         let mut bytes = Vec::with_capacity(MIME.encoded_len(self.bytes.len()));
-        write_entity(&self.bytes, &Place { is_message: true, ..Place::default() }, &mut bytes);
+        write_entity(&self.bytes, &EntityContext { is_message: true, ..EntityContext::default() }, &mut bytes);
         if !bytes.ends_with(b"\r\n") {
             bytes.extend_from_slice(b"\r\n");
         }
-        let has_utf8_header = !fields::split(&bytes).0.iter().all(|field| field.whole.is_ascii());
+        let has_utf8_header = !fields::split_message(&bytes).0.iter().all(|field| field.raw.is_ascii());
         let needs_smtputf8 = has_utf8_header || self.from.needs_smtputf8() || self.to.needs_smtputf8();
         Some(Self { from: self.from.clone(), to: self.to.clone(), needs_smtputf8, bytes })
     }
 }
 
 /// Whether every relay carries these bytes unchanged.
-fn is_plain(bytes: &[u8]) -> bool {
-    let fits = |line: &[u8]| line.strip_suffix(b"\r").unwrap_or(line).len() <= MAX_LINE;
+fn is_seven_bit_safe(bytes: &[u8]) -> bool {
+    let fits = |line: &[u8]| line.strip_suffix(b"\r").unwrap_or(line).len() <= MAX_LINE_BYTES;
     bytes.is_ascii() && bytes.split(|byte| *byte == b'\n').all(fits)
 }
 
 /// The surroundings of an entity, which is a message or a part (RFC 2045 2.4).
 #[derive(Default)]
-struct Place {
+struct EntityContext {
     is_message: bool,
     /// In a digest, a part without a type is a message (RFC 2046 5.1.5).
     is_in_digest: bool,
@@ -54,36 +56,36 @@ struct Place {
     depth: usize,
 }
 
-fn write_entity(entity: &[u8], place: &Place, output: &mut Vec<u8>) {
-    let (fields, body) = fields::split(entity);
-    let is_malformed = |field: &Field<'_>| !field.name.trim_ascii_end().iter().all(u8::is_ascii_graphic);
-    if is_plain(entity) || place.depth > DEEPEST || fields.iter().any(is_malformed) {
+fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
+    let (fields, body) = fields::split_message(entity);
+    let is_malformed = |field: &HeaderField<'_>| !field.name.trim_ascii_end().iter().all(u8::is_ascii_graphic);
+    if is_seven_bit_safe(entity) || context.depth > MAX_NESTING_DEPTH || fields.iter().any(is_malformed) {
         return output.extend_from_slice(entity);
     }
-    let named = |name: &str| fields.iter().find(|field| field.is(name));
-    let content_type = named("Content-Type").and_then(Field::content_type);
-    let encoding = named(ENCODING).map(|field| field.token().to_ascii_lowercase());
+    let named = |name: &str| fields.iter().find(|field| field.has_name(name));
+    let content_type = named("Content-Type").and_then(HeaderField::content_type);
+    let encoding = named(TRANSFER_ENCODING_HEADER).map(|field| field.first_token().to_ascii_lowercase());
 
     // The body comes first, because the header names the encoding that it got.
     let start = output.len();
-    let encoding = write_body(body, content_type.as_ref(), encoding.as_deref(), place, output);
+    let encoding = write_body(body, content_type.as_ref(), encoding.as_deref(), context, output);
     if encoding.is_none() {
         output.extend_from_slice(body);
     }
     let mut header = Vec::new();
-    for field in fields.iter().filter(|field| encoding.is_none() || !field.is(ENCODING)) {
+    for field in fields.iter().filter(|field| encoding.is_none() || !field.has_name(TRANSFER_ENCODING_HEADER)) {
         header::write(field, &mut header);
     }
     if let Some(encoding) = encoding {
-        if place.is_message && named("MIME-Version").is_none() {
+        if context.is_message && named("MIME-Version").is_none() {
             header.extend_from_slice(b"MIME-Version: 1.0\r\n");
         }
-        if named("Content-Type").is_none() && !place.is_in_digest {
+        if named("Content-Type").is_none() && !context.is_in_digest {
             // The default would be ASCII. RFC 1428 has the name for an unknown character set.
             let charset = if str::from_utf8(body).is_ok() { "utf-8" } else { "unknown-8bit" };
             header.extend(format!("Content-Type: text/plain; charset={charset}\r\n").bytes());
         }
-        header.extend(format!("{ENCODING}: {encoding}\r\n").bytes());
+        header.extend(format!("{TRANSFER_ENCODING_HEADER}: {encoding}\r\n").bytes());
     }
     header.extend_from_slice(b"\r\n");
     output.splice(start..start, header);
@@ -94,41 +96,42 @@ fn write_body(
     body: &[u8],
     content_type: Option<&ContentType<'_>>,
     encoding: Option<&str>,
-    place: &Place,
+    context: &EntityContext,
     output: &mut Vec<u8>,
 ) -> Option<&'static str> {
-    if is_plain(body) {
+    if is_seven_bit_safe(body) {
         return None;
     }
-    let default = if place.is_in_digest { ("message", "rfc822") } else { ("text", "plain") };
+    let default = if context.is_in_digest { ("message", "rfc822") } else { ("text", "plain") };
     let kind = content_type.map_or(default, |given| (given.ctype(), given.subtype().unwrap_or_default()));
-    let inner = Place { delimiters: place.delimiters.clone(), depth: place.depth + 1, ..Place::default() };
+    let inner =
+        EntityContext { delimiters: context.delimiters.clone(), depth: context.depth + 1, ..EntityContext::default() };
     let start = output.len();
     match (kind, encoding) {
         (("multipart", "signed"), _) => return None,
         (("multipart", subtype), _) => {
             let boundary = content_type?.attribute("boundary").filter(|boundary| !boundary.is_empty())?;
-            write_parts(body, boundary, Place { is_in_digest: subtype == "digest", ..inner }, output)?;
+            write_parts(body, boundary, EntityContext { is_in_digest: subtype == "digest", ..inner }, output)?;
         }
         (_, Some("base64")) => return Some(write_base64(&MIME.decode(body).ok()?, output)),
         (_, Some("quoted-printable")) => return Some(write_base64(&qp::BODY.decode(body).ok()?, output)),
         (_, Some(other)) if !matches!(other, "7bit" | "8bit" | "binary") => return None,
         // Only the parts of an enclosed message may be encoded (RFC 2046 5.2.1), except by RFC 6532 3.5.
-        (("message", "rfc822"), _) => write_entity(body, &Place { is_message: true, ..inner }, output),
+        (("message", "rfc822"), _) => write_entity(body, &EntityContext { is_message: true, ..inner }, output),
         (("message", subtype), _) if !subtype.starts_with("global") => return None,
-        (("text", _), _) => return Some(write_text(body, place, output)),
+        (("text", _), _) => return Some(write_text(body, context, output)),
         _ => return Some(write_base64(body, output)),
     }
     Some(if output[start..].is_ascii() { "7bit" } else { "8bit" })
 }
 
 /// Writes the body of a multipart (RFC 2046 5.1.1). `None` if it has no part.
-fn write_parts(body: &[u8], boundary: &str, mut place: Place, output: &mut Vec<u8>) -> Option<()> {
+fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: &mut Vec<u8>) -> Option<()> {
     let delimiter = format!("--{boundary}");
-    place.delimiters.push(delimiter.clone());
+    context.delimiters.push(delimiter.clone());
     // Readers ignore the text before the first part and after the last, and it cannot be encoded.
     let write_outside = |text: &[u8], output: &mut Vec<u8>| {
-        if is_plain(text) {
+        if is_seven_bit_safe(text) {
             output.extend_from_slice(text);
         }
     };
@@ -144,7 +147,7 @@ fn write_parts(body: &[u8], boundary: &str, mut place: Place, output: &mut Vec<u
             // The line end before a delimiter belongs to the delimiter.
             Some(part_start) => {
                 if let Some(part) = body[part_start..start].strip_suffix(b"\r\n") {
-                    write_entity(part, &place, output);
+                    write_entity(part, &context, output);
                     output.extend_from_slice(b"\r\n");
                 }
             }
@@ -155,18 +158,18 @@ fn write_parts(body: &[u8], boundary: &str, mut place: Place, output: &mut Vec<u
             return Some(());
         }
     }
-    write_entity(&body[part_start?..], &place, output);
+    write_entity(&body[part_start?..], &context, output);
     Some(())
 }
 
 /// Writes a text in the shorter of the two encodings.
-fn write_text(text: &[u8], place: &Place, output: &mut Vec<u8>) -> &'static str {
+fn write_text(text: &[u8], context: &EntityContext, output: &mut Vec<u8>) -> &'static str {
     if qp::BODY.encoded_len_within(text, MIME.encoded_len(text.len())).is_some() {
         let start = output.len();
         qp::BODY.encode_append(text, output);
         // A soft line break can move a delimiter from the middle of a line to the start, where it would end the part.
         let is_delimiter =
-            |line: &[u8]| place.delimiters.iter().any(|delimiter| line.starts_with(delimiter.as_bytes()));
+            |line: &[u8]| context.delimiters.iter().any(|delimiter| line.starts_with(delimiter.as_bytes()));
         if !output[start..].split(|byte| *byte == b'\n').any(is_delimiter) {
             return "quoted-printable";
         }

@@ -3,8 +3,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use uuid::Uuid;
 
-use super::provider::{Account, KeyStatus, MIB, Outgoing, Provider, Request, Response};
-use super::refusal::Refusal;
+use super::provider::{KeyStatus, MIB, OutgoingMail, Provider, ProviderAccount, ProviderRequest, ProviderResponse};
+use super::refusal::ProviderRefusal;
 use crate::channels::mail::message::decomposed::UnsupportedError;
 use crate::channels::mail::relays::relay::RelayError;
 use crate::identity::email_address::host_name;
@@ -21,7 +21,12 @@ impl Mailgun {
         Ok(Self { domain })
     }
 
-    fn post_form(&self, account: &Account, fields: &[(&str, &str)], message: Option<&[u8]>) -> Request {
+    fn build_form_request(
+        &self,
+        account: &ProviderAccount,
+        fields: &[(&str, &str)],
+        message: Option<&[u8]>,
+    ) -> ProviderRequest {
         // It is random, so that no message can contain it.
         let boundary = Uuid::new_v4().simple();
         let part = format!("--{boundary}\r\nContent-Disposition: form-data");
@@ -37,13 +42,13 @@ impl Mailgun {
         };
         let path = format!("/v3/{}/messages.mime", self.domain);
         let login = BASE64_STANDARD.encode(format!("api:{}", account.key));
-        Request::post(&path, &format!("multipart/form-data; boundary={boundary}"), body)
+        ProviderRequest::post(&path, &format!("multipart/form-data; boundary={boundary}"), body)
             .header("authorization", format!("Basic {login}"))
     }
 }
 
 impl Provider for Mailgun {
-    fn max_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         25 * MIB
     }
 
@@ -51,44 +56,48 @@ impl Provider for Mailgun {
         true
     }
 
-    fn send_request(&self, account: &Account, mail: &Outgoing) -> Result<Request, UnsupportedError> {
+    fn build_send_request(
+        &self,
+        account: &ProviderAccount,
+        mail: &OutgoingMail,
+    ) -> Result<ProviderRequest, UnsupportedError> {
         let to = mail.message.to().to_string();
         let mut fields = vec![("to", to.as_str())];
         if !mail.is_bulk {
             fields.push(("o:tracking-clicks", "no"));
         }
-        Ok(self.post_form(account, &fields, Some(mail.message.bytes())))
+        Ok(self.build_form_request(account, &fields, Some(mail.message.bytes())))
     }
 
-    fn has_accepted(&self, response: &Response) -> bool {
-        !response.field("id").is_empty()
+    fn has_accepted(&self, response: &ProviderResponse) -> bool {
+        !response.json_str("id").is_empty()
     }
 
     /// Mailgun has no codes for its errors, and some of its bodies are plain text.
-    fn refusal(&self, response: &Response) -> Option<Refusal> {
+    fn parse_refusal(&self, response: &ProviderResponse) -> Option<ProviderRefusal> {
         let text = response.text.to_ascii_lowercase();
         let says = |phrase: &str| text.contains(phrase);
-        let message = response.field("message").replace('\'', "");
+        let message = response.json_str("message").replace('\'', "");
         Some(match response.status {
-            400 if message.starts_with("to parameter is not a valid address") => Refusal::Recipient,
-            400 if message.starts_with("from parameter is not a valid address") => Refusal::UnverifiedSender,
-            400 | 403 if says("for test purposes only") || says("activate your") => Refusal::Sandbox,
-            400 | 403 if says("is unverified") || says("not verified") => Refusal::UnverifiedSender,
-            400 | 403 if says("account disabled") || says("has been disabled") => Refusal::Suspended,
-            403 | 420 | 429 if says("daily ") || says("monthly ") || says("messages / hour") => Refusal::Quota,
-            403 if says("limit exceeded") => Refusal::Rate,
-            420 => Refusal::Rate,
-            400 if says("not allowed to send") => Refusal::Request,
+            400 if message.starts_with("to parameter is not a valid address") => ProviderRefusal::Recipient,
+            400 if message.starts_with("from parameter is not a valid address") => ProviderRefusal::UnverifiedSender,
+            400 | 403 if says("for test purposes only") || says("activate your") => ProviderRefusal::Sandbox,
+            400 | 403 if says("is unverified") || says("not verified") => ProviderRefusal::UnverifiedSender,
+            400 | 403 if says("account disabled") || says("has been disabled") => ProviderRefusal::Suspended,
+            403 | 420 | 429 if says("daily ") || says("monthly ") || says("messages / hour") => ProviderRefusal::Quota,
+            403 if says("limit exceeded") => ProviderRefusal::Rate,
+            420 => ProviderRefusal::Rate,
+            400 if says("not allowed to send") => ProviderRefusal::Request,
             _ => return None,
         })
     }
 
     /// A sending key may read nothing, and the test mode is billed. So this is a form without a recipient or a message.
-    fn check_request(&self, account: &Account) -> Request {
-        self.post_form(account, &[("o:tracking-clicks", "no")], None)
+    fn build_key_check_request(&self, account: &ProviderAccount) -> ProviderRequest {
+        self.build_form_request(account, &[("o:tracking-clicks", "no")], None)
     }
 
-    fn key_status(&self, response: &Response) -> Option<KeyStatus> {
+    fn parse_key_status(&self, response: &ProviderResponse) -> Option<KeyStatus> {
         (response.status == 400 && response.text.contains("parameter")).then_some(KeyStatus::Valid)
     }
 }

@@ -25,20 +25,20 @@ use super::relay::RelayError;
 
 /// A provider, with the options of its URL.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Api {
+pub(super) enum ProviderApi {
     Resend(Resend),
     Postmark(Postmark),
     Ses(Ses),
     Mailgun(Mailgun),
 }
 
-impl Api {
+impl ProviderApi {
     /// `None` if the scheme names no provider. Removes the provider's own option from the URL.
-    pub(super) fn take_from(url: &mut Url) -> Result<Option<Self>, RelayError> {
+    pub(super) fn take_from_url(url: &mut Url) -> Result<Option<Self>, RelayError> {
         Ok(Some(match url.scheme() {
             "resend" => Self::Resend(Resend),
-            "postmark" => Self::Postmark(Postmark::new(take_option(url, "bulk-stream")?)),
-            "ses" => Self::Ses(Ses::new(take_option(url, "region")?, url.host_str().unwrap_or_default())?),
+            "postmark" => Self::Postmark(Postmark::new(take_query_option(url, "bulk-stream")?)),
+            "ses" => Self::Ses(Ses::new(take_query_option(url, "region")?, url.host_str().unwrap_or_default())?),
             "mailgun" => Self::Mailgun(Mailgun::new(url.username())?),
             _ => return Ok(None),
         }))
@@ -77,7 +77,7 @@ pub(crate) fn example_url(url: &str) -> Option<&'static str> {
 }
 
 /// Removes `name=value` from the query. The rest keeps its spelling, because it may be a path.
-fn take_option(url: &mut Url, name: &str) -> Result<Option<String>, RelayError> {
+fn take_query_option(url: &mut Url, name: &str) -> Result<Option<String>, RelayError> {
     let Some(query) = url.query().map(str::to_owned) else { return Ok(None) };
     let prefix = format!("{name}=");
     let (named, others): (Vec<_>, Vec<_>) = query.split('&').partition(|pair| pair.starts_with(&prefix));

@@ -2,9 +2,11 @@
 
 use serde::Serialize;
 
-use super::provider::{Account, Base64, KeyStatus, MIB, Outgoing, Provider, Request, Response};
-use super::refusal::Refusal;
-use crate::channels::mail::message::decomposed::{Decomposed, UnsupportedError};
+use super::provider::{
+    Base64Bytes, KeyStatus, MIB, OutgoingMail, Provider, ProviderAccount, ProviderRequest, ProviderResponse,
+};
+use super::refusal::ProviderRefusal;
+use crate::channels::mail::message::decomposed::{DecomposedMessage, UnsupportedError};
 
 const TOKEN_HEADER: &str = "x-postmark-server-token";
 /// The limit for the text, and that for the HTML.
@@ -18,7 +20,7 @@ pub(crate) struct Postmark {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Email<'a> {
+struct PostmarkEmail<'a> {
     from: String,
     to: String,
     subject: String,
@@ -28,9 +30,9 @@ struct Email<'a> {
     text_body: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     html_body: Option<String>,
-    headers: Vec<Header>,
+    headers: Vec<PostmarkHeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    attachments: Vec<Attachment<'a>>,
+    attachments: Vec<PostmarkAttachment<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message_stream: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,16 +41,16 @@ struct Email<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Header {
+struct PostmarkHeader {
     name: String,
     value: String,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Attachment<'a> {
+struct PostmarkAttachment<'a> {
     name: &'a str,
-    content: Base64<'a>,
+    content: Base64Bytes<'a>,
     content_type: &'a str,
     #[serde(rename = "ContentID", skip_serializing_if = "Option::is_none")]
     content_id: Option<String>,
@@ -61,33 +63,37 @@ impl Postmark {
 }
 
 impl Provider for Postmark {
-    fn max_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         10 * MIB
     }
 
-    fn send_request(&self, account: &Account, mail: &Outgoing) -> Result<Request, UnsupportedError> {
-        let parts = Decomposed::parse(mail.message.bytes())?;
+    fn build_send_request(
+        &self,
+        account: &ProviderAccount,
+        mail: &OutgoingMail,
+    ) -> Result<ProviderRequest, UnsupportedError> {
+        let parts = DecomposedMessage::parse(mail.message.bytes())?;
         if parts.text.iter().chain(&parts.html).any(|body| body.len() > MAX_BODY_BYTES) {
             return Err(UnsupportedError("a text or HTML of over 5 MB"));
         }
         let mut message_stream = mail.is_bulk.then(|| self.bulk_stream.clone());
         // Without this header, Postmark replaces the Message-ID, and a repeat would show as a second message.
-        let mut headers = vec![Header { name: "X-PM-KeepID".to_owned(), value: "true".to_owned() }];
+        let mut headers = vec![PostmarkHeader { name: "X-PM-KeepID".to_owned(), value: "true".to_owned() }];
         for (name, value) in parts.headers {
             match name.to_ascii_lowercase().as_str() {
                 // A host that has used Postmark's SMTP relay chooses a stream in this way.
                 "x-pm-message-stream" => message_stream = Some(value),
                 "x-pm-keepid" => {}
-                _ => headers.push(Header { name, value }),
+                _ => headers.push(PostmarkHeader { name, value }),
             }
         }
-        let attachments = parts.files.iter().map(|file| Attachment {
+        let attachments = parts.files.iter().map(|file| PostmarkAttachment {
             name: &file.name,
-            content: Base64(&file.bytes),
+            content: Base64Bytes(&file.bytes),
             content_type: &file.content_type,
             content_id: file.content_id.as_ref().map(|id| format!("cid:{id}")),
         });
-        let email = Email {
+        let email = PostmarkEmail {
             from: parts.from,
             to: mail.message.to().to_string(),
             subject: parts.subject,
@@ -99,43 +105,43 @@ impl Provider for Postmark {
             message_stream,
             track_links: (!mail.is_bulk).then_some("None"),
         };
-        Ok(Request::post_json("/email", &email)?.header(TOKEN_HEADER, &account.key))
+        Ok(ProviderRequest::post_json("/email", &email)?.header(TOKEN_HEADER, &account.key))
     }
 
-    fn has_accepted(&self, response: &Response) -> bool {
-        !response.field("MessageID").is_empty() && response.json["ErrorCode"].as_u64().unwrap_or(0) == 0
+    fn has_accepted(&self, response: &ProviderResponse) -> bool {
+        !response.json_str("MessageID").is_empty() && response.json["ErrorCode"].as_u64().unwrap_or(0) == 0
     }
 
-    fn refusal(&self, response: &Response) -> Option<Refusal> {
-        let message = response.field("Message");
+    fn parse_refusal(&self, response: &ProviderResponse) -> Option<ProviderRefusal> {
+        let message = response.json_str("Message");
         let is_about = |field: &str| {
             ["Invalid", "Error parsing"].iter().any(|start| message.starts_with(&format!("{start} '{field}'")))
         };
         Some(match response.json["ErrorCode"].as_u64()? {
-            10 => Refusal::BadKey,
-            100 => Refusal::Down,
+            10 => ProviderRefusal::BadKey,
+            100 => ProviderRefusal::Down,
             // This code stands for any invalid field.
-            300 if is_about("To") => Refusal::Recipient,
-            300 if is_about("From") => Refusal::UnverifiedSender,
-            400 | 401 => Refusal::UnverifiedSender,
-            405 => Refusal::NoCredit,
-            406 => Refusal::Recipient,
-            412 => Refusal::Sandbox,
-            413 => Refusal::Suspended,
-            1235 | 1236 => Refusal::UnknownStream,
+            300 if is_about("To") => ProviderRefusal::Recipient,
+            300 if is_about("From") => ProviderRefusal::UnverifiedSender,
+            400 | 401 => ProviderRefusal::UnverifiedSender,
+            405 => ProviderRefusal::NoCredit,
+            406 => ProviderRefusal::Recipient,
+            412 => ProviderRefusal::Sandbox,
+            413 => ProviderRefusal::Suspended,
+            1235 | 1236 => ProviderRefusal::UnknownStream,
             // Postmark cannot read the request, or the account does not allow this machine's address.
-            402 | 403 | 409 | 1480 => Refusal::Request,
+            402 | 403 | 409 | 1480 => ProviderRefusal::Request,
             _ => return None,
         })
     }
 
-    fn check_request(&self, account: &Account) -> Request {
-        Request::get("/server").header(TOKEN_HEADER, &account.key)
+    fn build_key_check_request(&self, account: &ProviderAccount) -> ProviderRequest {
+        ProviderRequest::get("/server").header(TOKEN_HEADER, &account.key)
     }
 
-    fn key_status(&self, response: &Response) -> Option<KeyStatus> {
+    fn parse_key_status(&self, response: &ProviderResponse) -> Option<KeyStatus> {
         match response.status {
-            200 if response.field("DeliveryType") == "Sandbox" => Some(KeyStatus::InSandbox),
+            200 if response.json_str("DeliveryType") == "Sandbox" => Some(KeyStatus::InSandbox),
             200 if response.json["ID"].is_number() => Some(KeyStatus::Valid),
             _ => None,
         }

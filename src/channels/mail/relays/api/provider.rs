@@ -8,7 +8,7 @@ use postrider_actors::DeliveryId;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use super::refusal::Refusal;
+use super::refusal::ProviderRefusal;
 use crate::channels::mail::Message;
 use crate::channels::mail::message::decomposed::UnsupportedError;
 
@@ -16,7 +16,7 @@ pub(super) const MIB: usize = 1024 * 1024;
 
 pub(super) trait Provider: Sync {
     /// The size of the largest message, as the provider documents it.
-    fn max_bytes(&self) -> usize;
+    fn max_message_bytes(&self) -> usize;
 
     /// Whether an address may have other characters than ASCII before its `@`.
     fn accepts_utf8_addresses(&self) -> bool {
@@ -24,19 +24,23 @@ pub(super) trait Provider: Sync {
     }
 
     /// Builds the request that sends `mail` to its one recipient.
-    fn send_request(&self, account: &Account, mail: &Outgoing) -> Result<Request, UnsupportedError>;
+    fn build_send_request(
+        &self,
+        account: &ProviderAccount,
+        mail: &OutgoingMail,
+    ) -> Result<ProviderRequest, UnsupportedError>;
 
     /// Whether a response with a 2xx has the id of an accepted message.
-    fn has_accepted(&self, response: &Response) -> bool;
+    fn has_accepted(&self, response: &ProviderResponse) -> bool;
 
     /// The refusal that a response names. `None` leaves the decision to its status.
-    fn refusal(&self, response: &Response) -> Option<Refusal>;
+    fn parse_refusal(&self, response: &ProviderResponse) -> Option<ProviderRefusal>;
 
     /// Builds a request that needs the key, and sends no mail.
-    fn check_request(&self, account: &Account) -> Request;
+    fn build_key_check_request(&self, account: &ProviderAccount) -> ProviderRequest;
 
     /// Reads the response to that request. `None` if it does not show that the key is valid.
-    fn key_status(&self, response: &Response) -> Option<KeyStatus>;
+    fn parse_key_status(&self, response: &ProviderResponse) -> Option<KeyStatus>;
 }
 
 /// The result of a check that the provider has not refused.
@@ -52,28 +56,28 @@ pub(crate) enum KeyStatus {
 }
 
 #[derive(Clone)]
-pub(super) struct Account {
+pub(super) struct ProviderAccount {
     /// The value of the header `Host`.
     pub(super) host: String,
     pub(super) user: String,
     pub(super) key: String,
 }
 
-pub(super) struct Outgoing {
+pub(super) struct OutgoingMail {
     pub(super) message: Message,
     /// `None` outside a channel.
     pub(super) delivery: Option<DeliveryId>,
     pub(super) is_bulk: bool,
 }
 
-pub(super) struct Request {
+pub(super) struct ProviderRequest {
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) headers: Vec<(&'static str, String)>,
     pub(super) body: Vec<u8>,
 }
 
-impl Request {
+impl ProviderRequest {
     pub(super) fn get(path: &str) -> Self {
         Self { method: Method::GET, path: path.to_owned(), headers: Vec::new(), body: Vec::new() }
     }
@@ -93,7 +97,7 @@ impl Request {
     }
 }
 
-pub(super) struct Response {
+pub(super) struct ProviderResponse {
     pub(super) status: u16,
     pub(super) headers: HeaderMap,
     pub(super) text: String,
@@ -101,21 +105,21 @@ pub(super) struct Response {
     pub(super) json: Value,
 }
 
-impl Response {
+impl ProviderResponse {
     pub(super) fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
 
     /// A string of the JSON object. Empty if there is none.
-    pub(super) fn field(&self, name: &str) -> &str {
+    pub(super) fn json_str(&self, name: &str) -> &str {
         self.json[name].as_str().unwrap_or_default()
     }
 }
 
 /// Bytes that are encoded while the JSON is written, so that a large file is not copied once more.
-pub(super) struct Base64<'a>(pub(super) &'a [u8]);
+pub(super) struct Base64Bytes<'a>(pub(super) &'a [u8]);
 
-impl Serialize for Base64<'_> {
+impl Serialize for Base64Bytes<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&Base64Display::new(self.0, &BASE64_STANDARD))
     }

@@ -5,12 +5,12 @@
 
 use postrider_actors::{ErrorKind, Reason, ReplyCode};
 
-use crate::channels::mail::relays::hint::{Hint, TOO_LARGE};
-use crate::channels::mail::relays::judge::{Refused, Step};
-use crate::channels::mail::relays::limit::{Limit, RELAY_BUSY, SENDING_LIMIT};
+use crate::channels::mail::relays::hint::{RefusalHint, TOO_LARGE};
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
+use crate::channels::mail::relays::limit::{RELAY_BUSY, RelayLimit, SENDING_LIMIT};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(super) enum ProviderRefusal {
     BadKey,
     MissingPermission,
     UnverifiedSender,
@@ -33,9 +33,9 @@ pub(super) enum Refusal {
     UnsupportedAddress,
 }
 
-impl Refusal {
+impl ProviderRefusal {
     /// Judges a response whose body names no known refusal.
-    pub(super) const fn of_status(status: u16) -> Self {
+    pub(super) const fn from_status(status: u16) -> Self {
         match status {
             400 | 422 => Self::Message,
             401 => Self::BadKey,
@@ -50,37 +50,37 @@ impl Refusal {
     }
 
     /// `status` is that of the response, or `None` if no request was made.
-    pub(super) fn translate(self, status: Option<u16>) -> Refused {
+    pub(super) fn into_send_error(self, status: Option<u16>) -> RelaySendError {
         #[rustfmt::skip]
         let (step, code, hint, kind) = match self {
             // The mail is kept.
-            Self::BadKey =>             (Step::Mail, 535, None,                            &API_KEY_REFUSED),
-            Self::MissingPermission =>  (Step::Mail, 550, Some(Hint::SenderRefused),       &API_PERMISSION_MISSING),
-            Self::UnverifiedSender =>   (Step::Mail, 550, Some(Hint::SenderRefused),       &SENDER_UNVERIFIED),
-            Self::Sandbox =>            (Step::Mail, 550, Some(Hint::SenderRefused),       &ACCOUNT_IN_SANDBOX),
-            Self::Suspended =>          (Step::Mail, 550, Some(Hint::SenderRefused),       &ACCOUNT_SUSPENDED),
-            Self::NoCredit =>           (Step::Mail, 550, Some(Hint::SenderRefused),       &ACCOUNT_WITHOUT_CREDIT),
-            Self::UnknownStream =>      (Step::Mail, 550, Some(Hint::SenderRefused),       &API_STREAM_UNKNOWN),
-            Self::Request =>            (Step::Mail, 550, Some(Hint::SenderRefused),       &API_REQUEST_REFUSED),
-            Self::Down =>               (Step::Dot,  451, Some(Hint::RelayFault),          &API_UNAVAILABLE),
-            Self::Unavailable =>        (Step::Dot,  451, None,                            &API_UNAVAILABLE),
+            Self::BadKey =>             (SmtpStep::Mail, 535, None,                            &API_KEY_REFUSED),
+            Self::MissingPermission =>  (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &API_PERMISSION_MISSING),
+            Self::UnverifiedSender =>   (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &SENDER_UNVERIFIED),
+            Self::Sandbox =>            (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &ACCOUNT_IN_SANDBOX),
+            Self::Suspended =>          (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &ACCOUNT_SUSPENDED),
+            Self::NoCredit =>           (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &ACCOUNT_WITHOUT_CREDIT),
+            Self::UnknownStream =>      (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &API_STREAM_UNKNOWN),
+            Self::Request =>            (SmtpStep::Mail, 550, Some(RefusalHint::SenderRefused),       &API_REQUEST_REFUSED),
+            Self::Down =>               (SmtpStep::EndOfData,  451, Some(RefusalHint::RelayFault),          &API_UNAVAILABLE),
+            Self::Unavailable =>        (SmtpStep::EndOfData,  451, None,                            &API_UNAVAILABLE),
             // It is deferred.
-            Self::Rate =>               (Step::Mail, 454, Some(Hint::Limit(Limit::Rate)),  &RELAY_BUSY),
-            Self::Quota =>              (Step::Mail, 454, Some(Hint::Limit(Limit::Quota)), &SENDING_LIMIT),
+            Self::Rate =>               (SmtpStep::Mail, 454, Some(RefusalHint::Limit(RelayLimit::Rate)),  &RELAY_BUSY),
+            Self::Quota =>              (SmtpStep::Mail, 454, Some(RefusalHint::Limit(RelayLimit::Quota)), &SENDING_LIMIT),
             // It fails.
-            Self::Recipient =>          (Step::Rcpt, 550, Some(Hint::NoMailbox),           &API_RECIPIENT_REFUSED),
+            Self::Recipient =>          (SmtpStep::Rcpt, 550, Some(RefusalHint::NoMailbox),           &API_RECIPIENT_REFUSED),
             // It fails, but is kept from the third such refusal in a row on.
-            Self::Message =>            (Step::Dot,  554, None,                            &API_MESSAGE_REFUSED),
+            Self::Message =>            (SmtpStep::EndOfData,  554, None,                            &API_MESSAGE_REFUSED),
             // It goes to the next relay, or else fails.
-            Self::TooLarge =>           (Step::Mail, 552, Some(Hint::Unfit),               &TOO_LARGE),
-            Self::UnsupportedMessage => (Step::Mail, 552, Some(Hint::Unfit),               &API_UNSUPPORTED_MESSAGE),
-            Self::UnsupportedAddress => (Step::Mail, 552, Some(Hint::Unfit),               &API_UNSUPPORTED_ADDRESS),
+            Self::TooLarge =>           (SmtpStep::Mail, 552, Some(RefusalHint::UnsupportedMessage),               &TOO_LARGE),
+            Self::UnsupportedMessage => (SmtpStep::Mail, 552, Some(RefusalHint::UnsupportedMessage),               &API_UNSUPPORTED_MESSAGE),
+            Self::UnsupportedAddress => (SmtpStep::Mail, 552, Some(RefusalHint::UnsupportedMessage),               &API_UNSUPPORTED_ADDRESS),
         };
         let reason = |code: Option<u16>| match code.and_then(ReplyCode::new) {
             Some(code) => Reason::Code(code.with_kind(kind)),
             None => Reason::declared(kind),
         };
-        Refused { api_reason: Some(reason(status)), ..Refused::new(step, reason(Some(code)), hint) }
+        RelaySendError { api_reason: Some(reason(status)), ..RelaySendError::new(step, reason(Some(code)), hint) }
     }
 }
 

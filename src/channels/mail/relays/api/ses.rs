@@ -4,8 +4,10 @@ use chrono::Utc;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::provider::{Account, Base64, KeyStatus, MIB, Outgoing, Provider, Request, Response};
-use super::refusal::Refusal;
+use super::provider::{
+    Base64Bytes, KeyStatus, MIB, OutgoingMail, Provider, ProviderAccount, ProviderRequest, ProviderResponse,
+};
+use super::refusal::ProviderRefusal;
 use super::sigv4::sign;
 use crate::channels::mail::message::decomposed::UnsupportedError;
 use crate::channels::mail::relays::relay::RelayError;
@@ -18,9 +20,9 @@ pub(crate) struct Ses {
 /// It has no `FromEmailAddress`, which would overwrite the header `From`.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct SendEmail<'a> {
+struct SendEmailRequest<'a> {
     destination: Value,
-    content: Content<'a>,
+    content: SesContent<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     feedback_forwarding_email_address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -28,9 +30,9 @@ struct SendEmail<'a> {
 }
 
 #[derive(Serialize)]
-enum Content<'a> {
+enum SesContent<'a> {
     #[serde(rename_all = "PascalCase")]
-    Raw { data: Base64<'a> },
+    Raw { data: Base64Bytes<'a> },
 }
 
 impl Ses {
@@ -49,61 +51,69 @@ impl Ses {
 }
 
 impl Provider for Ses {
-    fn max_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         40 * MIB
     }
 
-    fn send_request(&self, account: &Account, mail: &Outgoing) -> Result<Request, UnsupportedError> {
-        let encoded = mail.message.seven_bit();
+    fn build_send_request(
+        &self,
+        account: &ProviderAccount,
+        mail: &OutgoingMail,
+    ) -> Result<ProviderRequest, UnsupportedError> {
+        let encoded = mail.message.to_seven_bit();
         let message = encoded.as_ref().unwrap_or(&mail.message);
         let has_bounce_address = message.author().as_ref() != Some(message.from());
-        let email = SendEmail {
+        let email = SendEmailRequest {
             destination: json!({ "ToAddresses": [message.to().to_string()] }),
-            content: Content::Raw { data: Base64(message.bytes()) },
+            content: SesContent::Raw { data: Base64Bytes(message.bytes()) },
             feedback_forwarding_email_address: has_bounce_address.then(|| message.from().to_string()),
             configuration_overrides: (!mail.is_bulk)
                 .then(|| json!({ "Tracking": { "ClickTrackingEnabled": "DISABLED" } })),
         };
-        Ok(sign(Request::post_json("/v2/email/outbound-emails", &email)?, account, &self.region, Utc::now()))
+        Ok(sign(ProviderRequest::post_json("/v2/email/outbound-emails", &email)?, account, &self.region, Utc::now()))
     }
 
-    fn has_accepted(&self, response: &Response) -> bool {
-        !response.field("MessageId").is_empty()
+    fn has_accepted(&self, response: &ProviderResponse) -> bool {
+        !response.json_str("MessageId").is_empty()
     }
 
-    fn refusal(&self, response: &Response) -> Option<Refusal> {
+    fn parse_refusal(&self, response: &ProviderResponse) -> Option<ProviderRefusal> {
         // Only the response to the check has this field.
         if response.json["SendingEnabled"] == false {
-            return Some(Refusal::Suspended);
+            return Some(ProviderRefusal::Suspended);
         }
         let says = |phrase: &str| response.text.contains(phrase);
         Some(match error_type(response) {
-            "UnrecognizedClientException" | "InvalidClientTokenId" | "ExpiredTokenException" => Refusal::BadKey,
-            "InvalidSignatureException" | "IncompleteSignatureException" | "SignatureDoesNotMatch" => Refusal::BadKey,
-            "IncompleteSignature" | "RequestExpired" => Refusal::BadKey,
-            "AccessDeniedException" | "NotAuthorized" => Refusal::MissingPermission,
-            "MailFromDomainNotVerifiedException" => Refusal::UnverifiedSender,
-            "MessageRejected" if says("not verified") => Refusal::UnverifiedSender,
-            "MessageRejected" if says("paused") || says("suspended") => Refusal::Suspended,
-            "AccountSuspendedException" | "SendingPausedException" => Refusal::Suspended,
-            "TooManyRequestsException" | "ThrottlingException" if says("quota") => Refusal::Quota,
-            "TooManyRequestsException" | "ThrottlingException" => Refusal::Rate,
-            "LimitExceededException" => Refusal::Quota,
+            "UnrecognizedClientException" | "InvalidClientTokenId" | "ExpiredTokenException" => ProviderRefusal::BadKey,
+            "InvalidSignatureException" | "IncompleteSignatureException" | "SignatureDoesNotMatch" => {
+                ProviderRefusal::BadKey
+            }
+            "IncompleteSignature" | "RequestExpired" => ProviderRefusal::BadKey,
+            "AccessDeniedException" | "NotAuthorized" => ProviderRefusal::MissingPermission,
+            "MailFromDomainNotVerifiedException" => ProviderRefusal::UnverifiedSender,
+            "MessageRejected" if says("not verified") => ProviderRefusal::UnverifiedSender,
+            "MessageRejected" if says("paused") || says("suspended") => ProviderRefusal::Suspended,
+            "AccountSuspendedException" | "SendingPausedException" => ProviderRefusal::Suspended,
+            "TooManyRequestsException" | "ThrottlingException" if says("quota") => ProviderRefusal::Quota,
+            "TooManyRequestsException" | "ThrottlingException" => ProviderRefusal::Rate,
+            "LimitExceededException" => ProviderRefusal::Quota,
             // SES does not say which address it means. It is usually the recipient's, and no retry would change any of them.
-            "BadRequestException" if says("Illegal address") || says("Invalid domain name") => Refusal::Recipient,
-            _ if says("Message length is more than") => Refusal::TooLarge,
+            "BadRequestException" if says("Illegal address") || says("Invalid domain name") => {
+                ProviderRefusal::Recipient
+            }
+            _ if says("Message length is more than") => ProviderRefusal::TooLarge,
             "MessageRejected" | "BadRequestException" | "" => return None,
             // AWS answers most errors with 400, and only those two are about the message.
-            _ if response.status == 400 => Refusal::Request,
+            _ if response.status == 400 => ProviderRefusal::Request,
             _ => return None,
         })
     }
 
-    fn check_request(&self, account: &Account) -> Request {
-        sign(Request::get("/v2/email/account"), account, &self.region, Utc::now())
+    fn build_key_check_request(&self, account: &ProviderAccount) -> ProviderRequest {
+        sign(ProviderRequest::get("/v2/email/account"), account, &self.region, Utc::now())
     }
 
-    fn key_status(&self, response: &Response) -> Option<KeyStatus> {
+    fn parse_key_status(&self, response: &ProviderResponse) -> Option<KeyStatus> {
         if error_type(response) == "AccessDeniedException" {
             Some(KeyStatus::Restricted)
         } else if response.json["SendingEnabled"] != true {
@@ -117,9 +127,9 @@ impl Provider for Ses {
 }
 
 /// The `Name` in `namespace#Name:details`, from the header or else from the body.
-fn error_type(response: &Response) -> &str {
+fn error_type(response: &ProviderResponse) -> &str {
     let in_header = response.headers.get("x-amzn-errortype").and_then(|value| value.to_str().ok());
-    let whole = in_header.unwrap_or_else(|| response.field("__type"));
+    let whole = in_header.unwrap_or_else(|| response.json_str("__type"));
     let qualified = whole.split_once(':').map_or(whole, |(name, _)| name);
     qualified.rsplit_once('#').map_or(qualified, |(_, name)| name)
 }

@@ -5,13 +5,18 @@ use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;
 use chrono::{DateTime, Utc};
 
-use super::provider::{Account, Request};
+use super::provider::{ProviderAccount, ProviderRequest};
 use crate::keys::hex;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// The request's path must need no percent-encoding and have no query. Header names must be in lower case.
-pub(super) fn sign(request: Request, account: &Account, region: &str, now: DateTime<Utc>) -> Request {
+pub(super) fn sign(
+    request: ProviderRequest,
+    account: &ProviderAccount,
+    region: &str,
+    now: DateTime<Utc>,
+) -> ProviderRequest {
     let time = now.format("%Y%m%dT%H%M%SZ").to_string();
     let request = request.header("x-amz-date", &time);
 

@@ -8,72 +8,73 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::line::Turn;
+use super::wait_queue::ConnectionPermit;
 
 /// The time from a refused connection to the try for one more.
-const UNTIL_ONE_MORE: Duration = Duration::from_secs(10);
-/// That time if urgent mail is held up.
-const UNTIL_ONE_MORE_SOON: Duration = Duration::from_secs(2);
+const CEILING_RAISE_DELAY: Duration = Duration::from_secs(10);
+/// That time if urgent mail is stalled.
+const URGENT_CEILING_RAISE_DELAY: Duration = Duration::from_secs(2);
 
 /// Every `idle` counts the kept connections, which the pool has.
 #[derive(Default)]
-pub(crate) struct Connections {
+pub(crate) struct ConnectionLimiter {
     opening: usize,
     pub(super) connected: usize,
     /// The connections among both that are for a large mail.
     large: usize,
-    ceiling: Option<Ceiling>,
+    ceiling: Option<ConnectionCeiling>,
     /// The start of the last turn whose mail was accepted.
-    pub(super) accepted_from: Option<Instant>,
+    pub(super) last_accepted_start: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
-struct Ceiling {
-    most: usize,
+struct ConnectionCeiling {
+    max: usize,
     found_at: Instant,
 }
 
-impl Connections {
+impl ConnectionLimiter {
     pub(super) fn in_use(&self) -> usize {
         self.opening + self.connected
     }
 
-    fn most(&self, until_one_more: Duration, now: Instant) -> usize {
-        let Some(Ceiling { most, found_at }) = self.ceiling else { return usize::MAX };
-        most.saturating_add((now - found_at).div_duration_f64(until_one_more).powi(3) as usize)
+    fn current_limit(&self, raise_delay: Duration, now: Instant) -> usize {
+        let Some(ConnectionCeiling { max, found_at }) = self.ceiling else { return usize::MAX };
+        max.saturating_add((now - found_at).div_duration_f64(raise_delay).powi(3) as usize)
     }
 
-    pub(super) fn are_full(&self, is_held_up: bool, now: Instant) -> bool {
-        self.in_use() >= self.most(if is_held_up { UNTIL_ONE_MORE_SOON } else { UNTIL_ONE_MORE }, now)
+    pub(super) fn is_full(&self, is_stalled: bool, now: Instant) -> bool {
+        self.in_use()
+            >= self.current_limit(if is_stalled { URGENT_CEILING_RAISE_DELAY } else { CEILING_RAISE_DELAY }, now)
     }
 
     /// Large mails leave one connection to resets.
-    pub(super) fn have_room_for_large(&self, now: Instant) -> bool {
-        self.large == 0 || self.large + 1 < self.most(UNTIL_ONE_MORE, now)
+    pub(super) fn has_room_for_large_mail(&self, now: Instant) -> bool {
+        self.large == 0 || self.large + 1 < self.current_limit(CEILING_RAISE_DELAY, now)
     }
 
-    pub(super) fn may_open_another(&self) -> bool {
+    pub(super) fn can_open_another(&self) -> bool {
         // Until a mail is accepted, the relay may still refuse those that come at once.
-        let at_once = if self.accepted_from.is_some() { self.connected } else { self.connected / 2 };
+        let at_once = if self.last_accepted_start.is_some() { self.connected } else { self.connected / 2 };
         self.opening < at_once.max(1)
     }
 
-    /// Begins a turn, which counts as opening a connection.
-    pub(super) fn begin(&mut self, is_large: bool, now: Instant) -> Turn {
+    /// Issues a permit, which counts as opening a connection.
+    pub(super) fn acquire(&mut self, is_large: bool, now: Instant) -> ConnectionPermit {
         self.opening += 1;
         self.large += usize::from(is_large);
-        Turn { began: now, is_connected: false }
+        ConnectionPermit { began: now, is_connected: false }
     }
 
-    pub(super) fn connected(&mut self, turn: &mut Turn) {
+    pub(super) fn mark_connected(&mut self, permit: &mut ConnectionPermit) {
         self.opening -= 1;
         self.connected += 1;
-        turn.is_connected = true;
+        permit.is_connected = true;
     }
 
-    pub(super) fn end(&mut self, turn: Turn, is_large: bool) {
+    pub(super) fn release(&mut self, permit: ConnectionPermit, is_large: bool) {
         self.large -= usize::from(is_large);
-        if turn.is_connected {
+        if permit.is_connected {
             self.connected -= 1;
         } else {
             self.opening -= 1;
@@ -81,22 +82,22 @@ impl Connections {
     }
 
     /// Lowers the ceiling, because the relay had no room for this turn. False if this replica has no other connection.
-    pub(super) fn was_one_too_many(&mut self, turn: Turn, idle: usize, now: Instant) -> bool {
+    pub(super) fn try_lower_ceiling(&mut self, permit: ConnectionPermit, idle: usize, now: Instant) -> bool {
         // Some relays, such as Exchange, count a connection only while it carries a mail.
-        let others = if turn.is_connected { self.connected - 1 } else { self.connected + idle };
+        let others = if permit.is_connected { self.connected - 1 } else { self.connected + idle };
         if others > 0 {
             // Those that are being opened count. Each of them that is refused lowers the ceiling again.
-            self.allow(others + self.opening - usize::from(!turn.is_connected), now);
+            self.set_ceiling(others + self.opening - usize::from(!permit.is_connected), now);
         }
         others > 0
     }
 
-    pub(super) fn allow(&mut self, most: usize, now: Instant) {
-        self.ceiling = Some(Ceiling { most, found_at: now });
+    pub(super) fn set_ceiling(&mut self, max: usize, now: Instant) {
+        self.ceiling = Some(ConnectionCeiling { max, found_at: now });
     }
 
     /// The number of connections that must be closed.
     pub(crate) fn surplus(&self, idle: usize, now: Instant) -> usize {
-        (self.connected + idle).saturating_sub(self.most(UNTIL_ONE_MORE_SOON, now))
+        (self.connected + idle).saturating_sub(self.current_limit(URGENT_CEILING_RAISE_DELAY, now))
     }
 }

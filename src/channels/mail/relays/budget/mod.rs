@@ -1,18 +1,18 @@
 //! Divides one relay's connections and sending rate among all mail, urgent mail first.
 //!
-//! `admission` decides which attempt goes next. It asks the `line`, the `connections`, the `logins`, the `throttle` and the
+//! `admission` decides which attempt goes next. It asks the `wait_queue`, the `connections`, the `logins`, the `throttle` and the
 //! `requests` of replicas. This file lets attempts wait for that decision. `shared` has the part of the budget that replicas keep in
 //! the database.
 
 mod admission;
 mod connections;
-mod line;
 mod logins;
 mod requests;
 mod shared;
 #[cfg(test)]
 mod simulation;
 mod throttle;
+mod wait_queue;
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -20,33 +20,32 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use self::admission::Admission;
-pub(super) use self::admission::{Advice, Decision};
-use self::line::Ticket;
+use self::admission::AdmissionControl;
+pub(super) use self::admission::{AdmissionDecision, RefusalAction};
 use self::shared::SharedBudget;
-use super::blame::Refusals;
+use self::wait_queue::Ticket;
+use super::blame::RefusalTracker;
 use crate::model::mutex::IgnorePoison;
 
-/// How often a replica that uses a relay looks for the requests of others.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often a replica that uses a relay polls for the requests of others.
+pub(super) const REPLICA_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often an attempt that waits asks again if nothing changes.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const ADMISSION_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The budget of one relay.
-pub(super) struct Budget {
-    admission: Mutex<Admission>,
+pub(super) struct RelayBudget {
+    admission: Mutex<AdmissionControl>,
     changed: Notify,
-    refusals: Mutex<Refusals>,
+    refusals: Mutex<RefusalTracker>,
     pub(super) shared: SharedBudget,
 }
 
-/// An attempt's place in line, and then its right to a connection. It keeps the place if it needs another connection.
-pub(super) struct Place<'a> {
-    pub(super) budget: &'a Budget,
+/// An attempt's position in the wait queue, and then its permit. It keeps the position if it needs another connection.
+pub(super) struct TicketGuard<'a> {
+    pub(super) budget: &'a RelayBudget,
     pub(super) ticket: Ticket,
 }
 
-impl Budget {
+impl RelayBudget {
     pub(super) fn new(relay: String) -> Self {
         Self {
             admission: Mutex::default(),
@@ -56,42 +55,42 @@ impl Budget {
         }
     }
 
-    pub(super) fn admission(&self) -> MutexGuard<'_, Admission> {
+    pub(super) fn admission(&self) -> MutexGuard<'_, AdmissionControl> {
         self.admission.locked()
     }
 
-    pub(super) fn refusals(&self) -> MutexGuard<'_, Refusals> {
+    pub(super) fn refusals(&self) -> MutexGuard<'_, RefusalTracker> {
         self.refusals.locked()
     }
 
     /// Also wakes the attempts that wait.
-    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Admission, Instant) -> T) -> T {
+    pub(super) fn update_and_notify<T>(&self, change: impl FnOnce(&mut AdmissionControl, Instant) -> T) -> T {
         let result = change(&mut self.admission(), Instant::now());
         self.changed.notify_waiters();
         result
     }
 }
 
-impl Place<'_> {
-    /// Waits for the attempt's turn. Returns [`Decision::Wait`] if that does not come by `until`, or if the relay is stopped and
+impl TicketGuard<'_> {
+    /// Waits for the attempt's turn. Returns [`AdmissionDecision::Wait`] if that does not come by `until`, or if the relay is stopped and
     /// another is ready. `idle` counts the kept connections that the attempt could take.
-    pub(super) async fn admit(&mut self, until: Instant, idle: impl Fn() -> usize) -> Decision {
+    pub(super) async fn wait_for_admission(&mut self, until: Instant, idle: impl Fn() -> usize) -> AdmissionDecision {
         let Self { budget, ticket } = self;
         loop {
             let (changed, now) = (budget.changed.notified(), Instant::now());
-            let decision = budget.admission().ask(ticket, idle(), now);
-            let moves_on = ticket.has_other && budget.admission().is_stopped(&ticket.mail, now);
-            if decision != Decision::Wait || moves_on || now >= until {
+            let decision = budget.admission().try_admit(ticket, idle(), now);
+            let moves_on = ticket.has_fallback && budget.admission().is_paused(&ticket.mail, now);
+            if decision != AdmissionDecision::Wait || moves_on || now >= until {
                 budget.changed.notify_waiters();
                 return decision;
             }
-            let _ = timeout(ASK_EVERY, changed).await;
+            let _ = timeout(ADMISSION_RETRY_INTERVAL, changed).await;
         }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for TicketGuard<'_> {
     fn drop(&mut self) {
-        self.budget.change(|admission, _| admission.leave(&mut self.ticket));
+        self.budget.update_and_notify(|admission, _| admission.release(&mut self.ticket));
     }
 }

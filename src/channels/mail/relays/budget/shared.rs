@@ -12,35 +12,38 @@ use sqlx::{FromRow, Postgres};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::requests::Requests;
+use super::requests::ReplicaRequests;
 use crate::channels::mail::relays::attempt::Priority;
 use crate::queue::Reads;
 
-/// The time for one statement. Urgent mail then goes on without its answer.
-const FOR_A_STATEMENT: Duration = Duration::from_secs(1);
+/// The time for one statement. Urgent mail then goes on without its result.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With more time between two turns, urgent mail often goes back to the queue before its turn comes.
-const SLOW_RATE: Duration = Duration::from_secs(1);
+const SLOW_RATE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time until urgent mail that got no turn asks again. It covers a wait at another relay, the deferral and the next poll.
-const UNTIL_BACK: Duration = Duration::from_secs(10);
-/// The least time between two tries to book a turn.
-const BETWEEN_TRIES: Duration = Duration::from_millis(75);
+const URGENT_RESERVATION_WINDOW: Duration = Duration::from_secs(10);
+const MIN_RESERVE_RETRY_INTERVAL: Duration = Duration::from_millis(75);
 
 pub(crate) struct SharedBudget {
     relay: String,
     /// One attempt of each priority asks for a turn at a time.
-    asking: [Mutex<()>; Priority::LargeBulk as usize + 1],
+    reservation_locks: [Mutex<()>; Priority::LargeBulk as usize + 1],
 }
 
 /// The hour of a bulk mail's count, since 1970.
-pub(crate) struct Counted(i64);
+pub(crate) struct BulkQuotaReservation(i64);
 
 impl SharedBudget {
     pub(crate) fn new(relay: String) -> Self {
-        Self { relay, asking: Default::default() }
+        Self { relay, reservation_locks: Default::default() }
     }
 
     /// Publishes this replica's requests, and returns those of all. Without any of its own, it only reads.
-    pub(crate) async fn exchange(&self, reads: &Reads, own: Requests) -> Result<Requests, Reason> {
+    pub(crate) async fn exchange_requests(
+        &self,
+        reads: &Reads,
+        own: ReplicaRequests,
+    ) -> Result<ReplicaRequests, Reason> {
         let exchange = sqlx::query_as(
             "with asked as (
                  insert into postrider.relay_budgets as b (relay, only_urgent_until, connection_wanted_until)
@@ -55,41 +58,46 @@ impl SharedBudget {
               where b.relay = $1",
         );
         let exchange = exchange.bind(&self.relay).bind(own.priority.as_secs_f64()).bind(own.connection.as_secs_f64());
-        let (priority, connection): (f64, f64) = run(reads, exchange).await?.unwrap_or_default();
-        Ok(Requests { priority: seconds(priority), connection: seconds(connection) })
+        let (priority, connection): (f64, f64) = fetch_with_timeout(reads, exchange).await?.unwrap_or_default();
+        Ok(ReplicaRequests { priority: duration_from_seconds(priority), connection: duration_from_seconds(connection) })
     }
 
     /// Waits for one of the turns, which are `interval` apart. False if there is none before `until`.
     ///
     /// More urgent mail may book a turn further ahead, so it leaves none to other mail while it waits. At a slow rate, it also keeps
     /// the turns from other mail while it is back in the queue.
-    pub(crate) async fn turn(
+    pub(crate) async fn wait_for_turn(
         &self,
         reads: &Reads,
         interval: Duration,
         priority: Priority,
         until: Instant,
     ) -> Result<bool, Reason> {
-        if let Some(wait) = self.book(reads, interval, priority, until).await? {
+        if let Some(wait) = self.reserve_turn(reads, interval, priority, until).await? {
             sleep(wait).await;
             return Ok(true);
         }
-        if interval > SLOW_RATE && priority.is_urgent() {
+        if interval > SLOW_RATE_INTERVAL && priority.is_urgent() {
             // Returning this error would send the mail, although it is known to have no turn.
-            let _ = self.exchange(reads, Requests { priority: UNTIL_BACK, ..Requests::default() }).await;
+            let _ = self
+                .exchange_requests(
+                    reads,
+                    ReplicaRequests { priority: URGENT_RESERVATION_WINDOW, ..ReplicaRequests::default() },
+                )
+                .await;
         }
         Ok(false)
     }
 
     /// Returns the time until the booked turn. `None` if there is no free turn before `until`.
-    async fn book(
+    async fn reserve_turn(
         &self,
         reads: &Reads,
         interval: Duration,
         priority: Priority,
         until: Instant,
     ) -> Result<Option<Duration>, Reason> {
-        let gives_way = interval > SLOW_RATE && !priority.is_urgent();
+        let gives_way = interval > SLOW_RATE_INTERVAL && !priority.is_urgent();
         let ahead = Duration::from_millis(match priority {
             Priority::Fresh => 1500,
             Priority::Recent => 1000,
@@ -97,7 +105,9 @@ impl SharedBudget {
             Priority::Large => 300,
             Priority::Bulk | Priority::LargeBulk => 150,
         });
-        let Ok(_asking) = timeout_at(until, self.asking[priority as usize].lock()).await else { return Ok(None) };
+        let Ok(_asking) = timeout_at(until, self.reservation_locks[priority as usize].lock()).await else {
+            return Ok(None);
+        };
         while Instant::now() < until {
             // A turn that is a minute further ahead than the interval was booked before the clock was set back.
             let book = sqlx::query_as(
@@ -118,18 +128,23 @@ impl SharedBudget {
             );
             let ahead = ahead.min(until - Instant::now());
             let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
-            let (booked_in, free_in): (Option<f64>, Option<f64>) = run(reads, book).await?.unwrap_or_default();
+            let (booked_in, free_in): (Option<f64>, Option<f64>) =
+                fetch_with_timeout(reads, book).await?.unwrap_or_default();
             if let Some(wait) = booked_in {
-                return Ok(Some(seconds(wait)));
+                return Ok(Some(duration_from_seconds(wait)));
             }
-            let until_bookable = seconds(free_in.unwrap_or_default()).saturating_sub(ahead);
-            sleep_until(until.min(Instant::now() + until_bookable.max(BETWEEN_TRIES))).await;
+            let until_bookable = duration_from_seconds(free_in.unwrap_or_default()).saturating_sub(ahead);
+            sleep_until(until.min(Instant::now() + until_bookable.max(MIN_RESERVE_RETRY_INTERVAL))).await;
         }
         Ok(None)
     }
 
-    /// Counts a bulk mail before it is sent. `None` if this hour and the 24 before it already have `most`.
-    pub(crate) async fn count_bulk(&self, reads: &Reads, most: NonZeroU32) -> Result<Option<Counted>, Reason> {
+    /// Counts a bulk mail before it is sent. `None` if this hour and the 24 before it already have `max_per_day`.
+    pub(crate) async fn reserve_bulk_quota(
+        &self,
+        reads: &Reads,
+        max_per_day: NonZeroU32,
+    ) -> Result<Option<BulkQuotaReservation>, Reason> {
         let count = sqlx::query_as(
             "with this (hour) as (select floor(date_part('epoch', statement_timestamp()) / 3600)::bigint)
              insert into postrider.relay_budgets as b (relay, bulk_by_hour)
@@ -148,27 +163,31 @@ impl SharedBudget {
                            where e.key::bigint >= this.hour - 24)
           returning (select this.hour from this)",
         );
-        let hour: Option<(i64,)> = run(reads, count.bind(&self.relay).bind(i64::from(most.get()))).await?;
-        Ok(hour.map(|(hour,)| Counted(hour)))
+        let hour: Option<(i64,)> =
+            fetch_with_timeout(reads, count.bind(&self.relay).bind(i64::from(max_per_day.get()))).await?;
+        Ok(hour.map(|(hour,)| BulkQuotaReservation(hour)))
     }
 
     /// Takes back the count of a mail that the relay surely has not accepted. If that fails, one mail fewer is sent.
-    pub(crate) async fn uncount_bulk(&self, reads: &Reads, Counted(hour): Counted) {
+    pub(crate) async fn release_bulk_quota(&self, reads: &Reads, BulkQuotaReservation(hour): BulkQuotaReservation) {
         let uncount = sqlx::query_as(
             "update postrider.relay_budgets b
                 set bulk_by_hour = b.bulk_by_hour || jsonb_build_object($2, (b.bulk_by_hour ->> $2)::bigint - 1)
               where b.relay = $1 and b.bulk_by_hour ? $2",
         );
-        let _ = run::<()>(reads, uncount.bind(&self.relay).bind(hour.to_string())).await;
+        let _ = fetch_with_timeout::<()>(reads, uncount.bind(&self.relay).bind(hour.to_string())).await;
     }
 }
 
 /// Zero for a time in the past.
-fn seconds(seconds: f64) -> Duration {
+fn duration_from_seconds(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-async fn run<T>(reads: &Reads, statement: QueryAs<'_, Postgres, T, PgArguments>) -> Result<Option<T>, Reason>
+async fn fetch_with_timeout<T>(
+    reads: &Reads,
+    statement: QueryAs<'_, Postgres, T, PgArguments>,
+) -> Result<Option<T>, Reason>
 where
     T: for<'r> FromRow<'r, PgRow> + Send + Unpin,
 {
@@ -178,7 +197,7 @@ where
         Ok::<_, QueueError>(reading.end(rows)?.pop())
     };
     // Boxed, because every attempt would carry its state.
-    timeout(FOR_A_STATEMENT, Box::pin(running)).await.map_err(|_| Reason::Database)?.map_err(|error| {
+    timeout(STATEMENT_TIMEOUT, Box::pin(running)).await.map_err(|_| Reason::Database)?.map_err(|error| {
         tracing::debug!(%error, "cannot share a mail relay's budget with other replicas");
         Reason::Database
     })

@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::LOOK_EVERY;
-use super::admission::{Admission, Advice, Decision};
-use super::line::Ticket;
-use super::requests::Requests;
-use crate::channels::mail::relays::attempt::{Candidate, Priority};
-use crate::channels::mail::relays::hint::Hint;
-use crate::channels::mail::relays::judge::{Refused, Step, unexpected};
-use crate::channels::mail::relays::limit::Limit;
+use super::REPLICA_POLL_INTERVAL;
+use super::admission::{AdmissionControl, AdmissionDecision, RefusalAction};
+use super::requests::ReplicaRequests;
+use super::wait_queue::Ticket;
+use crate::channels::mail::relays::attempt::{MailProfile, Priority};
+use crate::channels::mail::relays::hint::RefusalHint;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, classify_unexpected_reply};
+use crate::channels::mail::relays::limit::RelayLimit;
 
 const TICK: Duration = Duration::from_millis(10);
 /// The time to open a connection, and that to send a message.
-const STEP: Duration = Duration::from_millis(100);
+const STEP_LATENCY: Duration = Duration::from_millis(100);
 /// The time until a refused reset is back: after a deferral and half a poll, and after the longest first backoff.
-const DEFERRAL: Duration = Duration::from_secs(1);
-const BACKOFF: Duration = Duration::from_secs(10);
-const SECONDS: u32 = 120;
+const DEFERRAL_DELAY: Duration = Duration::from_secs(1);
+const BACKOFF_DELAY: Duration = Duration::from_secs(10);
+const RUN_SECONDS: u32 = 120;
 
 #[derive(Debug, Clone, Copy)]
-enum Allows {
+enum RelayCapacity {
     /// So many a second, and as many at once.
     Bucket(f64),
     /// So many in any second.
@@ -31,76 +31,81 @@ enum Allows {
     Connections(usize),
 }
 
-struct Relay {
-    allows: Allows,
+struct LimitedRelay {
+    capacity: RelayCapacity,
     tokens: f64,
-    lately: VecDeque<Instant>,
+    recently_accepted: VecDeque<Instant>,
     open: usize,
     accepted: u32,
     refused: u32,
-    resets: Vec<Duration>,
+    reset_latencies: Vec<Duration>,
 }
 
-impl Relay {
-    fn connects(&mut self) -> bool {
-        let is_full = matches!(self.allows, Allows::Connections(most) if self.open >= most);
+impl LimitedRelay {
+    fn try_connect(&mut self) -> bool {
+        let is_full = matches!(self.capacity, RelayCapacity::Connections(max) if self.open >= max);
         self.refused += u32::from(is_full);
         self.open += usize::from(!is_full);
         !is_full
     }
 
-    fn accepts(&mut self, ticket: Ticket, now: Instant) -> bool {
-        self.lately.retain(|at| now - *at < Duration::from_secs(1));
-        let accepts = match self.allows {
-            Allows::Bucket(_) => self.tokens >= 1.0,
-            Allows::Window(most) => self.lately.len() < most,
-            Allows::Connections(_) => true,
+    fn try_accept(&mut self, ticket: Ticket, now: Instant) -> bool {
+        self.recently_accepted.retain(|at| now - *at < Duration::from_secs(1));
+        let accepts = match self.capacity {
+            RelayCapacity::Bucket(_) => self.tokens >= 1.0,
+            RelayCapacity::Window(max) => self.recently_accepted.len() < max,
+            RelayCapacity::Connections(_) => true,
         };
         if accepts {
             (self.tokens, self.accepted) = (self.tokens - 1.0, self.accepted + 1);
-            self.lately.push_back(now);
-            self.resets.extend(ticket.mail.recorded.map(|recorded| now - recorded));
+            self.recently_accepted.push_back(now);
+            self.reset_latencies.extend(ticket.mail.recorded_at.map(|recorded| now - recorded));
         }
         self.refused += u32::from(!accepts);
         accepts
     }
 }
 
-fn named(step: Step, limit: Limit) -> Refused {
-    Refused::new(step, unexpected(454), Some(Hint::Limit(limit)))
+fn limit_error(step: SmtpStep, limit: RelayLimit) -> RelaySendError {
+    RelaySendError::new(step, classify_unexpected_reply(454), Some(RefusalHint::Limit(limit)))
 }
 
-fn mail(priority: Priority, recipient: u64) -> Candidate {
-    Candidate {
+fn mail_profile(priority: Priority, recipient: u64) -> MailProfile {
+    MailProfile {
         priority,
-        recipient,
-        domain: 0,
-        call: uuid::Uuid::nil(),
-        recorded: None,
+        recipient_hash: recipient,
+        domain_hash: 0,
+        call_id: uuid::Uuid::nil(),
+        recorded_at: None,
         is_first_try: true,
         is_retry: false,
-        passes_throttle: priority == Priority::Fresh,
+        bypasses_throttle: priority == Priority::Fresh,
     }
 }
 
 /// Offers a mail of this priority over a kept connection. `None` if it gets no turn.
-fn offer(admission: &mut Admission, priority: Priority, refusal: Option<Refused>, now: Instant) -> Option<Advice> {
-    let mut ticket = admission.ticket(mail(priority, 0), false, now);
-    let advice = (admission.ask(&mut ticket, 1, now) == Decision::Go).then(|| {
-        admission.connected(&mut ticket, false);
-        let Some(why) = refusal else {
-            admission.accepted(&ticket);
-            return Advice::Count;
+fn offer_mail(
+    admission: &mut AdmissionControl,
+    priority: Priority,
+    refusal: Option<RelaySendError>,
+    now: Instant,
+) -> Option<RefusalAction> {
+    let mut ticket = admission.issue_ticket(mail_profile(priority, 0), false, now);
+    let action = (admission.try_admit(&mut ticket, 1, now) == AdmissionDecision::Admit).then(|| {
+        admission.observe_connection(&mut ticket, false);
+        let Some(error) = refusal else {
+            admission.observe_acceptance(&ticket);
+            return RefusalAction::CountAttempt;
         };
-        admission.refused(&ticket, why, 0, now)
+        admission.observe_refusal(&ticket, error, 0, now)
     });
-    admission.leave(&mut ticket);
-    advice
+    admission.release(&mut ticket);
+    action
 }
 
 #[derive(Default)]
 struct Replica {
-    admission: Admission,
+    admission: AdmissionControl,
     idle: usize,
     waiting: Vec<Ticket>,
     /// Each with the start of its step, and whether it has a connection.
@@ -108,51 +113,55 @@ struct Replica {
 }
 
 impl Replica {
-    fn add(&mut self, priority: Priority, now: Instant) {
-        let mail =
-            Candidate { recorded: (priority == Priority::Fresh).then_some(now), ..mail(priority, priority as u64) };
-        self.waiting.push(self.admission.ticket(mail, false, now));
+    fn enqueue_mail(&mut self, priority: Priority, now: Instant) {
+        let mail = MailProfile {
+            recorded_at: (priority == Priority::Fresh).then_some(now),
+            ..mail_profile(priority, priority as u64)
+        };
+        self.waiting.push(self.admission.issue_ticket(mail, false, now));
     }
 
-    fn begin(&mut self, now: Instant) {
+    fn start_attempts(&mut self, now: Instant) {
         self.waiting.retain_mut(|ticket| {
-            let goes = ticket.since <= now && self.admission.ask(ticket, self.idle, now) == Decision::Go;
+            let goes =
+                ticket.since <= now && self.admission.try_admit(ticket, self.idle, now) == AdmissionDecision::Admit;
             let is_connected = goes && self.idle > 0;
             if is_connected {
                 self.idle -= 1;
-                self.admission.connected(ticket, false);
+                self.admission.observe_connection(ticket, false);
             }
             self.running.extend(goes.then_some((*ticket, now, is_connected)));
             !goes
         });
     }
 
-    fn end(&mut self, relay: &mut Relay, now: Instant) {
-        while let Some((mut ticket, _, is_connected)) = self.running.front().copied().filter(|one| now - one.1 >= STEP)
+    fn finish_attempts(&mut self, relay: &mut LimitedRelay, now: Instant) {
+        while let Some((mut ticket, _, is_connected)) =
+            self.running.front().copied().filter(|attempt| now - attempt.1 >= STEP_LATENCY)
         {
             self.running.pop_front();
-            if !is_connected && relay.connects() {
-                self.admission.connected(&mut ticket, true);
+            if !is_connected && relay.try_connect() {
+                self.admission.observe_connection(&mut ticket, true);
                 self.running.push_back((ticket, now, true));
                 continue;
             }
-            let is_accepted = is_connected && relay.accepts(ticket, now);
+            let is_accepted = is_connected && relay.try_accept(ticket, now);
             if is_accepted {
-                self.admission.accepted(&ticket);
+                self.admission.observe_acceptance(&ticket);
                 if ticket.mail.priority != Priority::Fresh {
-                    self.add(ticket.mail.priority, now);
+                    self.enqueue_mail(ticket.mail.priority, now);
                 }
             } else {
-                let why = if is_connected {
-                    named(Step::Dot, Limit::Rate)
+                let error = if is_connected {
+                    limit_error(SmtpStep::EndOfData, RelayLimit::Rate)
                 } else {
-                    named(Step::Greeting, Limit::Connections)
+                    limit_error(SmtpStep::Greeting, RelayLimit::Connections)
                 };
-                let advice = self.admission.refused(&ticket, why, self.idle, now);
+                let action = self.admission.observe_refusal(&ticket, error, self.idle, now);
                 // The next mail of a batch takes the slot at once.
-                if advice != Advice::StayInLine && ticket.mail.priority == Priority::Fresh {
-                    ticket.since = now + if advice == Advice::Defer { DEFERRAL } else { BACKOFF };
-                    ticket.mail = Candidate { is_first_try: false, passes_throttle: false, ..ticket.mail };
+                if action != RefusalAction::KeepWaiting && ticket.mail.priority == Priority::Fresh {
+                    ticket.since = now + if action == RefusalAction::Defer { DEFERRAL_DELAY } else { BACKOFF_DELAY };
+                    ticket.mail = MailProfile { is_first_try: false, bypasses_throttle: false, ..ticket.mail };
                 }
             }
             match is_connected {
@@ -160,56 +169,77 @@ impl Replica {
                 true => self.idle += 1,
                 false => {}
             }
-            self.admission.leave(&mut ticket);
+            self.admission.release(&mut ticket);
             self.waiting.extend((!is_accepted).then_some(ticket));
         }
     }
 }
 
 /// Each replica has an endless batch in `slots`. The second starts late, and so finds the relay taken.
-fn run(allows: Allows, batch: Priority, slots: usize) -> Relay {
-    let (lately, resets) = Default::default();
-    let mut relay = Relay { allows, tokens: f64::MAX, lately, open: 0, accepted: 0, refused: 0, resets };
+fn run(capacity: RelayCapacity, batch: Priority, slots: usize) -> LimitedRelay {
+    let (recently_accepted, reset_latencies) = Default::default();
+    let mut relay = LimitedRelay {
+        capacity,
+        tokens: f64::MAX,
+        recently_accepted,
+        open: 0,
+        accepted: 0,
+        refused: 0,
+        reset_latencies,
+    };
     let (start, mut replicas) = (Instant::now(), [Replica::default(), Replica::default()]);
     let (mut priority, mut connection) = (start, start);
-    for tick in 0..SECONDS * 100 {
+    for tick in 0..RUN_SECONDS * 100 {
         let now = start + TICK * tick;
-        if let Allows::Bucket(rate) = allows {
+        if let RelayCapacity::Bucket(rate) = capacity {
             relay.tokens = (relay.tokens + rate * TICK.as_secs_f64()).min(rate);
         }
         for (number, replica) in (0..).zip(&mut replicas) {
             if tick == number * 200 {
-                (0..slots).for_each(|_| replica.add(batch, now));
+                (0..slots).for_each(|_| replica.enqueue_mail(batch, now));
             }
-            if tick % 434 == number * 217 && tick < (SECONDS - 5) * 100 {
-                replica.add(Priority::Fresh, now);
+            if tick % 434 == number * 217 && tick < (RUN_SECONDS - 5) * 100 {
+                replica.enqueue_mail(Priority::Fresh, now);
             }
-            replica.end(&mut relay, now);
-            if (TICK * (tick + number * 7)).as_millis().is_multiple_of(LOOK_EVERY.as_millis()) {
+            replica.finish_attempts(&mut relay, now);
+            if (TICK * (tick + number * 7)).as_millis().is_multiple_of(REPLICA_POLL_INTERVAL.as_millis()) {
                 let (all, own) = (
-                    Requests { priority: priority - now, connection: connection - now },
-                    replica.admission.requests.own(now),
+                    ReplicaRequests { priority: priority - now, connection: connection - now },
+                    replica.admission.requests.own_requests(now),
                 );
                 (priority, connection) = (priority.max(now + own.priority), connection.max(now + own.connection));
-                let closed = replica.admission.hear(all, replica.idle, now);
+                let closed = replica.admission.apply_replica_requests(all, replica.idle, now);
                 (replica.idle, relay.open) = (replica.idle - closed, relay.open - closed);
             }
-            replica.begin(now);
+            replica.start_attempts(now);
         }
     }
     relay
 }
 
 /// `cases` has each relay with the messages that it can accept in a second.
-fn check(batch: Priority, slots: usize, (least_used, most_refused): (f64, f64), cases: &[(Allows, u32)]) {
+fn assert_throughput_and_latency(
+    batch: Priority,
+    slots: usize,
+    (min_used, max_refused): (f64, f64),
+    cases: &[(RelayCapacity, u32)],
+) {
     let results = cases.iter().map(|(allows, capacity)| {
-        let Relay { accepted, refused, resets, .. } = run(*allows, batch, slots);
-        let used = f64::from(accepted) / f64::from(capacity * SECONDS);
+        let LimitedRelay { accepted, refused, reset_latencies, .. } = run(*allows, batch, slots);
+        let used = f64::from(accepted) / f64::from(capacity * RUN_SECONDS);
         let refused = f64::from(refused) / f64::from(refused + accepted);
-        let slowest = resets.iter().max().copied().unwrap_or_default();
-        let is_good =
-            used >= least_used && refused < most_refused && resets.len() == 53 && slowest <= Duration::from_secs(5);
-        (is_good, format!("{allows:?}: {used:.2} used, {refused:.2} refused, {} resets in {slowest:?}\n", resets.len()))
+        let slowest = reset_latencies.iter().max().copied().unwrap_or_default();
+        let is_good = used >= min_used
+            && refused < max_refused
+            && reset_latencies.len() == 53
+            && slowest <= Duration::from_secs(5);
+        (
+            is_good,
+            format!(
+                "{allows:?}: {used:.2} used, {refused:.2} refused, {} resets in {slowest:?}\n",
+                reset_latencies.len()
+            ),
+        )
     });
     let (verdicts, table): (Vec<bool>, String) = results.unzip();
 
@@ -218,40 +248,55 @@ fn check(batch: Priority, slots: usize, (least_used, most_refused): (f64, f64), 
 
 #[test]
 fn at_a_limited_rate_resets_come_first_and_bulk_mail_gets_the_rest() {
-    let buckets = [10, 14, 50].map(|rate| (Allows::Bucket(f64::from(rate)), rate));
-    check(Priority::Bulk, 4, (0.8, 0.1), &buckets);
+    let buckets = [10, 14, 50].map(|rate| (RelayCapacity::Bucket(f64::from(rate)), rate));
+    assert_throughput_and_latency(Priority::Bulk, 4, (0.8, 0.1), &buckets);
     // These relays save up nothing during a stop, so each stop costs its second.
-    check(Priority::Bulk, 4, (0.7, 0.1), &[(Allows::Window(50), 50)]);
-    check(Priority::Bulk, 4, (0.45, 0.2), &[(Allows::Window(10), 10), (Allows::Window(14), 14)]);
+    assert_throughput_and_latency(Priority::Bulk, 4, (0.7, 0.1), &[(RelayCapacity::Window(50), 50)]);
+    assert_throughput_and_latency(
+        Priority::Bulk,
+        4,
+        (0.45, 0.2),
+        &[(RelayCapacity::Window(10), 10), (RelayCapacity::Window(14), 14)],
+    );
 }
 
 #[test]
 fn replicas_share_few_connections_and_use_them_all() {
-    check(Priority::Bulk, 4, (0.9, 0.1), &[2, 3, 4].map(|most| (Allows::Connections(most as usize), most * 10)));
+    assert_throughput_and_latency(
+        Priority::Bulk,
+        4,
+        (0.9, 0.1),
+        &[2, 3, 4].map(|max| (RelayCapacity::Connections(max as usize), max * 10)),
+    );
 }
 
 #[test]
 fn a_reset_passes_a_batch_that_is_not_marked_as_bulk() {
-    check(Priority::Backlog, 16, (0.8, 0.1), &[(Allows::Bucket(14.0), 14), (Allows::Connections(4), 40)]);
+    assert_throughput_and_latency(
+        Priority::Backlog,
+        16,
+        (0.8, 0.1),
+        &[(RelayCapacity::Bucket(14.0), 14), (RelayCapacity::Connections(4), 40)],
+    );
 }
 
 #[test]
 fn a_relay_without_limits_keeps_every_slot_busy() {
-    check(Priority::Bulk, 4, (0.99, 0.1), &[(Allows::Connections(usize::MAX), 80)]);
+    assert_throughput_and_latency(Priority::Bulk, 4, (0.99, 0.1), &[(RelayCapacity::Connections(usize::MAX), 80)]);
 }
 
 #[test]
 fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
-    let (mut admission, mut now) = (Admission::default(), Instant::now());
-    offer(&mut admission, Priority::Bulk, Some(named(Step::Mail, Limit::Rate)), now);
+    let (mut admission, mut now) = (AdmissionControl::default(), Instant::now());
+    offer_mail(&mut admission, Priority::Bulk, Some(limit_error(SmtpStep::Mail, RelayLimit::Rate)), now);
     let [batch, earlier, reset] = [(Priority::Backlog, 1), (Priority::Backlog, 2), (Priority::Fresh, 2)]
-        .map(|(priority, recipient)| admission.ticket(mail(priority, recipient), false, now));
+        .map(|(priority, recipient)| admission.issue_ticket(mail_profile(priority, recipient), false, now));
     for mut ticket in [batch, earlier, reset] {
-        assert_ne!(admission.ask(&mut ticket, 3, now), Decision::Go);
+        assert_ne!(admission.try_admit(&mut ticket, 3, now), AdmissionDecision::Admit);
     }
     let goes = [reset, batch, earlier, batch, reset, batch].map(|mut ticket| {
-        now += DEFERRAL;
-        admission.ask(&mut ticket, 3, now) == Decision::Go
+        now += DEFERRAL_DELAY;
+        admission.try_admit(&mut ticket, 3, now) == AdmissionDecision::Admit
     });
     assert_eq!(goes, [false, false, true, false, true, true]);
 }
@@ -259,50 +304,61 @@ fn a_reset_takes_the_earlier_mail_of_its_person_along_past_a_batch() {
 #[test]
 fn large_mails_leave_one_of_few_connections_to_a_reset() {
     let (mut replica, now) = (Replica { idle: 3, ..Replica::default() }, Instant::now());
-    assert_eq!(replica.admission.hear(Requests { connection: STEP, ..Requests::default() }, 4, now), 1);
+    assert_eq!(
+        replica.admission.apply_replica_requests(
+            ReplicaRequests { connection: STEP_LATENCY, ..ReplicaRequests::default() },
+            4,
+            now
+        ),
+        1
+    );
     for priority in [Priority::Large, Priority::LargeBulk, Priority::LargeBulk, Priority::Fresh] {
-        replica.add(priority, now);
-        replica.begin(now);
+        replica.enqueue_mail(priority, now);
+        replica.start_attempts(now);
     }
     assert_eq!(replica.waiting.iter().map(|ticket| ticket.mail.priority).collect::<Vec<_>>(), [Priority::LargeBulk]);
 }
 
 #[test]
 fn a_named_limit_stops_all_but_new_mail_for_a_second() {
-    let (admission, now) = (&mut Admission::default(), Instant::now());
-    offer(admission, Priority::Bulk, Some(named(Step::Dot, Limit::Rate)), now);
+    let (admission, now) = (&mut AdmissionControl::default(), Instant::now());
+    offer_mail(admission, Priority::Bulk, Some(limit_error(SmtpStep::EndOfData, RelayLimit::Rate)), now);
     let mut go = |after| {
         [Priority::Fresh, Priority::Backlog, Priority::Bulk]
-            .map(|priority| offer(admission, priority, None, now + after).is_some())
+            .map(|priority| offer_mail(admission, priority, None, now + after).is_some())
     };
-    assert_eq!(go(STEP), [true, false, false]);
-    assert_eq!(go(DEFERRAL), [true; 3]);
+    assert_eq!(go(STEP_LATENCY), [true, false, false]);
+    assert_eq!(go(DEFERRAL_DELAY), [true; 3]);
 }
 
 #[test]
 fn bulk_mail_probes_a_lasting_limit_at_growing_intervals() {
-    let unknown = Refused::new(Step::Rcpt, unexpected(451), None);
-    for (why, expected, holds_urgent_mail) in [(named(Step::Dot, Limit::Quota), 20..30, true), (unknown, 35..45, false)]
+    let unknown = RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(451), None);
+    for (error, expected, holds_urgent_mail) in
+        [(limit_error(SmtpStep::EndOfData, RelayLimit::Quota), 20..30, true), (unknown, 35..45, false)]
     {
-        let (admission, start) = (&mut Admission::default(), Instant::now());
-        let in_an_hour = (0..36_000).map(|nth| start + STEP * nth);
+        let (admission, start) = (&mut AdmissionControl::default(), Instant::now());
+        let in_an_hour = (0..36_000).map(|nth| start + STEP_LATENCY * nth);
         let tries: Vec<_> =
-            in_an_hour.filter(|now| offer(admission, Priority::Bulk, Some(why), *now).is_some()).collect();
+            in_an_hour.filter(|now| offer_mail(admission, Priority::Bulk, Some(error), *now).is_some()).collect();
         assert!(expected.contains(&tries.len()), "{} tries", tries.len());
-        assert_eq!(admission.is_stopped(&mail(Priority::Backlog, 1), tries[tries.len() - 1]), holds_urgent_mail);
+        assert_eq!(admission.is_paused(&mail_profile(Priority::Backlog, 1), tries[tries.len() - 1]), holds_urgent_mail);
     }
 }
 
 #[test]
 fn urgent_mail_at_a_limit_stops_the_bulk_mail_of_another_replica() {
-    for why in [named(Step::Dot, Limit::Quota), Refused::new(Step::Rcpt, unexpected(451), None)] {
-        let (mut here, mut there, now) = (Admission::default(), Admission::default(), Instant::now());
-        offer(&mut here, Priority::Bulk, Some(why), now);
-        assert_eq!(offer(&mut here, Priority::Fresh, Some(why), now), Some(Advice::Defer));
-        there.hear(here.requests.own(now), 0, now);
+    for error in [
+        limit_error(SmtpStep::EndOfData, RelayLimit::Quota),
+        RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(451), None),
+    ] {
+        let (mut here, mut there, now) = (AdmissionControl::default(), AdmissionControl::default(), Instant::now());
+        offer_mail(&mut here, Priority::Bulk, Some(error), now);
+        assert_eq!(offer_mail(&mut here, Priority::Fresh, Some(error), now), Some(RefusalAction::Defer));
+        there.apply_replica_requests(here.requests.own_requests(now), 0, now);
         for admission in [here, there] {
             let are_stopped = [Priority::Recent, Priority::Bulk]
-                .map(|priority| admission.is_stopped(&mail(priority, 1), now + DEFERRAL));
+                .map(|priority| admission.is_paused(&mail_profile(priority, 1), now + DEFERRAL_DELAY));
             assert_eq!(are_stopped, [false, true]);
         }
     }

@@ -1,4 +1,4 @@
-//! Turns the rate that an operator has stated for a relay into the time between two messages.
+//! Turns the rate that an operator has configured for a relay into the time between two messages.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use std::time::Duration;
 const MINUTE_WITH_MARGIN: Duration = Duration::from_secs(65);
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct StatedRate {
+pub(super) struct ConfiguredRate {
     pub(super) per_second: Option<NonZeroU32>,
     pub(super) per_minute: Option<NonZeroU32>,
 }
 
-impl StatedRate {
-    /// The time between two turns that keeps both limits. `None` if no rate is stated.
+impl ConfiguredRate {
+    /// The time between two turns that keeps both limits. `None` if no rate is configured.
     pub(super) fn interval(self) -> Option<Duration> {
-        let by_second = self.per_second.map(|most| Duration::from_secs(1) / most.get());
-        let by_minute = self.per_minute.map(|most| MINUTE_WITH_MARGIN / most.get());
+        let by_second = self.per_second.map(|limit| Duration::from_secs(1) / limit.get());
+        let by_minute = self.per_minute.map(|limit| MINUTE_WITH_MARGIN / limit.get());
         by_second.max(by_minute)
     }
 }
@@ -28,15 +28,15 @@ mod tests {
     use super::*;
 
     fn interval(per_second: u32, per_minute: u32) -> Option<Duration> {
-        StatedRate { per_second: NonZeroU32::new(per_second), per_minute: NonZeroU32::new(per_minute) }.interval()
+        ConfiguredRate { per_second: NonZeroU32::new(per_second), per_minute: NonZeroU32::new(per_minute) }.interval()
     }
 
     #[test]
     fn no_minute_has_a_message_too_many_even_if_its_first_is_late() {
         let first_arrives = Duration::from_secs(4);
-        for most in [1, 7, 30, 60, 1000] {
-            let one_more_arrives = interval(0, most).unwrap() * most;
-            assert!(one_more_arrives - first_arrives > Duration::from_secs(60), "{most} a minute");
+        for limit in [1, 7, 30, 60, 1000] {
+            let one_more_arrives = interval(0, limit).unwrap() * limit;
+            assert!(one_more_arrives - first_arrives > Duration::from_secs(60), "{limit} a minute");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Stated, sample_page};
+use super::variables::{TemplateData, TemplateVariables, sample_page_url};
 
 /// A text that the account's owner should read.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,11 +34,12 @@ pub struct Announcement {
     pub unsubscribe: Option<String>,
 }
 
-impl Stated for Alert {
-    fn facts(&self) -> Facts {
+impl TemplateData for Alert {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, title, text, page, alerts } = self;
-        let facts = Facts::default().word("handle", handle).word("title", title).text("text", text);
-        facts.link("page", page).optional_link("alerts", alerts.as_deref())
+        let variables =
+            TemplateVariables::default().with_line("handle", handle).with_line("title", title).with_text("text", text);
+        variables.with_link("page", page).with_optional_link("alerts", alerts.as_deref())
     }
 
     fn samples() -> Vec<Self> {
@@ -49,7 +50,7 @@ impl Stated for Alert {
             handle: "ada".into(),
             title: "Attempts to sign in failed".into(),
             text: text.into(),
-            page: sample_page(),
+            page: sample_page_url(),
             alerts: Some("https://id.example.com/alerts".into()),
         };
         let not_served = Self { alerts: None, ..served.clone() };
@@ -57,12 +58,12 @@ impl Stated for Alert {
     }
 }
 
-impl Stated for Announcement {
-    fn facts(&self) -> Facts {
+impl TemplateData for Announcement {
+    fn variables(&self) -> TemplateVariables {
         let Self { handle, subject, text, page, unsubscribe } = self;
-        let facts = Facts::default().word("handle", handle);
-        let facts = facts.authored_word("subject", subject).authored_text("text", text);
-        facts.link_or_nothing("page", page).optional_link("unsubscribe", unsubscribe.as_deref())
+        let variables = TemplateVariables::default().with_line("handle", handle);
+        let variables = variables.with_admin_line("subject", subject).with_admin_text("text", text);
+        variables.with_link_or_empty("page", page).with_optional_link("unsubscribe", unsubscribe.as_deref())
     }
 
     fn samples() -> Vec<Self> {
@@ -74,7 +75,7 @@ impl Stated for Announcement {
             handle: "ada".into(),
             subject: "We move to new machines on 12 December".into(),
             text: text.into(),
-            page: sample_page(),
+            page: sample_page_url(),
             unsubscribe: Some("https://id.example.com/unsubscribe/Zp4cR7bKq1".into()),
         };
         let essential = Self { unsubscribe: None, ..optional.clone() };

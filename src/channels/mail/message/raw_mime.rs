@@ -6,27 +6,27 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 
-use super::{MAX_LINE, Mailbox, Message, compose};
+use super::{MAX_LINE_BYTES, Mailbox, Message, compose};
 use crate::channels::mail::unsent::{INVALID_HEADER, INVALID_LINE};
 use crate::identity::email_address::EmailAddress;
 
 /// The first two name hidden recipients (RFC 5322 3.6.3). The last server of the route writes the third.
-const REMOVED: [&str; 3] = ["bcc", "resent-bcc", "return-path"];
+const STRIPPED_HEADERS: [&str; 3] = ["bcc", "resent-bcc", "return-path"];
 
-/// A finished message, split into its header fields and its body.
-pub(in crate::channels::mail) struct Finished<'a> {
-    fields: Vec<Field<'a>>,
+/// A host's own MIME message, split into its header fields and its body.
+pub(in crate::channels::mail) struct RawMessage<'a> {
+    fields: Vec<RawHeader<'a>>,
     body: &'a [u8],
 }
 
-struct Field<'a> {
+struct RawHeader<'a> {
     name: &'a [u8],
     /// The first line begins with the name.
     lines: Vec<&'a [u8]>,
 }
 
-impl Field<'_> {
-    fn is(&self, name: &str) -> bool {
+impl RawHeader<'_> {
+    fn has_name(&self, name: &str) -> bool {
         self.name.eq_ignore_ascii_case(name.as_bytes())
     }
 
@@ -37,26 +37,25 @@ impl Field<'_> {
         EmailAddress::parse_with_name(unfolded.split_once(':')?.1).ok().map(|(_, address)| address)
     }
 
-    fn value_bytes(&self) -> usize {
+    fn value_len(&self) -> usize {
         self.lines.iter().map(|line| line.len()).sum::<usize>() - self.name.len() - ":".len()
     }
 }
 
 /// The headers `From` and `Sender` with nothing but their domains, which only the database can check.
-pub(in crate::channels::mail) type Origin = BTreeMap<String, String>;
+pub(in crate::channels::mail) type SenderHeaders = BTreeMap<String, String>;
 
-/// The reason why a message cannot be read.
 #[derive(Clone, Copy)]
-pub(in crate::channels::mail) enum Fault {
+pub(in crate::channels::mail) enum ParseMimeError {
     NoHeader,
     /// SMTP cannot carry one of its lines.
-    Line,
-    Header,
+    InvalidLine,
+    InvalidHeader,
 }
 
-impl From<Fault> for Reason {
-    fn from(fault: Fault) -> Self {
-        Self::declared(if matches!(fault, Fault::Line) { &INVALID_LINE } else { &INVALID_HEADER })
+impl From<ParseMimeError> for Reason {
+    fn from(error: ParseMimeError) -> Self {
+        Self::declared(if matches!(error, ParseMimeError::InvalidLine) { &INVALID_LINE } else { &INVALID_HEADER })
     }
 }
 
@@ -65,77 +64,87 @@ fn without_bom(bytes: &[u8]) -> &[u8] {
 }
 
 /// Each line without its CRLF or LF.
-fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    bytes.split_inclusive(|byte| *byte == b'\n').map(without_end)
+fn split_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.split_inclusive(|byte| *byte == b'\n').map(without_line_end)
 }
 
-fn without_end(line: &[u8]) -> &[u8] {
+fn without_line_end(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-fn name_in(line: &[u8]) -> Option<&[u8]> {
+fn parse_header_name(line: &[u8]) -> Option<&[u8]> {
     let name = &line[..line.iter().position(|byte| *byte == b':')?];
     (name.first()?.is_ascii_alphanumeric() && name.iter().all(u8::is_ascii_graphic)).then_some(name)
 }
 
-impl<'a> Finished<'a> {
+impl<'a> RawMessage<'a> {
     /// Lines may end in CRLF or LF. Parts with lines that are too long are encoded when the message is sent.
-    pub(in crate::channels::mail) fn read(bytes: &'a [u8]) -> Result<Self, Fault> {
+    pub(in crate::channels::mail) fn parse(bytes: &'a [u8]) -> Result<Self, ParseMimeError> {
         let bytes = without_bom(bytes);
-        name_in(bytes).ok_or(Fault::NoHeader)?;
-        if lines(bytes).any(|line| line.contains(&0) || line.contains(&b'\r')) {
-            return Err(Fault::Line);
+        parse_header_name(bytes).ok_or(ParseMimeError::NoHeader)?;
+        if split_lines(bytes).any(|line| line.contains(&0) || line.contains(&b'\r')) {
+            return Err(ParseMimeError::InvalidLine);
         }
-        let (mut fields, mut body) = (Vec::<Field<'a>>::new(), bytes);
+        let (mut fields, mut body) = (Vec::<RawHeader<'a>>::new(), bytes);
         for whole in bytes.split_inclusive(|byte| *byte == b'\n') {
             body = &body[whole.len()..];
-            match (without_end(whole), fields.last_mut()) {
+            match (without_line_end(whole), fields.last_mut()) {
                 ([], _) => break,
                 (line @ [b' ' | b'\t', ..], Some(field)) => field.lines.push(line),
-                (line, _) => fields.push(Field { name: name_in(line).ok_or(Fault::Header)?, lines: vec![line] }),
+                (line, _) => fields.push(RawHeader {
+                    name: parse_header_name(line).ok_or(ParseMimeError::InvalidHeader)?,
+                    lines: vec![line],
+                }),
             }
         }
         Ok(Self { fields, body })
     }
 
     /// Applies the rules of `postrider.send_mail` before a message is sealed.
-    pub(in crate::channels::mail) fn origin(bytes: &'a [u8]) -> Result<Origin, &'static str> {
+    pub(in crate::channels::mail) fn checked_sender_headers(bytes: &'a [u8]) -> Result<SenderHeaders, &'static str> {
         // The sender takes more, because earlier releases sealed it: a CR at the very end, and long lines that it can encode.
-        let has_bad_line = bytes.ends_with(b"\r") || lines(without_bom(bytes)).any(|line| line.len() > MAX_LINE);
-        let read = match Self::read(bytes) {
-            Ok(_) | Err(Fault::Header) if has_bad_line => Err(Fault::Line),
+        let has_bad_line =
+            bytes.ends_with(b"\r") || split_lines(without_bom(bytes)).any(|line| line.len() > MAX_LINE_BYTES);
+        let read = match Self::parse(bytes) {
+            Ok(_) | Err(ParseMimeError::InvalidHeader) if has_bad_line => Err(ParseMimeError::InvalidLine),
             read => read,
         };
-        let finished = read.map_err(|fault| match fault {
-            Fault::NoHeader => "the MIME message does not begin with a header: pass its bytes, not encoded again",
-            Fault::Line => "the MIME message has a NUL, a lone CR or a line of over 998 bytes: encode its parts",
-            Fault::Header => "the MIME message has a malformed header: put an empty line before the body",
+        let raw = read.map_err(|error| match error {
+            ParseMimeError::NoHeader => {
+                "the MIME message does not begin with a header: pass its bytes, not encoded again"
+            }
+            ParseMimeError::InvalidLine => {
+                "the MIME message has a NUL, a lone CR or a line of over 998 bytes: encode its parts"
+            }
+            ParseMimeError::InvalidHeader => {
+                "the MIME message has a malformed header: put an empty line before the body"
+            }
         })?;
-        let mut origin = Origin::new();
+        let mut origin = SenderHeaders::new();
         for (name, mistake) in [
             ("Sender", "the header Sender of the MIME message is not one e-mail address: pass one, without comments"),
             ("From", "the header From of the MIME message is not one e-mail address: pass one, without comments"),
         ] {
-            let is_long = finished.fields.iter().any(|field| field.is(name) && field.value_bytes() > MAX_LINE);
-            let address = finished.address(name).ok().filter(|_| !is_long).ok_or(mistake)?;
+            let is_long = raw.fields.iter().any(|field| field.has_name(name) && field.value_len() > MAX_LINE_BYTES);
+            let address = raw.header_address(name).ok().filter(|_| !is_long).ok_or(mistake)?;
             origin.extend(address.map(|address| (name.to_owned(), format!("a@{}", address.domain()))));
         }
         Ok(origin)
     }
 
     /// The address in the header `name`, if the message has that header.
-    pub(in crate::channels::mail) fn address(&self, name: &str) -> Result<Option<EmailAddress>, Reason> {
-        let mut named = self.fields.iter().filter(|field| field.is(name));
+    pub(in crate::channels::mail) fn header_address(&self, name: &str) -> Result<Option<EmailAddress>, Reason> {
+        let mut named = self.fields.iter().filter(|field| field.has_name(name));
         match (named.next(), named.next()) {
             (None, _) => Ok(None),
             (Some(field), None) => field.address().map(Some).ok_or(Reason::InvalidAddress),
-            _ => Err(Fault::Header.into()),
+            _ => Err(ParseMimeError::InvalidHeader.into()),
         }
     }
 
     /// Builds the message. `sender` stands in the envelope, and in `From` if the message has none.
-    pub(in crate::channels::mail) fn message(
+    pub(in crate::channels::mail) fn build_message(
         &self,
         delivery: DeliveryId,
         date: DateTime<Utc>,
@@ -148,21 +157,21 @@ impl<'a> Finished<'a> {
             bytes.extend_from_slice(b"\r\n");
         };
         for (name, value) in [
-            ("From", compose::mailbox(sender, "From")?),
-            ("Date", compose::date(date)?),
-            ("Message-ID", compose::message_id(delivery, &sender.address)),
+            ("From", compose::format_mailbox(sender, "From")?),
+            ("Date", compose::format_date(date)?),
+            ("Message-ID", compose::format_message_id(delivery, &sender.address)),
         ] {
-            if !self.fields.iter().any(|field| field.is(name)) {
+            if !self.fields.iter().any(|field| field.has_name(name)) {
                 end_line(&mut bytes, format!("{name}: {value}").as_bytes());
             }
         }
-        let kept = self.fields.iter().filter(|field| !REMOVED.iter().any(|name| field.is(name)));
+        let kept = self.fields.iter().filter(|field| !STRIPPED_HEADERS.iter().any(|name| field.has_name(name)));
         kept.flat_map(|field| &field.lines).for_each(|line| end_line(&mut bytes, line));
         let needs_smtputf8 = !bytes.is_ascii() || sender.address.needs_smtputf8() || to.needs_smtputf8();
         end_line(&mut bytes, b"");
         // Room for a CR in lines of ordinary length, so that a large message is not moved while it grows.
         bytes.reserve(self.body.len() + self.body.len() / 32);
-        lines(self.body).for_each(|line| end_line(&mut bytes, line));
+        split_lines(self.body).for_each(|line| end_line(&mut bytes, line));
         Ok(Message { from: sender.address.clone(), to: to.clone(), needs_smtputf8, bytes })
     }
 }

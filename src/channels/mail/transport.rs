@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 use crate::channels::mail::content::Content;
 use crate::channels::mail::links::Links;
-use crate::channels::mail::mailer::{no_relay, unmade};
-use crate::channels::mail::relays::{AttemptContext, Facts, LARGE, NO_RELAY, Pace};
-use crate::channels::mail::unsent::{MISSING_LINK_KEY, NoMessage};
+use crate::channels::mail::mailer::{build_failure_outcome, no_relay_outcome};
+use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, NO_RELAY, RetryPace};
+use crate::channels::mail::unsent::{BuildMessageError, MISSING_LINK_KEY};
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{is_foreign, leave_to_others};
 use crate::channels::{left_for_newer, until_set};
@@ -27,31 +27,31 @@ use crate::queue::{Effect, Reads, defer_after_read_error, was_ever_served};
 use crate::telemetry::metrics::{Unsent, count_unsent};
 
 /// By then, this process has usually stopped claiming.
-const UNTIL_HEARTBEAT: Duration = Duration::from_secs(3);
+const NO_RELAY_DEFER_DELAY: Duration = Duration::from_secs(3);
 
 /// The result of preparing a letter.
-pub(super) enum Prepared {
+pub(super) enum PreparedMail {
     /// Send this letter.
     Letter(Letter),
     /// Send this message, if it could be made.
-    Message(Result<Message, NoMessage>),
+    Message(Result<Message, BuildMessageError>),
     /// There is nothing to send any more, for this reason.
-    Moot(&'static ErrorKind),
+    Obsolete(&'static ErrorKind),
     /// The recipient is in other tables than these, which this process reads.
-    Foreign(DirectoryTables),
+    InOtherDirectory(DirectoryTables),
     /// This process has no relay, and no other is expected to send it.
     Dropped,
     /// This process has no relay, and another one has started with one since the last heartbeat.
     LeftToOthers,
     /// It cannot be made.
-    Impossible(Reason),
+    Failed(Reason),
 }
 
-impl Prepared {
+impl PreparedMail {
     /// The mail has a link, which this process cannot make.
-    pub(super) fn without_links() -> Self {
+    pub(super) fn missing_link_key() -> Self {
         let next = "start a replica with --link-key and --pages; in Rust, Settings.link_keys and .pages".to_owned();
-        Self::Message(Err(NoMessage::Missing(&MISSING_LINK_KEY, next)))
+        Self::Message(Err(BuildMessageError::MissingSetting(&MISSING_LINK_KEY, next)))
     }
 
     /// A letter without an unsubscribe link.
@@ -62,60 +62,60 @@ impl Prepared {
 
 /// The parts that links, and the events of the identity domain, need.
 #[derive(Clone)]
-pub(super) struct Linking {
+pub(super) struct LinkContext {
     pub(super) directory: Arc<dyn Directory>,
     pub(super) links: Links,
 }
 
 /// The transport of both mail channels.
 pub(super) struct MailTransport {
-    pub(super) linking: Option<Linking>,
+    pub(super) link_context: Option<LinkContext>,
     pub(super) mailer: Arc<Mailer>,
     pub(super) reads: Reads,
-    /// Reads and composes the channel's letter. No connection is held when this returns.
-    pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> BoxFuture<'a, Result<Prepared, QueueError>>,
+    /// Reads and composes the channel's letter. Its connection is released when this returns.
+    pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> BoxFuture<'a, Result<PreparedMail, QueueError>>,
 }
 
 impl MailTransport {
     /// Decides about a mail whose recipient is not in this process's `own` tables. See [`is_foreign`].
-    pub(super) async fn without_recipient<T>(
+    pub(super) async fn handle_missing_recipient<T>(
         &self,
         lease: &Lease,
         own: DirectoryTables,
         why: &'static ErrorKind,
         in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<Option<T>, sqlx::Error>>,
-    ) -> Result<Prepared, QueueError> {
+    ) -> Result<PreparedMail, QueueError> {
         let mut reading = self.reads.connection().await?;
-        let answer = is_foreign(reading.get()?, lease, own, in_reference).await;
-        Ok(if reading.end(answer)? { Prepared::Foreign(own) } else { Prepared::Moot(why) })
+        let result = is_foreign(reading.get()?, lease, own, in_reference).await;
+        Ok(if reading.end(result)? { PreparedMail::InOtherDirectory(own) } else { PreparedMail::Obsolete(why) })
     }
 }
 
 #[async_trait]
 impl Transport<Effect> for MailTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        post(self, lease, None).await
+        run_attempt(self, lease, None).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        post(self, lease, Some(running)).await
+        run_attempt(self, lease, Some(running)).await
     }
 }
 
 /// An attempt of the engine. A slow relay gets more time from its lease.
-pub(super) struct Attempt<'a> {
+pub(super) struct MailAttempt<'a> {
     pub(super) lease: &'a Lease,
     /// `None` if the attempt has a fixed time limit.
     pub(super) running: Option<&'a RunningAttempt>,
     pub(super) reads: &'a Reads,
     pub(super) mailer: &'a Mailer,
     /// The mail's link ends before the delivery does.
-    pub(super) link_ends: Option<DateTime<Utc>>,
+    pub(super) link_expires_at: Option<DateTime<Utc>>,
 }
 
 #[async_trait]
-impl AttemptContext for Attempt<'_> {
-    async fn more_time(&self, time: Duration) -> Option<Instant> {
+impl AttemptContext for MailAttempt<'_> {
+    async fn extend_deadline(&self, time: Duration) -> Option<Instant> {
         let until = Instant::now() + time;
         match self.reads.extend(self.lease, self.running?, time).await {
             Ok(true) => Some(until),
@@ -127,27 +127,27 @@ impl AttemptContext for Attempt<'_> {
         }
     }
 
-    fn set_pace(&self, pace: Pace) {
+    fn set_retry_pace(&self, pace: RetryPace) {
         let Some(running) = self.running else { return };
-        running.retry_no_sooner_than(self.facts().least_wait(pace, running.longest_backoff()));
+        running.retry_no_sooner_than(self.info().min_retry_delay(pace, running.longest_backoff()));
     }
 
-    fn facts(&self) -> Facts {
-        let (expires, row) = self.reads.expiry_and_facts(self.lease, self.link_ends);
-        Facts {
+    fn info(&self) -> AttemptInfo {
+        let (expires, row) = self.reads.expiry_and_facts(self.lease, self.link_expires_at);
+        AttemptInfo {
             is_bulk: self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT,
             age: Some(self.lease.age),
-            expires: expires.map(Instant::from_std),
+            expires_at: expires.map(Instant::from_std),
             was_unanswered: row.was_unanswered,
-            call: row.event,
+            call_id: row.event,
             has_error: row.has_error,
             is_retry: self.lease.attempt_since_retry > 1,
             can_extend: self.running.is_some(),
-            answer_timeout: self.mailer.answer_timeout,
+            reply_timeout: self.mailer.answer_timeout,
         }
     }
 
-    fn delivery(&self) -> Option<DeliveryId> {
+    fn delivery_id(&self) -> Option<DeliveryId> {
         Some(self.lease.delivery.id)
     }
 
@@ -158,22 +158,22 @@ impl AttemptContext for Attempt<'_> {
 
 /// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail. But an operator can send it early, and
 /// spam filters distrust a date in the future.
-pub(super) fn delay_of(reads: &Reads, lease: &Lease) -> Duration {
+pub(super) fn date_header_delay(reads: &Reads, lease: &Lease) -> Duration {
     let (_, row) = reads.expiry_and_facts(lease, None);
     let delay = Duration::from_secs(row.delay_seconds.into());
     let soon = chrono::Utc::now() + Duration::from_secs(15 * 60);
-    if super::mailer::created_at(lease.delivery.id) > Some(soon - delay) { Duration::ZERO } else { delay }
+    if super::mailer::delivery_created_at(lease.delivery.id) > Some(soon - delay) { Duration::ZERO } else { delay }
 }
 
-/// Performs one attempt. `prepare` reads the database and gives its connection back before the letter is sent.
-async fn post(transport: &MailTransport, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
+/// Performs one attempt. `prepare` reads the database and releases its connection before the letter is sent.
+async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
     let MailTransport { reads, mailer, prepare, .. } = transport;
-    let attempt = Attempt { lease, running, reads, mailer, link_ends: None };
+    let attempt = MailAttempt { lease, running, reads, mailer, link_expires_at: None };
     let channel = &lease.delivery.channel;
     let prepare = async {
         let prepared =
-            if mailer.has_relay() { prepare(transport, lease).await? } else { without_relay(&attempt).await? };
-        if matches!(prepared, Prepared::Moot(_)) {
+            if mailer.has_relay() { prepare(transport, lease).await? } else { prepare_without_relay(&attempt).await? };
+        if matches!(prepared, PreparedMail::Obsolete(_)) {
             Box::pin(reads.require_visible(&[
                 "accounts",
                 "announcements",
@@ -186,62 +186,68 @@ async fn post(transport: &MailTransport, lease: &Lease, running: Option<&Running
         Ok::<_, QueueError>(prepared)
     };
     let outcome = match prepare.await {
-        Ok(Prepared::Letter(letter)) => {
-            let link_ends =
+        Ok(PreparedMail::Letter(letter)) => {
+            let link_expires_at =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
-            let attempt = Attempt { link_ends, ..attempt };
+            let attempt = MailAttempt { link_expires_at, ..attempt };
             let delivery = lease.delivery.id;
-            let delay = delay_of(reads, lease);
+            let delay = date_header_delay(reads, lease);
             let message = mailer
-                .build(lease.delivery.payload.len(), move |mailer| mailer.message_in(delivery, delay, &letter, ""))
+                .build_or_offload(lease.delivery.payload.len(), move |mailer| {
+                    mailer.build_message(delivery, delay, &letter, "")
+                })
                 .await;
-            send(&attempt, message.map_err(NoMessage::from)).await
+            send_message(&attempt, message.map_err(BuildMessageError::from)).await
         }
-        Ok(Prepared::Message(message)) => send(&attempt, message).await,
-        Ok(Prepared::Moot(why)) => {
+        Ok(PreparedMail::Message(message)) => send_message(&attempt, message).await,
+        Ok(PreparedMail::Obsolete(why)) => {
             count_unsent(channel, Unsent::Moot);
             return Effect::not_sent(why, None);
         }
-        Ok(Prepared::Foreign(own)) => leave_to_others(reads, lease, own),
-        Ok(Prepared::Dropped) => {
+        Ok(PreparedMail::InOtherDirectory(own)) => leave_to_others(reads, lease, own),
+        Ok(PreparedMail::Dropped) => {
             count_unsent(channel, Unsent::NoRelay);
-            no_relay()
+            no_relay_outcome()
         }
-        Ok(Prepared::LeftToOthers) => Outcome::Deferred { reason: Reason::declared(&NO_RELAY), wait: UNTIL_HEARTBEAT },
-        Ok(Prepared::Impossible(reason)) => Outcome::failed(reason),
+        Ok(PreparedMail::LeftToOthers) => {
+            Outcome::Deferred { reason: Reason::declared(&NO_RELAY), wait: NO_RELAY_DEFER_DELAY }
+        }
+        Ok(PreparedMail::Failed(reason)) => Outcome::failed(reason),
         Err(error) => defer_after_read_error("the e-mail's data", Some(lease), &error),
     };
     outcome.into()
 }
 
-async fn send(attempt: &Attempt<'_>, message: Result<Message, NoMessage>) -> Outcome {
-    let Attempt { lease, mailer, .. } = attempt;
+async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildMessageError>) -> Outcome {
+    let MailAttempt { lease, mailer, .. } = attempt;
     match message {
         Ok(message) => {
             // The slots limit the memory, so a large message keeps its own while it waits for a slow relay.
-            if let Some(running) = attempt.running.filter(|_| message.bytes().len() > LARGE) {
+            if let Some(running) = attempt.running.filter(|_| message.bytes().len() > LARGE_MESSAGE_BYTES) {
                 running.keep_slot();
             }
-            if let Some((running, expires)) = attempt.running.zip(attempt.facts().expires) {
+            if let Some((running, expires)) = attempt.running.zip(attempt.info().expires_at) {
                 postrider_actors::internal::end_waits_before(running, expires);
             }
-            let sending: BoxFuture<'_, Outcome> = Box::pin(mailer.send_with(&message, attempt));
+            let sending: BoxFuture<'_, Outcome> = Box::pin(mailer.send_with_context(&message, attempt));
             sending.await
         }
-        Err(NoMessage::Impossible(reason)) => unmade(reason),
-        Err(NoMessage::Unreadable) => left_for_newer(),
-        Err(NoMessage::Missing(kind, next)) => {
-            mailer.name_missing(lease.delivery.id, kind, &next);
+        Err(BuildMessageError::Failed(reason)) => build_failure_outcome(reason),
+        Err(BuildMessageError::UnreadablePayload) => left_for_newer(),
+        Err(BuildMessageError::MissingSetting(kind, next)) => {
+            mailer.log_missing_setting(lease.delivery.id, kind, &next);
             until_set(kind, lease.age)
         }
     }
 }
 
-async fn without_relay(Attempt { lease, reads, mailer, .. }: &Attempt<'_>) -> Result<Prepared, QueueError> {
+async fn prepare_without_relay(
+    MailAttempt { lease, reads, mailer, .. }: &MailAttempt<'_>,
+) -> Result<PreparedMail, QueueError> {
     if mailer.always_drops {
-        return Ok(Prepared::Dropped);
+        return Ok(PreparedMail::Dropped);
     }
     let was_served =
         reads.with_connection(async |connection| was_ever_served(connection, lease.delivery.channel.as_str()).await);
-    Ok(if was_served.await? { Prepared::LeftToOthers } else { Prepared::Dropped })
+    Ok(if was_served.await? { PreparedMail::LeftToOthers } else { PreparedMail::Dropped })
 }

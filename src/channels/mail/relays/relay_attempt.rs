@@ -1,0 +1,300 @@
+//! Waits for a message's turn at one relay, and offers the message.
+
+use std::time::Duration;
+
+use postrider_actors::Reason;
+use tokio::time::{Instant, timeout_at};
+
+use super::attempt::MailProfile;
+use super::budget::{AdmissionDecision, RefusalAction, RelayBudget, TicketGuard};
+use super::deadline::AttemptDeadline;
+use super::envelope::EnvelopeTimeouts;
+use super::hint::RefusalHint;
+use super::judge::{Blame, RefusalVerdict, RelaySendError, SmtpStep, is_session_failure};
+use super::limit::{BULK_LIMIT, RELAY_BUSY, RelayLimit};
+use super::pool::PooledConnection;
+use super::relay_order::DEMOTION_PERIOD;
+use super::send::Smtp;
+use super::session::RelaySession;
+use crate::channels::mail::Message;
+use crate::model::cause::ErrorCause;
+use crate::queue::READ_RETRY_DELAY;
+use crate::telemetry::metrics;
+
+/// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
+/// and deferred at full speed.
+const MAX_ADMISSION_WAIT: Duration = Duration::from_millis(3500);
+/// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
+const MAX_MESSAGES_PER_EXIM_SESSION: u32 = 10;
+/// Postfix slows a session down from its tenth error on, and a refusal in a group of commands counts as up to three.
+const MAX_REFUSALS_PER_SESSION: u32 = 3;
+/// The wait of a message whose turn did not come.
+const BUSY_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The wait of bulk mail above the day's limit, which is counted by the hour.
+const BULK_LIMIT_RETRY_DELAY: Duration = Duration::from_secs(3600);
+
+/// A message at one relay.
+pub(super) struct RelayAttempt<'a> {
+    pub(super) smtp: &'a Smtp,
+    pub(super) relay: usize,
+    pub(super) budget: &'a RelayBudget,
+    pub(super) message: &'a Message,
+    pub(super) deadline: &'a AttemptDeadline<'a>,
+    pub(super) mail: MailProfile,
+    /// The time for a new connection, and that for the envelope.
+    pub(super) time_budget: Duration,
+    /// A later relay is likely to accept the message now.
+    pub(super) has_fallback: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum RelayOutcome {
+    Accepted,
+    Refused(RelaySendError, RefusalVerdict),
+    /// The relay is at a limit or was not asked. It may accept the message after this time.
+    Deferred(Reason, Option<ErrorCause>, Duration),
+    /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other relay.
+    DeferredWithoutFailover(Reason, Duration),
+}
+
+impl RelayOutcome {
+    /// The wait, if the relay works and is only at a limit.
+    pub(super) fn throttled_delay(&self) -> Option<Duration> {
+        match *self {
+            Self::Deferred(reason, None | Some(ErrorCause::ConfiguredRateLimit), wait) if reason != Reason::Timeout => {
+                Some(wait)
+            }
+            _ => None,
+        }
+    }
+
+    /// If no relay has taken the message, the result with the least rank is that of the attempt.
+    pub(super) fn rank(&self) -> (u8, Duration) {
+        match *self {
+            Self::Refused(_, RefusalVerdict::UnsupportedMessage)
+            | Self::Accepted
+            | Self::DeferredWithoutFailover(..) => (5, Duration::ZERO),
+            // Without a backoff, this relay would be offered the mail as often as another defers it.
+            Self::Refused(error, _) if error.step >= SmtpStep::Mail => (0, Duration::ZERO),
+            // A spare that is down must not put mail into a backoff while it waits for its turn at a relay that works.
+            Self::Deferred(.., wait) => (if self.throttled_delay().is_some() { 1 } else { 4 }, wait),
+            Self::Refused(error, _) => (if error.needs_operator_fix() { 2 } else { 3 }, Duration::ZERO),
+        }
+    }
+}
+
+/// The end of one turn at the relay.
+enum OfferOutcome {
+    Done(RelayOutcome),
+    /// The relay has refused a further connection, so the message waits for a pooled one.
+    NeedsPooledConnection,
+    /// The pooled connection has ended, or may have carried all that the relay allows in a session.
+    NeedsNewConnection,
+}
+
+impl RelayAttempt<'_> {
+    /// Tries the relay, unless bulk mail has reached its limit for a day there.
+    pub(super) async fn run(&self) -> RelayOutcome {
+        let (shared, context) = (&self.budget.shared, self.deadline.context);
+        let mut counted = None;
+        if let (true, Some(max_per_day), Some(reads)) =
+            (context.info().is_bulk, self.smtp.bulk_per_day, context.database())
+        {
+            match shared.reserve_bulk_quota(reads, max_per_day).await {
+                Ok(Some(hour)) => counted = Some((reads, hour)),
+                Ok(None) => return RelayOutcome::Deferred(Reason::declared(&BULK_LIMIT), None, BULK_LIMIT_RETRY_DELAY),
+                Err(reason) => return RelayOutcome::Deferred(reason, None, READ_RETRY_DELAY),
+            }
+        }
+        let outcome = self.wait_and_offer().await;
+        let may_have_it = matches!(
+            outcome,
+            RelayOutcome::Accepted
+                | RelayOutcome::Refused(RelaySendError { cause: Some(ErrorCause::NoReplyAfterData), .. }, _)
+        );
+        if let Some((reads, hour)) = counted.filter(|_| !may_have_it) {
+            shared.release_bulk_quota(reads, hour).await;
+        }
+        outcome
+    }
+
+    /// Waits until the stated rate allows a message.
+    async fn wait_for_rate_limit(&self, until: Instant) -> Result<(), RelayOutcome> {
+        let (Some(interval), Some(reads)) = (self.smtp.rate.interval(), self.deadline.context.database()) else {
+            return Ok(());
+        };
+        match self.budget.shared.wait_for_turn(reads, interval, self.mail.priority, until).await {
+            Ok(false) => Err(RelayOutcome::Deferred(
+                Reason::declared(&RELAY_BUSY),
+                Some(ErrorCause::ConfiguredRateLimit),
+                BUSY_RETRY_DELAY,
+            )),
+            Err(reason) if !self.mail.is_urgent() => Err(RelayOutcome::Deferred(reason, None, READ_RETRY_DELAY)),
+            Ok(true) | Err(_) => Ok(()),
+        }
+    }
+
+    /// The time to wait in line, and for a pooled connection to show that it is still there.
+    fn short_timeout(&self) -> Duration {
+        self.time_budget * 3 / 8
+    }
+
+    async fn wait_and_offer(&self) -> RelayOutcome {
+        let budget = self.budget;
+        let ticket = budget.admission().issue_ticket(self.mail, self.has_fallback, Instant::now());
+        let mut guard = TicketGuard { budget, ticket };
+        let admit_by = self.deadline.step_deadline(self.short_timeout().min(MAX_ADMISSION_WAIT));
+        if let Err(outcome) = self.wait_for_rate_limit(admit_by).await {
+            return outcome;
+        }
+        let (mut uses_pool, mut is_first_offer) = (true, true);
+        while Instant::now() <= admit_by + self.time_budget {
+            let idle = move || if uses_pool { self.smtp.coordinator.pool.idle_count(self.relay) } else { 0 };
+            match guard.wait_for_admission(admit_by, idle).await {
+                AdmissionDecision::Admit => {}
+                AdmissionDecision::Wait => break,
+                AdmissionDecision::Failed(error) => return RelayOutcome::Refused(error, RefusalVerdict::TryNextRelay),
+                AdmissionDecision::LoginPaused(error, rest) => {
+                    return RelayOutcome::Deferred(error.reason, error.cause, rest);
+                }
+            }
+            let offered = self.offer_message(&mut guard, uses_pool, is_first_offer).await;
+            budget.update_and_notify(|admission, _| admission.release(&mut guard.ticket));
+            uses_pool = match offered {
+                OfferOutcome::Done(outcome) => return outcome,
+                OfferOutcome::NeedsPooledConnection => true,
+                OfferOutcome::NeedsNewConnection => false,
+            };
+            is_first_offer &= uses_pool;
+        }
+        let mut admission = budget.admission();
+        let now = Instant::now();
+        let stays_stopped = admission.is_paused(&self.mail, now + BUSY_RETRY_DELAY);
+        let max_wait = if stays_stopped { self.deadline.context.info().throttled_delay() } else { BUSY_RETRY_DELAY };
+        let wait = admission.defer(&guard.ticket, max_wait, now);
+        RelayOutcome::Deferred(admission.reason_to_wait(&self.mail, now), None, wait)
+    }
+
+    /// Offers the message over a pooled connection, or else over a new one.
+    async fn offer_message(&self, guard: &mut TicketGuard<'_>, uses_pool: bool, is_first_offer: bool) -> OfferOutcome {
+        let began = Instant::now();
+        let mut pooled = match self.acquire_connection(uses_pool).await {
+            Ok(pooled) => pooled,
+            Err(error) => return self.handle_refusal(guard, error),
+        };
+        guard
+            .budget
+            .update_and_notify(|admission, _| admission.observe_connection(&mut guard.ticket, !pooled.is_reused()));
+        let reply = self.smtp.connector.stage_timeouts.reply;
+        let first_reply = if pooled.is_reused() { reply.min(self.short_timeout()) } else { reply };
+        let timeouts = EnvelopeTimeouts { first_reply, reply, deadline: self.deadline.step_deadline(self.time_budget) };
+        let offered = match self
+            .demote_relay_if_slow(pooled.connection.send_message(self.message, timeouts, self.deadline))
+            .await
+        {
+            Ok(()) => {
+                guard.budget.admission().observe_acceptance(&guard.ticket);
+                guard.budget.refusals().observe_acceptance(&self.mail, began);
+                self.smtp.relay_order.mark_healthy(self.relay);
+                OfferOutcome::Done(RelayOutcome::Accepted)
+            }
+            Err(error) if pooled.is_reused() && error.is_stale => OfferOutcome::NeedsNewConnection,
+            Err(error) if is_first_offer && pooled.messages > pooled.refusals && error.is_possible_session_limit() => {
+                OfferOutcome::NeedsNewConnection
+            }
+            Err(error) => {
+                pooled.refusals += 1;
+                self.handle_refusal(guard, error)
+            }
+        };
+        if pooled.connection.is_reusable() {
+            self.release_or_close(pooled, matches!(offered, OfferOutcome::NeedsNewConnection)).await;
+        }
+        offered
+    }
+
+    async fn release_or_close(&self, pooled: PooledConnection<RelaySession>, is_replaced: bool) {
+        let (coordinator, relay) = (&self.smtp.coordinator, self.relay);
+        let is_worn_out = match &pooled.connection {
+            RelaySession::Smtp(connection) => {
+                pooled.refusals >= MAX_REFUSALS_PER_SESSION
+                    || (connection.client.stream.is_exim && pooled.messages + 1 >= MAX_MESSAGES_PER_EXIM_SESSION)
+            }
+            RelaySession::Api(_) => false,
+        };
+        let is_done = is_replaced
+            || is_worn_out
+            || self.budget.admission().connections.surplus(coordinator.pool.idle_count(relay), Instant::now()) > 0;
+        let unwanted = if is_done { Some(pooled.connection) } else { coordinator.pool.release(relay, pooled) };
+        if let Some(connection) = unwanted {
+            connection.quit().await;
+        }
+    }
+
+    async fn acquire_connection(&self, uses_pool: bool) -> Result<PooledConnection<RelaySession>, RelaySendError> {
+        let (Smtp { coordinator, connector, relays, .. }, relay) = (self.smtp, self.relay);
+        for expired in coordinator.pool.evict(relay, 0) {
+            expired.quit().await;
+        }
+        if uses_pool && let Some(kept) = coordinator.pool.acquire(relay) {
+            return Ok(kept);
+        }
+        let connection =
+            RelaySession::open(connector, &relays[relay], self.deadline.step_deadline(self.time_budget)).await?;
+        metrics::count_relay_connection(relay);
+        Ok(PooledConnection::new(connection))
+    }
+
+    fn handle_refusal(&self, guard: &TicketGuard<'_>, mut error: RelaySendError) -> OfferOutcome {
+        let blame = guard.budget.refusals().observe_refusal(&error, &self.mail, Instant::now());
+        // The retries of one mail come in a row by themselves.
+        error.affects_other_mail = blame == Blame::Relay || (blame == Blame::Unclear && !self.mail.is_retry);
+        let idle = self.smtp.coordinator.pool.idle_count(self.relay);
+        let action =
+            guard.budget.update_and_notify(|admission, now| admission.observe_refusal(&guard.ticket, error, idle, now));
+        if action == RefusalAction::KeepWaiting {
+            return OfferOutcome::NeedsPooledConnection;
+        }
+        if blame == Blame::Relay
+            && matches!(error.hint, None | Some(RefusalHint::RelayFault | RefusalHint::PerhapsNoMailbox))
+        {
+            error.cause.get_or_insert(ErrorCause::RefusesAll);
+        } else if error.step == SmtpStep::EndOfData && error.is_permanent() && error.hint.is_none() {
+            error.cause.get_or_insert(ErrorCause::ContentRefused);
+        }
+        let is_broken =
+            !error.is_unsupported_message() && (error.step < SmtpStep::Mail || is_session_failure(error.reason));
+        let verdict = error.verdict(blame);
+        // Putting a spare last sends no mail past a filter, so a doubt is enough for that.
+        let refuses_all = blame != Blame::Mail && (verdict == RefusalVerdict::TryNextRelay || self.relay > 0);
+        let passes_soon = error.limit().is_some_and(|limit| limit != RelayLimit::Quota);
+        if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.mark_failed(self.relay) {
+            let (reason, cause) = (error.reported_reason(), error.reported_cause().map(ErrorCause::message));
+            tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
+        }
+        let wait = self.deadline.context.info().throttled_delay();
+        OfferOutcome::Done(match (action, verdict) {
+            (RefusalAction::Defer, RefusalVerdict::TryNextRelay) => {
+                let wait = guard.budget.admission().defer(&guard.ticket, wait, Instant::now());
+                RelayOutcome::Deferred(error.reported_reason(), None, wait)
+            }
+            (RefusalAction::Defer, _) => RelayOutcome::DeferredWithoutFailover(error.reported_reason(), wait),
+            _ => RelayOutcome::Refused(error, verdict),
+        })
+    }
+
+    /// Lets other messages try the relay last while it takes longer than usual for this one.
+    async fn demote_relay_if_slow<T>(&self, transacting: impl Future<Output = T>) -> T {
+        let mut transacting = std::pin::pin!(transacting);
+        let mut until = Instant::now() + self.deadline.base_timeout;
+        loop {
+            if let Ok(end) = timeout_at(until, &mut transacting).await {
+                return end;
+            }
+            if self.smtp.relay_order.mark_failed(self.relay) {
+                tracing::info!(relay = self.relay, "a mail relay is slow to take a message, so it is tried last");
+            }
+            until = Instant::now() + DEMOTION_PERIOD / 2;
+        }
+    }
+}
