@@ -11,7 +11,8 @@ use uuid::Uuid;
 use crate::model::names;
 
 /// The members of an e-mail's `message` that say nothing of its content. A subject can hold a one-time code.
-const ENVELOPE: [&str; 8] = ["kind", "address", "notification", "recovery", "template", "language", "sender", "body"];
+const ENVELOPE_FIELDS: [&str; 8] =
+    ["kind", "address", "notification", "recovery", "template", "language", "sender", "body"];
 
 /// A delivery in a few words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -61,8 +62,8 @@ pub struct About {
     pub(crate) is_erased: bool,
 }
 
-/// The SQL for [`Topic::event_type`] of a delivery `d`.
-macro_rules! event_type {
+/// The SQL for [`Topic::event_type_sql`] of a delivery `d`.
+macro_rules! event_type_sql {
     () => {
         "pg_catalog.left(case
              when d.channel = 'backchannel_logout' then 'logout'
@@ -77,7 +78,7 @@ macro_rules! event_type {
              else d.payload ->> 'event' end, 200)"
     };
 }
-pub(crate) use event_type;
+pub(crate) use event_type_sql;
 
 /// The topics of those `ids` that exist.
 ///
@@ -87,7 +88,7 @@ pub(crate) use event_type;
 pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Topic>, sqlx::Error> {
     let rows: Vec<(Uuid, Option<String>, Option<String>)> = sqlx::query_as(concat!(
         "select d.id, ",
-        event_type!(),
+        event_type_sql!(),
         ",      -- A link names its address by an id.
                 case when d.channel in ('email', 'announcement') and d.payload #>> '{message,address}' like '%@%'
                      then d.payload #>> '{message,address}' end
@@ -115,19 +116,19 @@ pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Opti
         return Ok(None);
     };
     let topic = topics(connection, &[id]).await?.remove(&id).unwrap_or_default();
-    let (payload, withheld) = without_secrets(&channel, &text, is_erased);
+    let (payload, withheld) = redact_payload(&channel, &text, is_erased);
     let payload_text = if withheld.is_some() { payload.to_string() } else { text };
     Ok(Some(About { topic, payload, payload_text, metadata_text, withheld, is_erased }))
 }
 
-fn without_secrets(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {
+fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {
     let is_email = channel == names::EMAIL;
     let mut payload: Value = match serde_json::from_str(text) {
         Ok(payload) => payload,
         Err(_) if is_email || channel == names::ANNOUNCEMENT => return (Value::Null, Some(Withheld::Secret)),
         Err(_) => return (text.into(), None),
     };
-    if payload.get(super::simple::payload::MARK).is_some() {
+    if payload.get(super::simple::payload::MARKER_FIELD).is_some() {
         // Views say of `Sealed` that a cancel erases the content, which is true only of mail.
         let reason = if is_erased { Withheld::Sealed } else { Withheld::Secret };
         return (Value::Object(serde_json::Map::new()), Some(reason));
@@ -146,7 +147,7 @@ fn without_secrets(channel: &str, text: &str, is_erased: bool) -> (Value, Option
     if message.contains_key("small") {
         message.remove("body");
     }
-    message.retain(|name, _| ENVELOPE.contains(&name.as_str()));
+    message.retain(|name, _| ENVELOPE_FIELDS.contains(&name.as_str()));
     // A link has no content. Other mail has none once its sealed body is erased.
     let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
     let withheld = if message.len() < members || message.contains_key("body") {

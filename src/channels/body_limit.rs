@@ -1,4 +1,4 @@
-//! Names the limit in the answer to a body that is too large, which axum's own answer does not.
+//! Names the limit in the response to a body that is too large, which axum's own answer does not.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -6,10 +6,10 @@ use axum::http::header::CONTENT_LENGTH;
 use axum::response::Response;
 
 /// Goes beside a `DefaultBodyLimit` of `most` bytes.
-pub(crate) async fn name_limit(State(most): State<usize>, mut response: Response) -> Response {
+pub(crate) async fn add_limit_message(State(max_bytes): State<usize>, mut response: Response) -> Response {
     if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         response.headers_mut().remove(CONTENT_LENGTH);
-        *response.body_mut() = format!("the body has more than {most} bytes; send less in one request").into();
+        *response.body_mut() = format!("the body has more than {max_bytes} bytes; send less in one request").into();
     }
     response
 }

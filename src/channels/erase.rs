@@ -104,7 +104,7 @@ impl Person {
         name: &str,
         channels: &[String],
     ) -> Result<Vec<Self>, sqlx::Error> {
-        let own = behind_owner_id(connection, name).await?.unwrap_or_else(|| name.to_owned());
+        let own = resolve_mail_owner_id(connection, name).await?.unwrap_or_else(|| name.to_owned());
         let is_address = own.split_once('@').is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty());
         let by_id = Account::find(connection, Key::Id(&own)).await?;
         let by_handle = Account::find(connection, Key::Handle(name)).await?;
@@ -137,16 +137,16 @@ impl Person {
         }
     }
 
-    /// Erases her, and records the act without her name. Records nothing if nothing of hers was found.
+    /// Erases her, and records the action without her name. Records nothing if nothing of hers was found.
     ///
     /// # Errors
     /// The function refused an argument, one of her rows is in use, or the database failed. Nothing was erased.
     pub async fn erase(&self, connection: &mut PgConnection, by: &Operator) -> Result<Erasure, sqlx::Error> {
         let mut transaction = connection.begin().await?;
-        let erasure = self.call(&mut transaction).await?;
+        let erasure = self.execute_erase(&mut transaction).await?;
         if erasure.found {
-            let act = json!({ "count": erasure.erased, "remaining": erasure.remaining, "by": by.name() });
-            log_action(&mut transaction, "person_erased", &act).await?;
+            let action = json!({ "count": erasure.erased, "remaining": erasure.remaining, "by": by.name() });
+            log_action(&mut transaction, "person_erased", &action).await?;
         }
         transaction.commit().await?;
         Ok(erasure)
@@ -158,7 +158,7 @@ impl Person {
     /// Those of [`erase`](Self::erase).
     pub async fn preview(&self, connection: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
         let mut transaction = connection.begin().await?;
-        let erasure = self.call(&mut transaction).await?;
+        let erasure = self.execute_erase(&mut transaction).await?;
         transaction.rollback().await?;
         Ok(erasure)
     }
@@ -171,12 +171,12 @@ impl Person {
         let mut transaction = connection.begin().await?;
         // The log would otherwise have each warning twice, or warnings about a person whom the operator did not mean.
         sqlx::query("set local client_min_messages = error").execute(&mut *transaction).await?;
-        let found = self.call(&mut transaction).await?.found;
+        let found = self.execute_erase(&mut transaction).await?.found;
         transaction.rollback().await?;
         Ok(found)
     }
 
-    async fn call(&self, transaction: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
+    async fn execute_erase(&self, transaction: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
         // The call locks her account and her ordering keys first. A login that needs those must not wait for a third session.
         sqlx::query("set local lock_timeout = '250ms'").execute(&mut *transaction).await?;
         let call = "select e.erased, e.remaining from postrider.erase(account => $1, address => $2, channels => $3) e";
@@ -189,7 +189,7 @@ impl Person {
 }
 
 /// The host's id or the address from which the owner id of a mail was derived. Her other deliveries have only that name.
-async fn behind_owner_id(connection: &mut PgConnection, name: &str) -> Result<Option<String>, sqlx::Error> {
+async fn resolve_mail_owner_id(connection: &mut PgConnection, name: &str) -> Result<Option<String>, sqlx::Error> {
     let Ok(owner) = uuid::Uuid::try_parse(name) else { return Ok(None) };
     let read = sqlx::query_scalar(
         "select n.name

@@ -10,13 +10,13 @@ use crate::queue::{self, Filter, HeldChannel, Operator};
 use crate::receivers;
 
 /// Sorted, because their rows are locked in this order.
-const MAIL: [&str; 2] = [ANNOUNCEMENT, EMAIL];
+const MAIL_CHANNELS: [&str; 2] = [ANNOUNCEMENT, EMAIL];
 /// The most names that are offered in place of a mistyped one.
-const SIMILAR: u32 = 3;
+const MAX_SUGGESTIONS: u32 = 3;
 
 /// Whether `channel` carries mail.
 pub fn is_mail(channel: &str) -> bool {
-    MAIL.contains(&channel)
+    MAIL_CHANNELS.contains(&channel)
 }
 
 /// Holds every channel that carries mail, in one transaction. Returns those that were not held before.
@@ -34,7 +34,7 @@ pub async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Resu
 /// The database failed, and nothing was released.
 pub async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<Vec<ChannelName>, sqlx::Error> {
     let (mut transaction, mut released) = (connection.begin().await?, Vec::new());
-    for channel in MAIL.map(parse_channel_name) {
+    for channel in MAIL_CHANNELS.map(parse_channel_name) {
         if queue::release_channel(&mut transaction, &channel, by).await? {
             released.push(channel);
         }
@@ -57,22 +57,22 @@ pub struct Notice {
 
 /// One notice for each of the `held` channels. The mail channels share the first if both are held.
 pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
-    let whose = |one: &HeldChannel| format!("by {} since {}", one.held_by, format_timestamp(one.held_since));
+    let describe = |hold: &HeldChannel| format!("by {} since {}", hold.held_by, format_timestamp(hold.held_since));
     let (mut notices, mut rest) = (Vec::new(), Vec::from_iter(held));
-    if let [one, other] = Vec::from_iter(held.iter().filter(|one| is_mail(&one.channel)))[..] {
-        let details = match one.held_by == other.held_by {
-            true => whose(if one.held_since > other.held_since { one } else { other }),
-            false => format!("{} in {}, and {} in {}", whose(one), one.channel, whose(other), other.channel),
+    if let [hold, other] = Vec::from_iter(held.iter().filter(|hold| is_mail(&hold.channel)))[..] {
+        let details = match hold.held_by == other.held_by {
+            true => describe(if hold.held_since > other.held_since { hold } else { other }),
+            false => format!("{} in {}, and {} in {}", describe(hold), hold.channel, describe(other), other.channel),
         };
         notices.push(Notice { channel: None, what: "all mail is held".to_owned(), details });
-        rest.retain(|one| !is_mail(&one.channel));
+        rest.retain(|hold| !is_mail(&hold.channel));
     }
-    notices.extend(rest.into_iter().map(|one| Notice {
-        channel: Some(one.channel.clone()),
-        what: format!("the whole channel {} is held", one.channel),
-        details: match other_mail(&one.channel) {
-            Some(other) => format!("{}, but {other} still go out", whose(one)),
-            None => whose(one),
+    notices.extend(rest.into_iter().map(|hold| Notice {
+        channel: Some(hold.channel.clone()),
+        what: format!("the whole channel {} is held", hold.channel),
+        details: match other_mail(&hold.channel) {
+            Some(other) => format!("{}, but {other} still go out", describe(hold)),
+            None => describe(hold),
         },
     }));
     notices
@@ -120,7 +120,7 @@ pub async fn similar_names(
     let Some(kind) = receivers_of(channel.as_str()).filter(|kind| !kind.tests_addresses()) else {
         return Ok(Vec::new());
     };
-    let found = receivers::search(&[kind], connection, name, None, SIMILAR).await?;
+    let found = receivers::search(&[kind], connection, name, None, MAX_SUGGESTIONS).await?;
     let mut names: Vec<String> = found.into_iter().map(|receiver| receiver.name).collect();
     names.dedup();
     Ok(names)

@@ -1,7 +1,6 @@
 //! The channels that Postrider ships.
 
 pub(crate) mod about;
-mod again;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
 mod compat;
@@ -15,6 +14,7 @@ pub(crate) mod offload;
 mod old_url;
 pub(crate) mod origin;
 mod receivers;
+mod resend;
 pub mod scim;
 pub mod simple;
 pub mod ssf;
@@ -25,7 +25,6 @@ use std::time::Duration;
 use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
 pub use self::about::{About, Topic, Withheld, about, topics};
-pub use self::again::{can_send_again, send_again};
 #[allow(deprecated)]
 pub use self::compat::policies;
 pub use self::logout::BackchannelLogout;
@@ -36,6 +35,7 @@ pub use self::mail::{Announcement, Email};
 pub use self::mail::{AnnouncementPayload, EmailMessage, EmailPayload};
 pub use self::old_url::old_url_note;
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
+pub use self::resend::{can_send_again, send_again};
 pub use self::scim::Scim;
 #[doc(hidden)]
 pub use self::scim::ScimPayload;
@@ -62,22 +62,22 @@ pub fn built_in() -> Vec<ChannelPolicy> {
 }
 
 /// The settings that all processes must share if they sign tokens for one issuer.
-fn signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 2] {
+fn shared_signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 2] {
     let kids = keys.iter().map(|key| key.kid());
     [SharedSetting::must_match("--issuer", issuer), SharedSetting::should_match("--signing-key", kids)]
 }
 
 /// Defers a delivery for which this process lacks a setting. The wait is short at first, because another replica may have the
 /// setting and a code is wanted now.
-fn until_set(missing: &'static ErrorKind, age: Duration) -> Outcome {
+fn defer_for_missing_setting(missing: &'static ErrorKind, age: Duration) -> Outcome {
     let wait = (age / 4).clamp(Duration::from_secs(1), Duration::from_secs(60));
     Outcome::Deferred { reason: Reason::declared(missing), wait }
 }
 
 /// How long a delivery that this process cannot send is left to others.
-const LEFT_FOR_NEWER: Duration = Duration::from_secs(60);
+const UNREADABLE_PAYLOAD_DELAY: Duration = Duration::from_secs(60);
 
 /// A newer release wrote the payload, and a replica of that release can read it.
-fn left_for_newer() -> Outcome {
-    Outcome::Deferred { reason: Reason::UnreadablePayload, wait: LEFT_FOR_NEWER }
+fn defer_to_newer_replica() -> Outcome {
+    Outcome::Deferred { reason: Reason::UnreadablePayload, wait: UNREADABLE_PAYLOAD_DELAY }
 }

@@ -24,14 +24,14 @@ pub(super) const WAITING_TO_SIGN: ErrorKind = ErrorKind::new(
 );
 
 /// From this many bytes on, encoding a mail takes about a millisecond. A login's mail is smaller, so recording it needs no thread.
-pub(crate) const SLOW_TO_ENCODE: usize = 256 * 1024;
+pub(crate) const MIN_OFFLOAD_BYTES: usize = 256 * 1024;
 
 /// While more signatures wait, a thread goes on for this long before it hands over its results. If attempts went on one by one, each
 /// would need a claim and a recording of its own, and a mass logout would lose a third of its throughput.
-const BATCH_TIME: Duration = Duration::from_millis(50);
+const SIGNING_BATCH_TIME_BUDGET: Duration = Duration::from_millis(50);
 
 /// The longest wait for a signature outside an attempt, such as that of a polled token.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const SIGNING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs `work` beside the runtime's threads. A panic in it continues in the caller.
 pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
@@ -48,7 +48,7 @@ pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 }
 
 /// Makes a signature, and returns the function that hands it to its caller.
-type Job = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
+type SigningJob = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
 
 /// Signs on as many threads as the runtime has workers, and on at most one for each core. With more, the signed tokens and their TLS
 /// handshakes would pile up on the runtime, in front of the host's routes.
@@ -56,7 +56,7 @@ type Job = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
 /// Each channel has its own threads, so a reset does not queue behind a mass logout.
 #[derive(Clone, Default)]
 pub(super) struct SigningThreads {
-    jobs: Arc<Mutex<VecDeque<Job>>>,
+    jobs: Arc<Mutex<VecDeque<SigningJob>>>,
     free_threads: Arc<OnceLock<Arc<Semaphore>>>,
 }
 
@@ -79,7 +79,7 @@ impl SigningThreads {
     /// Signs a token. In an attempt, the wait does not count against the receiver, which keeps its whole time to answer.
     ///
     /// # Errors
-    /// A deferral, if no thread was free within half of the attempt's time, or within [`LONGEST_WAIT`] without an attempt.
+    /// A deferral, if no thread was free within half of the attempt's time, or within [`SIGNING_TIMEOUT`] without an attempt.
     pub(super) async fn sign_token<T: Send + 'static>(
         &self,
         running: Option<&RunningAttempt>,
@@ -91,7 +91,9 @@ impl SigningThreads {
             return Ok(sign());
         }
         let deferral = Outcome::Deferred { reason: Reason::declared(&WAITING_TO_SIGN), wait: Duration::from_secs(1) };
-        let Some(running) = running else { return timeout(LONGEST_WAIT, self.run(sign)).await.map_err(|_| deferral) };
+        let Some(running) = running else {
+            return timeout(SIGNING_TIMEOUT, self.run(sign)).await.map_err(|_| deferral);
+        };
         let began = Instant::now();
         let time = time_limit(running) - began;
         // The thread gives up sooner than its caller. In an overload, it would otherwise make only signatures that come too late.
@@ -141,7 +143,7 @@ impl SigningThreads {
     fn sign_batch(&self) {
         let began = Instant::now();
         let mut results = Vec::new();
-        while began.elapsed() < BATCH_TIME {
+        while began.elapsed() < SIGNING_BATCH_TIME_BUDGET {
             let Some(job) = self.jobs.locked().pop_front() else { break };
             results.push(job());
         }

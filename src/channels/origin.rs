@@ -1,4 +1,4 @@
-//! Keeps a process from ending a delivery by a look into the wrong tables.
+//! Keeps a process from ending a delivery after a lookup in the wrong tables.
 //!
 //! A host with its own directory and `postrider serve` can share a queue. To each of them, the other's accounts look deleted. So a
 //! delivery that is recorded with a host's directory has a mark, and only a host's directory can say that its subject is gone.
@@ -34,34 +34,37 @@ use crate::model::mutex::IgnorePoison;
 use crate::model::names;
 use crate::queue::{Reads, was_ever_served_from};
 
-const SHORTEST_WAIT: Duration = Duration::from_secs(1);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MIN_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
+const MAX_DEFERRAL_DELAY: Duration = Duration::from_secs(60);
 
 /// The metadata of a delivery that was recorded with a host's directory.
-pub(crate) fn mark() -> Value {
+pub(crate) fn host_directory_mark() -> Value {
     json!({ "directory": "host" })
 }
 
-fn mark_of_both() -> Value {
+fn both_directories_mark() -> Value {
     json!({ "directory": "both" })
 }
 
 /// The tables that can decide about the account or group of `event`, which is recorded with a directory of the tables `own`.
-pub(super) fn tables_of(event: &Occurred<'_>, own: DirectoryTables) -> DirectoryTables {
+pub(super) fn tables_for_event(event: &Occurred<'_>, own: DirectoryTables) -> DirectoryTables {
     if own == DirectoryTables::Host && event.is_from_reference_domain { DirectoryTables::Both } else { own }
 }
 
 /// Notes in `delivery` that its sender must read `tables`.
-pub(super) fn marked(delivery: NewDelivery, tables: DirectoryTables) -> Result<NewDelivery, InvalidDelivery> {
+pub(super) fn with_directory_mark(
+    delivery: NewDelivery,
+    tables: DirectoryTables,
+) -> Result<NewDelivery, InvalidDelivery> {
     match tables {
         DirectoryTables::Reference => Ok(delivery),
-        DirectoryTables::Host => Ok(delivery.with_metadata(Metadata::new(&mark())?)),
-        DirectoryTables::Both => Ok(delivery.with_metadata(Metadata::new(&mark_of_both())?)),
+        DirectoryTables::Host => Ok(delivery.with_metadata(Metadata::new(&host_directory_mark())?)),
+        DirectoryTables::Both => Ok(delivery.with_metadata(Metadata::new(&both_directories_mark())?)),
     }
 }
 
-/// The ids and subjects of those among `deliveries` that [need the host](needs_host).
-pub(super) async fn marked_among(
+/// The ids and subjects of those among `deliveries` that [need the host](needs_host_directory).
+pub(super) async fn filter_needing_host_directory(
     connection: &mut PgConnection,
     deliveries: &[Uuid],
 ) -> Result<Vec<(Uuid, Option<String>)>, sqlx::Error> {
@@ -72,21 +75,21 @@ pub(super) async fn marked_among(
           where d.id = any ($1) and d.metadata @> $2 and 'host' = any (c.served_from)",
     )
     .bind(deliveries)
-    .bind(mark())
+    .bind(host_directory_mark())
     .persistent(false)
     .fetch_all(connection)
     .await
 }
 
 /// Whether the delivery was recorded with a host's directory, and such a host has ever sent in its channel.
-pub(super) async fn needs_host(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
-    static WARNED: Mutex<BTreeSet<ChannelName>> = Mutex::new(BTreeSet::new());
-    if !has_mark(connection, lease, mark()).await? {
+pub(super) async fn needs_host_directory(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
+    static WARNED_CHANNELS: Mutex<BTreeSet<ChannelName>> = Mutex::new(BTreeSet::new());
+    if !has_mark(connection, lease, host_directory_mark()).await? {
         return Ok(false);
     }
     let channel = &lease.delivery.channel;
     let has_host_sent = was_ever_served_from(connection, channel, DirectoryTables::Host).await?;
-    if !has_host_sent && WARNED.locked().insert(channel.clone()) {
+    if !has_host_sent && WARNED_CHANNELS.locked().insert(channel.clone()) {
         tracing::warn!(%channel, "a service with its own directory records in this channel but has never sent in it, so Postrider's tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the service send in this channel");
     }
     Ok(has_host_sent)
@@ -102,23 +105,23 @@ async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> 
 
 /// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for the
 /// subject in the reference tables. Call this within the same [`lookups::watched`] as the directory.
-pub(super) async fn is_foreign<T>(
+pub(super) async fn needs_other_directory<T>(
     connection: &mut PgConnection,
     lease: &Lease,
     own: DirectoryTables,
     in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<Option<T>, sqlx::Error>>,
 ) -> Result<bool, sqlx::Error> {
     if own == DirectoryTables::Reference {
-        return needs_host(connection, lease).await;
+        return needs_host_directory(connection, lease).await;
     }
-    if lookups::has_looked() || has_mark(connection, lease, mark()).await? {
+    if lookups::has_looked() || has_mark(connection, lease, host_directory_mark()).await? {
         return Ok(false);
     }
     if !was_ever_served_from(connection, &lease.delivery.channel, DirectoryTables::Reference).await? {
         return Ok(false);
     }
     // In SCIM, a directory with separate tables would delete an account that the reference tables still have.
-    if lease.delivery.channel.as_str() != names::SCIM && has_mark(connection, lease, mark_of_both()).await? {
+    if lease.delivery.channel.as_str() != names::SCIM && has_mark(connection, lease, both_directories_mark()).await? {
         return Ok(false);
     }
     match in_reference(connection).await {
@@ -132,15 +135,18 @@ pub(super) async fn is_foreign<T>(
 }
 
 /// Defers a delivery for a process that reads other tables than this one's `own`.
-pub(super) fn leave_to_others(reads: &Reads, lease: &Lease, own: DirectoryTables) -> Outcome {
+pub(super) fn defer_to_other_directory(reads: &Reads, lease: &Lease, own: DirectoryTables) -> Outcome {
     if own == DirectoryTables::Reference && reads.is_served_by_host(&lease.delivery.channel) {
         reads.yield_to_host(&lease.delivery.channel);
-        return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST_ERROR), wait: SHORTEST_WAIT };
+        return Outcome::Deferred { reason: Reason::declared(&LEFT_TO_HOST_ERROR), wait: MIN_DEFERRAL_DELAY };
     }
     let kind = match own {
         DirectoryTables::Reference => &MISSING_DIRECTORY_ERROR,
         DirectoryTables::Host | DirectoryTables::Both => &MISSING_REFERENCE_TABLES_ERROR,
     };
     // The wait is short at first, because the other process may only be restarting.
-    Outcome::Deferred { reason: Reason::declared(kind), wait: (lease.age / 4).clamp(SHORTEST_WAIT, LONGEST_WAIT) }
+    Outcome::Deferred {
+        reason: Reason::declared(kind),
+        wait: (lease.age / 4).clamp(MIN_DEFERRAL_DELAY, MAX_DEFERRAL_DELAY),
+    }
 }

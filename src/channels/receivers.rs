@@ -10,13 +10,13 @@ use crate::model::names::SCIM;
 use crate::queue::{self, Operator, Problem};
 use crate::receivers::{self, Receiver, Receivers};
 
-const ALL: [&dyn Receivers; 5] =
+const RECEIVER_KINDS: [&dyn Receivers; 5] =
     [&logout::Clients, &mail::MailReceivers, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
 
 /// The receivers of a built-in channel.
 #[doc(hidden)]
 pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
-    ALL.into_iter().find(|receivers| receivers.channels().contains(&channel))
+    RECEIVER_KINDS.into_iter().find(|receivers| receivers.channels().contains(&channel))
 }
 
 /// The receivers that an operator means by a name, in one channel or in all. See [`receivers::named`].
@@ -30,12 +30,15 @@ pub async fn receivers_named(
     name: &str,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
     let mut found = Vec::new();
-    for asked in ALL.into_iter().filter(|asked| channel.is_none_or(|one| asked.channels().contains(&one.as_str()))) {
-        found.extend(receivers::named(asked, connection, name).await?);
+    for kind in RECEIVER_KINDS
+        .into_iter()
+        .filter(|kind| channel.is_none_or(|wanted| kind.channels().contains(&wanted.as_str())))
+    {
+        found.extend(receivers::named(kind, connection, name).await?);
     }
     found.retain(|receiver| channel.is_none_or(|channel| receiver.channel == *channel));
-    found.sort_by(|one, other| one.id.cmp(&other.id));
-    found.dedup_by(|one, other| one.id == other.id);
+    found.sort_by(|receiver, other| receiver.id.cmp(&other.id));
+    found.dedup_by(|receiver, other| receiver.id == other.id);
     Ok(found)
 }
 
@@ -51,7 +54,7 @@ pub async fn owners_meant(
     owner: &str,
 ) -> Result<Vec<String>, sqlx::Error> {
     let named = receivers_named(connection, Some(channel), owner).await?;
-    let named: Vec<String> = named.into_iter().map(|one| one.id).collect();
+    let named: Vec<String> = named.into_iter().map(|receiver| receiver.id).collect();
     if mail::MailReceivers.channels().contains(&channel.as_str()) {
         return mail::find_owners_of_person(connection, channel, owner, named).await;
     }
@@ -88,10 +91,10 @@ pub async fn receiver_names(
     owners: &[(&str, &str)],
 ) -> Result<HashMap<(String, String), String>, sqlx::Error> {
     let mut names = HashMap::new();
-    for asked in ALL {
-        let theirs = || owners.iter().filter(|(channel, _)| asked.channels().contains(channel));
+    for kind in RECEIVER_KINDS {
+        let theirs = || owners.iter().filter(|(channel, _)| kind.channels().contains(channel));
         let ids: Vec<&str> = theirs().map(|(_, owner)| *owner).collect();
-        let found = receivers::names(asked, connection, &ids).await?;
+        let found = receivers::names(kind, connection, &ids).await?;
         for &(channel, owner) in theirs() {
             names.extend(found.get(owner).map(|name| ((channel.to_owned(), owner.to_owned()), name.clone())));
         }

@@ -2,7 +2,7 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use crate::receivers::table_access;
+use crate::receivers::can_read_tables;
 
 /// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and no
 /// stored e-mail went to the address.
@@ -54,7 +54,7 @@ pub(crate) const MAIL_TO_ADDRESS: &str = "postrider.periods() as p (id)
 
 /// False without the identity schema, and for a role that may only use the queue.
 pub(crate) async fn may_read_accounts(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    Ok(table_access(connection, "postrider_identity", &["accounts", "email_addresses"]).await? == Some(true))
+    Ok(can_read_tables(connection, "postrider_identity", &["accounts", "email_addresses"]).await? == Some(true))
 }
 
 /// The names that a person has in deliveries.

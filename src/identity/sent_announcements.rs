@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::Counted;
-use crate::receivers::table_access;
+use crate::receivers::can_read_tables;
 
 /// The number of latest announcements that may count as going out.
 const LATEST: i64 = 10;
@@ -162,5 +162,5 @@ pub(crate) async fn progress(
 
 /// False without the identity schema, and for a role that may only use the queue.
 async fn may_read(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    Ok(table_access(connection, "postrider_identity", &["announcements"]).await? == Some(true))
+    Ok(can_read_tables(connection, "postrider_identity", &["announcements"]).await? == Some(true))
 }

@@ -85,7 +85,7 @@ impl AddressPolicy {
         if self.is_confined && ip.is_loopback() {
             return true;
         }
-        if self.extra.iter().any(|network| network.contains(&ip)) || self.private.contain(ip) {
+        if self.extra.iter().any(|network| network.contains(&ip)) || self.private.contains(ip) {
             return true;
         }
         match ip {

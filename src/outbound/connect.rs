@@ -12,8 +12,8 @@ use tokio_rustls::client::TlsStream;
 use postrider_actors::Reason;
 
 use super::address::PublicAddr;
-use super::named_certificates::is_about_the_issuer;
-use super::note_cause;
+use super::named_certificates::is_issuer_error;
+use super::set_last_cause;
 use crate::model::cause::ErrorCause;
 
 /// Connects to the first admitted address that takes the connection. See [`dial`].
@@ -54,32 +54,32 @@ pub(crate) async fn handshake(
 ) -> Result<TlsStream<TcpStream>, Reason> {
     connector.connect(name.clone(), stream).await.map_err(|error| {
         let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) else { return Reason::Connection };
-        note_cause(fault_of(error));
+        set_last_cause(classify_tls_error(error));
         Reason::Tls
     })
 }
 
-fn fault_of(error: &rustls::Error) -> Option<ErrorCause> {
+fn classify_tls_error(error: &rustls::Error) -> Option<ErrorCause> {
     use CertificateError as E;
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-    let fault = match error {
-        rustls::Error::InvalidCertificate(fault) => fault,
+    let certificate_error = match error {
+        rustls::Error::InvalidCertificate(certificate_error) => certificate_error,
         rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
         | rustls::Error::PeerIncompatible(_) => return Some(ErrorCause::NoCommonCipher),
         rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => return Some(ErrorCause::NoTls),
         _ => return None,
     };
-    match fault {
+    match certificate_error {
         E::Expired | E::ExpiredContext { .. } => Some(ErrorCause::CertificateExpired),
         E::NotValidYet | E::NotValidYetContext { .. } => Some(ErrorCause::CertificateNotYetValid),
         E::NotValidForName | E::NotValidForNameContext { .. } => Some(ErrorCause::CertificateNameMismatch),
         // An authority with the name of a trusted one, but with another key.
         E::BadSignature => Some(ErrorCause::CertificateUntrusted),
-        _ => is_about_the_issuer(error).then_some(ErrorCause::CertificateUntrusted),
+        _ => is_issuer_error(error).then_some(ErrorCause::CertificateUntrusted),
     }
 }
 
 /// Whether an I/O error comes from TLS and not from the connection under it.
-pub(crate) fn is_tls(error: &std::io::Error) -> bool {
+pub(crate) fn is_tls_error(error: &std::io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>())
 }

@@ -10,13 +10,13 @@ use hyper::{Request, Response};
 use postrider_actors::Reason;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::exchange::{Answer, Link, NoAnswer, reason_of};
+use super::exchange::{ExchangeError, Http1Connection, StreamingResponse, classify_http_error};
 use super::reply::next_frame;
-use super::with_last_code;
+use super::track_last_request;
 
 pub(crate) struct HttpConnection {
     /// `None` once the connection has ended, or a request was dropped halfway.
-    link: Option<Link>,
+    inner: Option<Http1Connection>,
     is_used: bool,
 }
 
@@ -24,7 +24,7 @@ pub(crate) enum RequestError {
     /// The connection had ended before any of the request was written.
     Unsent,
     /// The server may have the request.
-    Unanswered(Reason),
+    NoResponse(Reason),
 }
 
 impl HttpConnection {
@@ -32,16 +32,16 @@ impl HttpConnection {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        Ok(Self { link: Some(Link::new(stream, peer).await?), is_used: false })
+        Ok(Self { inner: Some(Http1Connection::new(stream, peer).await?), is_used: false })
     }
 
     /// Whether the connection can carry another request now. Does not wait.
     pub(crate) fn is_ready(&mut self) -> bool {
-        self.link.take_if(|link| !link.is_quiet());
-        self.link.is_some()
+        self.inner.take_if(|connection| !connection.is_reusable());
+        self.inner.is_some()
     }
 
-    /// Sends a request once. A response whose body breaks off, or exceeds the link's limit, counts as none. A 5xx
+    /// Sends a request once. A response whose body breaks off, or exceeds the read limit, counts as none. A 5xx
     /// counts anyway, because its status says enough, and a proxy's error page can be large.
     pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Vec<u8>>, RequestError> {
         // The server may have closed a kept connection meanwhile.
@@ -49,26 +49,26 @@ impl HttpConnection {
             return Err(RequestError::Unsent);
         }
         self.is_used = true;
-        let link = self.link.take().ok_or(RequestError::Unsent)?;
+        let connection = self.inner.take().ok_or(RequestError::Unsent)?;
         // The caller may try another server afterwards, so this request must not count as the attempt's last.
-        let (exchanged, _) = with_last_code(link.exchange(request)).await;
-        let Answer { response, mut link } = exchanged.map_err(|error| match error {
-            NoAnswer::Unsent(_) => RequestError::Unsent,
-            NoAnswer::Failed(reason) => RequestError::Unanswered(reason),
+        let (exchanged, _) = track_last_request(connection.exchange(request)).await;
+        let StreamingResponse { response, mut connection } = exchanged.map_err(|error| match error {
+            ExchangeError::Unsent(_) => RequestError::Unsent,
+            ExchangeError::Failed(reason) => RequestError::NoResponse(reason),
         })?;
         let (head, mut body) = response.into_parts();
         let mut bytes = Vec::new();
-        while let Some(frame) = next_frame(&mut body, &mut link).await {
+        while let Some(frame) = next_frame(&mut body, &mut connection).await {
             let frame = match frame {
                 Ok(frame) => frame,
                 Err(_) if head.status.is_server_error() => return Ok(Response::from_parts(head, bytes)),
-                Err(error) => return Err(RequestError::Unanswered(reason_of(&error))),
+                Err(error) => return Err(RequestError::NoResponse(classify_http_error(&error))),
             };
             if let Some(data) = frame.data_ref() {
                 bytes.extend_from_slice(data);
             }
         }
-        self.link = link;
+        self.inner = connection;
         Ok(Response::from_parts(head, bytes))
     }
 }

@@ -23,8 +23,8 @@ use super::spelling::{self, MAX_URL_BYTES};
 /// `Debug` shows nothing of the URL, which may carry secrets; [`as_str`](Self::as_str) shows all of it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Destination {
-    normal: String,
-    is_plain: bool,
+    normalized: String,
+    is_plain_http: bool,
     host: Host<String>,
     port: u16,
     target: PathAndQuery,
@@ -91,39 +91,39 @@ impl Destination {
     /// The first fault found, as a closed kind.
     pub fn parse_with(raw: &str, policy: &AddressPolicy) -> Result<Self, DestinationError> {
         let spelt_host = spelling::check(raw, policy.is_confined())?;
-        let url = Url::parse(raw).map_err(|fault| match fault {
+        let url = Url::parse(raw).map_err(|error| match error {
             url::ParseError::InvalidPort => DestinationError::Port,
             _ => DestinationError::BadHost,
         })?;
         let host = match url.host() {
-            Some(Host::Domain(name)) => Host::Domain(dns_name(name, policy)?.to_owned()),
+            Some(Host::Domain(name)) => Host::Domain(check_dns_name(name, policy)?.to_owned()),
             Some(Host::Ipv4(v4)) => {
-                judge_literal(IpAddr::V4(v4), policy)?;
+                check_ip_literal(IpAddr::V4(v4), policy)?;
                 if spelt_host != v4.to_string() {
                     return Err(DestinationError::BadHost);
                 }
                 Host::Ipv4(v4)
             }
             Some(Host::Ipv6(v6)) => {
-                judge_literal(IpAddr::V6(v6), policy)?;
+                check_ip_literal(IpAddr::V6(v6), policy)?;
                 Host::Ipv6(v6)
             }
             None => return Err(DestinationError::BadHost),
         };
-        let is_plain = url.scheme() == "http";
-        if is_plain && !is_this_machine(&host) {
+        let is_plain_http = url.scheme() == "http";
+        if is_plain_http && !is_loopback_host(&host) {
             return Err(DestinationError::Scheme);
         }
         let port = url.port_or_known_default().ok_or(DestinationError::Port)?;
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         let target = format!("{}{query}", url.path());
-        let (normal, target) = normal_form(is_plain, &host, port, target)?;
+        let (normalized, target) = normalize_url(is_plain_http, &host, port, target)?;
         let server_name = server_name(&host).ok_or(DestinationError::BadHost)?;
-        Ok(Self { normal, is_plain, host, port, target, server_name, base: None, may_be_private: true })
+        Ok(Self { normalized, is_plain_http, host, port, target, server_name, base: None, may_be_private: true })
     }
 
     /// Refuses requests to it if its host is in a private network, even in one that the client's policy admits.
-    pub(crate) const fn close_private_networks(&mut self) {
+    pub(crate) const fn deny_private_networks(&mut self) {
         self.may_be_private = false;
     }
 
@@ -140,24 +140,24 @@ impl Destination {
             if matches!(*segment, "" | "." | "..") {
                 return Err(DestinationError::BadSyntax);
             }
-            target.extend(["/"].into_iter().chain(utf8_percent_encode(segment, SEGMENT)));
+            target.extend(["/"].into_iter().chain(utf8_percent_encode(segment, PATH_SEGMENT_ENCODE_SET)));
         }
         if let Some(query) = query {
             target.extend(["?", query]);
         }
-        let (normal, target) = normal_form(self.is_plain, &self.host, self.port, target)?;
-        let base = Some(self.base.clone().unwrap_or_else(|| self.normal.as_str().into()));
-        Ok(Self { normal, target, base, ..self.clone() })
+        let (normalized, target) = normalize_url(self.is_plain_http, &self.host, self.port, target)?;
+        let base = Some(self.base.clone().unwrap_or_else(|| self.normalized.as_str().into()));
+        Ok(Self { normalized, target, base, ..self.clone() })
     }
 
     /// The key under which connections are kept: this URL, or the one that it was made below.
-    pub(super) fn receiver(&self) -> &str {
-        self.base.as_deref().unwrap_or(&self.normal)
+    pub(super) fn pool_key(&self) -> &str {
+        self.base.as_deref().unwrap_or(&self.normalized)
     }
 
     /// The normal form, to be stored. Path and query may carry secrets, so do not log it.
     pub fn as_str(&self) -> &str {
-        &self.normal
+        &self.normalized
     }
 
     /// The host: an A-label name in lower case without trailing dot, or an address.
@@ -171,8 +171,8 @@ impl Destination {
     }
 
     /// Whether requests go without TLS.
-    pub(super) const fn is_plain(&self) -> bool {
-        self.is_plain
+    pub(super) const fn is_plain_http(&self) -> bool {
+        self.is_plain_http
     }
 
     /// The request target in origin form (RFC 9112 3.2.1).
@@ -182,7 +182,7 @@ impl Destination {
 
     /// The value of the Host header (RFC 9110 7.2), without the port if it is the scheme's default.
     pub(super) fn host_header(&self) -> Option<HeaderValue> {
-        HeaderValue::try_from(authority(self.is_plain, &self.host, self.port)).ok()
+        HeaderValue::try_from(authority(self.is_plain_http, &self.host, self.port)).ok()
     }
 
     /// The name for SNI and for the certificate. For an address, no SNI is sent and the certificate must name the
@@ -207,28 +207,29 @@ pub(crate) fn origin_of(url: &str) -> Option<String> {
 }
 
 /// Every character except those that RFC 3986 2.3 calls unreserved.
-const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const PATH_SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-fn normal_form(
-    is_plain: bool,
+fn normalize_url(
+    is_plain_http: bool,
     host: &Host<String>,
     port: u16,
     target: String,
 ) -> Result<(String, PathAndQuery), DestinationError> {
-    let normal = format!("{}://{}{target}", if is_plain { "http" } else { "https" }, authority(is_plain, host, port));
-    if normal.len() > MAX_URL_BYTES {
+    let normalized =
+        format!("{}://{}{target}", if is_plain_http { "http" } else { "https" }, authority(is_plain_http, host, port));
+    if normalized.len() > MAX_URL_BYTES {
         return Err(DestinationError::TooLong);
     }
-    Ok((normal, PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?))
+    Ok((normalized, PathAndQuery::try_from(target).map_err(|_| DestinationError::BadSyntax)?))
 }
 
-fn authority(is_plain: bool, host: &Host<String>, port: u16) -> String {
-    let default = if is_plain { 80 } else { 443 };
+fn authority(is_plain_http: bool, host: &Host<String>, port: u16) -> String {
+    let default = if is_plain_http { 80 } else { 443 };
     if port == default { host.to_string() } else { format!("{host}:{port}") }
 }
 
 /// Whether the host means this machine, whatever a name server says.
-pub(crate) fn is_this_machine(host: &Host<String>) -> bool {
+pub(crate) fn is_loopback_host(host: &Host<String>) -> bool {
     match host {
         Host::Domain(name) => is_localhost(name),
         Host::Ipv4(v4) => v4.is_loopback(),
@@ -249,13 +250,13 @@ fn server_name(host: &Host<String>) -> Option<ServerName<'static>> {
     }
 }
 
-fn judge_literal(ip: IpAddr, policy: &AddressPolicy) -> Result<(), DestinationError> {
+fn check_ip_literal(ip: IpAddr, policy: &AddressPolicy) -> Result<(), DestinationError> {
     if policy.admits(ip) { Ok(()) } else { Err(DestinationError::RefusedAddress) }
 }
 
 /// Checks a parsed host as a DNS name (RFC 1035 2.3.4, but underscores are allowed because they are in use) and removes
 /// one trailing dot.
-fn dns_name<'a>(parsed: &'a str, policy: &AddressPolicy) -> Result<&'a str, DestinationError> {
+fn check_dns_name<'a>(parsed: &'a str, policy: &AddressPolicy) -> Result<&'a str, DestinationError> {
     let name = parsed.strip_suffix('.').unwrap_or(parsed);
     if name.ends_with('.') || DnsName::try_from(name).is_err() {
         return Err(DestinationError::BadHost);

@@ -13,11 +13,11 @@ use crate::keys::text_file::{TextFileError, TextProblem, decode_ascii, read_byte
 /// The largest file: many times the roots of a system.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 /// The first bytes of a certificate in DER, the binary form: a sequence with a length of two bytes.
-const DER: [u8; 2] = [0x30, 0x82];
+const DER_PREFIX: [u8; 2] = [0x30, 0x82];
 
 /// A section that holds no certificate. Leaving it out in silence could lose a root.
 #[derive(Debug, thiserror::Error)]
-enum Unusable {
+enum PemSectionError {
     #[error("the section that begins in line {0} is damaged or cut off: copy the file again")]
     Damaged(usize),
     #[error("line {0} begins a certificate in OpenSSL's own form: convert the file with `openssl x509`")]
@@ -32,16 +32,16 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
         let kind = if let TextProblem::Unreadable(kind) = problem { kind } else { io::ErrorKind::InvalidData };
         refused(io::Error::new(kind, TextFileError { path: shown(path), problem }))
     })?;
-    if bytes.starts_with(&DER) {
+    if bytes.starts_with(&DER_PREFIX) {
         return Ok(vec![bytes.into()]);
     }
     let unusable = |problem| refused(io::Error::new(io::ErrorKind::InvalidData, problem));
-    let found = sections(&decode_ascii(&bytes)).map_err(|Damaged { line }| unusable(Unusable::Damaged(line)))?;
+    let found = sections(&decode_ascii(&bytes)).map_err(|Damaged { line }| unusable(PemSectionError::Damaged(line)))?;
     let mut roots = Vec::new();
     for (line, section) in found {
         match section.tag() {
             "CERTIFICATE" | "X509 CERTIFICATE" => roots.push(section.into_contents().into()),
-            "TRUSTED CERTIFICATE" => return Err(unusable(Unusable::OpensslForm(line))),
+            "TRUSTED CERTIFICATE" => return Err(unusable(PemSectionError::OpensslForm(line))),
             other => {
                 tracing::warn!(file = %path.display(), line, section = other, "ignoring a section that is no certificate");
             }

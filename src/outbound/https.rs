@@ -19,8 +19,8 @@ use tokio_rustls::TlsConnector;
 use super::address::{AddressPolicy, PublicAddr};
 use super::connect::{connect, handshake};
 use super::destination::Destination;
-use super::dns::{LookupError, NameFiles, Names};
-use super::exchange::{Answer, Link, NoAnswer};
+use super::dns::{DnsResolver, LookupError, NameFiles};
+use super::exchange::{ExchangeError, Http1Connection, StreamingResponse};
 use super::idle_connections::IdleConnections;
 use super::refusal_log;
 use super::reply::Reply;
@@ -41,7 +41,7 @@ pub struct HttpsConfig {
     pub connect_timeout: Duration,
     /// The limit for everything, from the start of the call to the body's last byte. 10 s by default.
     pub total_timeout: Duration,
-    /// How long a connection is kept for the next request to the same URL after a complete answer. Zero keeps none. 4 s
+    /// How long a connection is kept for the next request to the same URL after a complete response. Zero keeps none. 4 s
     /// by default, because common receivers keep theirs longer.
     pub keep_for: Duration,
 }
@@ -83,7 +83,7 @@ pub enum HttpsSetupError {
 /// serves only one URL, or the resources [below](Destination::below) one, and only while the current look-up still has
 /// its address. It is kept for [`HttpsConfig::keep_for`] between requests, and for a minute at most in all.
 ///
-/// [`judge`](super::judge()) turns the answer into the outcome of an attempt:
+/// [`judge`](super::judge()) turns the response into the outcome of an attempt:
 ///
 /// ```
 /// use postrider::actors::{Outcome, Reason};
@@ -101,11 +101,11 @@ pub enum HttpsSetupError {
 /// ```
 pub struct HttpsClient {
     policy: AddressPolicy,
-    names: Names,
+    resolver: DnsResolver,
     connector: TlsConnector,
     connect_timeout: Duration,
     total_timeout: Duration,
-    kept: IdleConnections,
+    idle: IdleConnections,
     retry_statuses: Vec<u16>,
 }
 
@@ -144,11 +144,11 @@ impl HttpsClient {
         }
         Ok(Self {
             policy: config.policy,
-            names: Names::new(config.name_server, files),
+            resolver: DnsResolver::new(config.name_server, files),
             connector: TlsConnector::from(Arc::new(tls)),
             connect_timeout: config.connect_timeout,
             total_timeout: config.total_timeout,
-            kept: IdleConnections::new(config.keep_for),
+            idle: IdleConnections::new(config.keep_for),
             retry_statuses: Vec::new(),
         })
     }
@@ -159,7 +159,7 @@ impl HttpsClient {
     }
 
     /// Whether the operator wants a retry of logouts, security events and SCIM changes that `status` would fail.
-    pub(crate) fn retries(&self, status: ReplyCode) -> bool {
+    pub(crate) fn is_retry_status(&self, status: ReplyCode) -> bool {
         self.retry_statuses.contains(&status.get())
     }
 
@@ -174,18 +174,18 @@ impl HttpsClient {
     /// # Errors
     /// No name server gave an answer; the error says why.
     pub async fn has_address(&self, host: &str) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
-        match timeout_at(Instant::now() + self.connect_timeout, self.names.of_third_party(host)).await? {
+        match timeout_at(Instant::now() + self.connect_timeout, self.resolver.resolve_absolute(host)).await? {
             Ok(_) => Ok(true),
             Err(LookupError::NoAddress) => Ok(false),
-            Err(LookupError::NoAnswer(fault)) => Err(fault.into()),
+            Err(LookupError::NoAnswer(error)) => Err(error.into()),
         }
     }
 
     /// Asks every name server for `host`, and returns those that give no answer, each with the reason. Look-ups still work
     /// while another server answers, but take longer.
     pub async fn failing_name_servers(&self, host: &str) -> Vec<(SocketAddr, String)> {
-        let failing = self.names.failing_servers(host).await;
-        failing.into_iter().map(|(server, fault)| (server, fault.to_string())).collect()
+        let failing = self.resolver.failing_servers(host).await;
+        failing.into_iter().map(|(server, error)| (server, error.to_string())).collect()
     }
 
     /// The time limit of one request in all.
@@ -196,7 +196,7 @@ impl HttpsClient {
     /// Posts `body` once and returns the final head. See [`send`](Self::send).
     ///
     /// # Errors
-    /// The reason that there was no answer.
+    /// The reason that there was no response.
     pub async fn post(&self, destination: &Destination, headers: HeaderMap, body: Bytes) -> Result<Reply, Reason> {
         self.send(Method::POST, destination, headers, body).await
     }
@@ -207,7 +207,7 @@ impl HttpsClient {
     /// `headers`. Dropping the future ends the attempt and closes its connection.
     ///
     /// # Errors
-    /// The reason that there was no answer: [`Reason::RefusedDestination`] (final) if the policy refuses an address;
+    /// The reason that there was no response: [`Reason::RefusedDestination`] (final) if the policy refuses an address;
     /// [`Reason::Dns`], [`Reason::Connection`], [`Reason::Tls`], [`Reason::Protocol`]; [`Reason::Timeout`] if the
     /// connect or the total time ran out.
     pub async fn send(
@@ -217,21 +217,21 @@ impl HttpsClient {
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<Reply, Reason> {
-        super::last_code::note_sent(false);
+        super::last_request::set_request_sent(false);
         let start = Instant::now();
         let deadline = start + self.total_timeout;
-        let request = request(method.clone(), destination, headers, body)?;
+        let request = build_request(method.clone(), destination, headers, body)?;
         let attempt = self.attempt(start, deadline, destination, request);
-        let mut answer = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
-        super::note_code(answer.as_ref().ok().map(|reply| reply.status));
-        if let Ok(reply) = &mut answer
+        let mut response = timeout_at(deadline, attempt).await.unwrap_or(Err(Reason::Timeout));
+        super::set_last_code(response.as_ref().ok().map(|reply| reply.status));
+        if let Ok(reply) = &mut response
             && reply.status.get() >= 300
-            && refusal_log::is_on()
+            && refusal_log::is_enabled()
         {
             let text = reply.preview(refusal_log::MAX_BYTES).await;
             refusal_log::write(method.as_str(), &text);
         }
-        answer
+        response
     }
 
     fn attempt<'a>(
@@ -243,50 +243,55 @@ impl HttpsClient {
     ) -> BoxFuture<'a, Result<Reply, Reason>> {
         Box::pin(async move {
             let connect_deadline = deadline.min(start + self.connect_timeout);
-            let resolved = timeout_at(connect_deadline, resolve(&self.names, destination, &self.policy)).await;
+            let resolved = timeout_at(connect_deadline, resolve(&self.resolver, destination, &self.policy)).await;
             let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
             let mut request = request;
-            let receiver = destination.receiver();
-            while let Some(link) = self.kept.take(receiver, &addresses) {
-                match link.exchange(request).await {
-                    Err(NoAnswer::Unsent(unsent)) => request = *unsent,
-                    answered => return self.reply(answered, deadline, receiver),
+            let pool_key = destination.pool_key();
+            while let Some(connection) = self.idle.take(pool_key, &addresses) {
+                match connection.exchange(request).await {
+                    Err(ExchangeError::Unsent(unsent)) => request = *unsent,
+                    result => return self.build_reply(result, deadline, pool_key),
                 }
             }
             // Boxed, because its state is large, and every attempt would otherwise copy it several times.
-            let link = Box::pin(self.open(destination, &addresses, connect_deadline)).await?;
-            self.reply(link.exchange(request).await, deadline, receiver)
+            let connection = Box::pin(self.open_connection(destination, &addresses, connect_deadline)).await?;
+            self.build_reply(connection.exchange(request).await, deadline, pool_key)
         })
     }
 
-    async fn open(
+    async fn open_connection(
         &self,
         destination: &Destination,
         addresses: &[PublicAddr],
         deadline: Instant,
-    ) -> Result<Link, Reason> {
+    ) -> Result<Http1Connection, Reason> {
         let stream = connect(addresses, deadline).await?;
         let peer = stream.peer_addr().map_err(|_| Reason::Connection)?;
-        if destination.is_plain() {
-            return Link::new(stream, peer).await;
+        if destination.is_plain_http() {
+            return Http1Connection::new(stream, peer).await;
         }
-        Link::new(handshake(&self.connector, destination.server_name(), stream).await?, peer).await
+        Http1Connection::new(handshake(&self.connector, destination.server_name(), stream).await?, peer).await
     }
 
-    fn reply(&self, answered: Result<Answer, NoAnswer>, deadline: Instant, receiver: &str) -> Result<Reply, Reason> {
-        match answered {
-            Ok(answer) => Reply::new(answer, deadline, Some((self.kept.clone(), receiver.to_owned()))),
-            Err(NoAnswer::Failed(reason)) => Err(reason),
-            Err(NoAnswer::Unsent(_)) => Err(Reason::Connection),
+    fn build_reply(
+        &self,
+        result: Result<StreamingResponse, ExchangeError>,
+        deadline: Instant,
+        pool_key: &str,
+    ) -> Result<Reply, Reason> {
+        match result {
+            Ok(response) => Reply::new(response, deadline, Some((self.idle.clone(), pool_key.to_owned()))),
+            Err(ExchangeError::Failed(reason)) => Err(reason),
+            Err(ExchangeError::Unsent(_)) => Err(Reason::Connection),
         }
     }
 }
 
 /// The headers that the client alone decides on.
-const OWN_HEADERS: [HeaderName; 9] =
+const RESERVED_HEADERS: [HeaderName; 9] =
     [ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
-fn request(
+fn build_request(
     method: Method,
     destination: &Destination,
     headers: HeaderMap,
@@ -297,7 +302,7 @@ fn request(
     *request.uri_mut() = Uri::from(destination.target().clone());
     *request.headers_mut() = headers;
     let headers = request.headers_mut();
-    for own in OWN_HEADERS {
+    for own in RESERVED_HEADERS {
         headers.remove(own);
     }
     // Without it, a receiver may choose any coding (RFC 9110 12.5.3).

@@ -1,4 +1,4 @@
-//! Turns an attempt's answer into an outcome: one table for all HTTP channels.
+//! Turns an attempt's response into an outcome: one table for all HTTP channels.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::reply::Reply;
 pub fn judge(attempt: &Result<Reply, Reason>) -> Outcome {
     match attempt {
         Ok(reply) => classify(reply.status, reply.retry_after),
-        Err(reason) => judge_failure(*reason),
+        Err(reason) => classify_failure(*reason),
     }
 }
 
@@ -25,8 +25,8 @@ pub const fn classify(status: ReplyCode, retry_after: Option<Duration>) -> Outco
     }
 }
 
-/// Judges an attempt without an answer. A fault that may pass by itself is retried; a refused destination is not.
-const fn judge_failure(reason: Reason) -> Outcome {
+/// Judges an attempt without a response. A fault that may pass by itself is retried; a refused destination is not.
+const fn classify_failure(reason: Reason) -> Outcome {
     match reason {
         Reason::Code(status) => classify(status, None),
         Reason::Dns | Reason::Connection | Reason::Timeout | Reason::Tls | Reason::Protocol => Outcome::retry(reason),

@@ -1,4 +1,4 @@
-//! A reader that limits the bytes read of one answer, whatever the peer sends and however it is framed. It also counts the lines of
+//! A reader that limits the bytes read of one response, whatever the peer sends and however it is framed. It also counts the lines of
 //! the head, because hyper does not say whether it has skipped one.
 
 use std::io;
@@ -11,46 +11,46 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use super::reply::MAX_BODY_BYTES;
 use crate::model::mutex::IgnorePoison;
 
-/// Reads up to the allowed number of bytes, then fails with [`OverLimit`].
-pub(super) struct Metered<S> {
+/// Reads up to the allowed number of bytes, then fails with [`ResponseTooLargeError`].
+pub(super) struct LimitedReader<S> {
     inner: S,
-    allowance: Allowance,
+    budget: ReadBudget,
 }
 
 /// Sets how many more bytes may be read.
 #[derive(Clone, Default)]
-pub(super) struct Allowance(Arc<Mutex<Meter>>);
+pub(super) struct ReadBudget(Arc<Mutex<ReadCounters>>);
 
 #[derive(Default)]
-struct Meter {
-    left: usize,
+struct ReadCounters {
+    remaining_bytes: usize,
     /// The complete lines of the first head.
     lines: usize,
     has_line_begun: bool,
     has_head_ended: bool,
 }
 
-impl Allowance {
-    fn meter(&self) -> MutexGuard<'_, Meter> {
+impl ReadBudget {
+    fn counters(&self) -> MutexGuard<'_, ReadCounters> {
         self.0.locked()
     }
 
-    pub(super) fn begin_answer(&self, bytes: usize) {
-        *self.meter() = Meter { left: bytes, ..Meter::default() };
+    pub(super) fn begin_response(&self, bytes: usize) {
+        *self.counters() = ReadCounters { remaining_bytes: bytes, ..ReadCounters::default() };
     }
 
     pub(super) fn set(&self, bytes: usize) {
-        self.meter().left = bytes;
+        self.counters().remaining_bytes = bytes;
     }
 
-    pub(super) fn lines_of_head(&self) -> usize {
-        self.meter().lines
+    pub(super) fn head_line_count(&self) -> usize {
+        self.counters().lines
     }
 }
 
-impl Meter {
+impl ReadCounters {
     fn count(&mut self, read: &[u8]) {
-        self.left -= read.len();
+        self.remaining_bytes -= read.len();
         for byte in read {
             match byte {
                 _ if self.has_head_ended => break,
@@ -63,31 +63,31 @@ impl Meter {
     }
 }
 
-/// The peer sent more bytes than one answer may have.
+/// The peer sent more bytes than one response may have.
 #[derive(Debug, thiserror::Error)]
 #[error("the answer is too large")]
-pub(super) struct OverLimit;
+pub(super) struct ResponseTooLargeError;
 
-impl<S> Metered<S> {
-    /// Wraps `inner`. Every read fails until the allowance is set.
-    pub(super) fn new(inner: S) -> (Self, Allowance) {
-        let allowance = Allowance::default();
-        (Self { inner, allowance: allowance.clone() }, allowance)
+impl<S> LimitedReader<S> {
+    /// Wraps `inner`. Every read fails until the budget is set.
+    pub(super) fn new(inner: S) -> (Self, ReadBudget) {
+        let budget = ReadBudget::default();
+        (Self { inner, budget: budget.clone() }, budget)
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for LimitedReader<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let left = self.allowance.meter().left;
+        let left = self.budget.counters().remaining_bytes;
         if left == 0 {
-            return Poll::Ready(Err(io::Error::other(OverLimit)));
+            return Poll::Ready(Err(io::Error::other(ResponseTooLargeError)));
         }
         // hyper checks the size of a head only between two reads, so one read ends where the head's share does.
-        let most = if left > MAX_BODY_BYTES { left - MAX_BODY_BYTES } else { left };
+        let max_bytes = if left > MAX_BODY_BYTES { left - MAX_BODY_BYTES } else { left };
         let before = buf.filled().len();
-        let mut limited = (&mut self.inner).take(most as u64);
+        let mut limited = (&mut self.inner).take(max_bytes as u64);
         ready!(Pin::new(&mut limited).poll_read(cx, buf))?;
-        self.allowance.meter().count(&buf.filled()[before..]);
+        self.budget.counters().count(&buf.filled()[before..]);
         Poll::Ready(Ok(()))
     }
 }

@@ -26,7 +26,7 @@ mod idle_connections;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) mod json;
 mod judge;
-mod last_code;
+mod last_request;
 mod metered;
 mod named_certificates;
 pub(crate) mod open_files;
@@ -42,15 +42,15 @@ mod trace;
 
 pub use address::{AddressPolicy, PublicAddr, RefusedAddress};
 #[cfg(feature = "embed")]
-pub(crate) use destination::is_this_machine;
+pub(crate) use destination::is_loopback_host;
 pub(crate) use destination::origin_of;
 pub use destination::{Destination, DestinationError};
+pub(crate) use dns::DnsResolver;
 pub use dns::NameFiles;
-pub(crate) use dns::Names;
 pub use exchange::{MAX_HEAD_BYTES, MAX_HEADERS};
 pub use https::{HttpsClient, HttpsConfig, HttpsSetupError};
 pub use judge::{classify, judge};
-pub(crate) use last_code::{LastRequest, last_cause, note_cause, note_code, with_last_code};
+pub(crate) use last_request::{LastRequest, last_cause, set_last_cause, set_last_code, track_last_request};
 pub use private_networks::NotPrivate;
 pub use reply::{MAX_BODY_BYTES, Reply, ReplyBody};
 pub use resolver::MAX_ADDRESSES_TRIED;
@@ -76,13 +76,13 @@ pub mod fuzzing {
 
     use std::net::SocketAddr;
 
-    use super::exchange::{Link, NoAnswer};
+    use super::exchange::{ExchangeError, Http1Connection};
     use super::{Bytes, Reply};
 
     /// Runs one exchange over `stream`, as after the TLS handshake.
     ///
     /// # Errors
-    /// The reason that there was no answer.
+    /// The reason that there was no response.
     pub async fn exchange<S>(stream: S, deadline: Instant) -> Result<Reply, Reason>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -90,10 +90,10 @@ pub mod fuzzing {
         let peer = SocketAddr::from(([127, 0, 0, 1], 443));
         let request = Request::post("/").header("host", "receiver.example").body(Full::new(Bytes::new()));
         let request = request.map_err(|_| Reason::Protocol)?;
-        match Link::new(stream, peer).await?.exchange(request).await {
-            Ok(answer) => Reply::new(answer, deadline, None),
-            Err(NoAnswer::Failed(reason)) => Err(reason),
-            Err(NoAnswer::Unsent(_)) => Err(Reason::Connection),
+        match Http1Connection::new(stream, peer).await?.exchange(request).await {
+            Ok(response) => Reply::new(response, deadline, None),
+            Err(ExchangeError::Failed(reason)) => Err(reason),
+            Err(ExchangeError::Unsent(_)) => Err(Reason::Connection),
         }
     }
 }

@@ -14,13 +14,13 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 #[derive(Debug)]
 pub(super) struct CertificateVerifier {
     pub(super) by_roots: Arc<WebPkiServerVerifier>,
-    pub(super) named: Vec<CertificateDer<'static>>,
+    pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) provider: Arc<CryptoProvider>,
 }
 
 impl CertificateVerifier {
     /// Checks the dates and the names of a certificate that needs no issuer.
-    fn verify_named(
+    fn verify_pinned(
         &self,
         certificate: &CertificateDer<'_>,
         server_name: &ServerName<'_>,
@@ -31,7 +31,7 @@ impl CertificateVerifier {
         // missing issuer is the only fault of a certificate that is valid now.
         let algorithms = self.provider.signature_verification_algorithms.all;
         match verify_server_cert_signed_by_trust_anchor(&certificate, &RootCertStore::empty(), &[], now, algorithms) {
-            Err(error) if !is_about_the_issuer(&error) => return Err(error),
+            Err(error) if !is_issuer_error(&error) => return Err(error),
             _ => {}
         }
         verify_server_name(&certificate, server_name)?;
@@ -40,7 +40,7 @@ impl CertificateVerifier {
 }
 
 /// Whether the certificate is an authority's, or was issued by an unknown one.
-pub(super) fn is_about_the_issuer(error: &Error) -> bool {
+pub(super) fn is_issuer_error(error: &Error) -> bool {
     match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => true,
         Error::InvalidCertificate(CertificateError::Other(other)) => {
@@ -59,8 +59,8 @@ impl ServerCertVerifier for CertificateVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.named.iter().any(|named| named == end_entity) {
-            return self.verify_named(end_entity, server_name, now);
+        if self.pinned.iter().any(|pinned| pinned == end_entity) {
+            return self.verify_pinned(end_entity, server_name, now);
         }
         self.by_roots.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }

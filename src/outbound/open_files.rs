@@ -14,11 +14,11 @@ fn limit() -> usize {
 }
 
 /// The most slots of all channels. An attempt has two sockets while it looks a name up or tries two addresses.
-pub(crate) fn most_slots() -> usize {
+pub(crate) fn max_sender_slots() -> usize {
     limit() / 4
 }
 
 /// The most idle connections of all HTTPS clients.
-pub(crate) fn most_idle_connections() -> usize {
+pub(crate) fn max_idle_connections() -> usize {
     limit() / 4
 }

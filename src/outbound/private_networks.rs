@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 /// An operator can open networks within these blocks (RFC 1918, RFC 6598, RFC 4193).
-const PRIVATE: [IpNet; 5] = [
+const PRIVATE_BLOCKS: [IpNet; 5] = [
     v4([10, 0, 0, 0], 8),
     v4([172, 16, 0, 0], 12),
     v4([192, 168, 0, 0], 16),
@@ -15,7 +15,7 @@ const PRIVATE: [IpNet; 5] = [
 
 /// Where cloud platforms serve credentials to any process that asks, as far as it is inside those blocks. The well-known
 /// 169.254.169.254 is link-local and so in none of them.
-const METADATA: [IpNet; 4] = [
+const CLOUD_METADATA_NETWORKS: [IpNet; 4] = [
     v4([100, 100, 100, 200], 32), // Alibaba Cloud
     v6([0xfd00, 0xec2], 32),      // AWS
     v6([0xfd20, 0xce], 32),       // Google Cloud
@@ -43,14 +43,15 @@ pub(super) struct PrivateNetworks(Vec<IpNet>);
 
 impl PrivateNetworks {
     pub(super) fn new(networks: Vec<IpNet>) -> Result<Self, NotPrivate> {
-        match networks.iter().find(|network| !PRIVATE.iter().any(|block| block.contains(*network))) {
+        match networks.iter().find(|network| !PRIVATE_BLOCKS.iter().any(|block| block.contains(*network))) {
             Some(network) => Err(NotPrivate(*network)),
             None => Ok(Self(networks)),
         }
     }
 
-    pub(super) fn contain(&self, ip: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&ip)) && !METADATA.iter().any(|network| network.contains(&ip))
+    pub(super) fn contains(&self, ip: IpAddr) -> bool {
+        self.0.iter().any(|network| network.contains(&ip))
+            && !CLOUD_METADATA_NETWORKS.iter().any(|network| network.contains(&ip))
     }
 }
 
@@ -88,7 +89,7 @@ mod tests {
             ("fd00:c1::a9fe:a9fe", false),
             ("169.254.169.254", false),
         ] {
-            assert_eq!(open.contain(address.parse().unwrap()), is_open, "{address}");
+            assert_eq!(open.contains(address.parse().unwrap()), is_open, "{address}");
         }
     }
 }

@@ -20,7 +20,7 @@ tokio::task_local! {
 }
 
 /// Runs an attempt, so that its refusals are logged with the id of `delivery`.
-pub(crate) fn for_delivery<F: Future>(delivery: DeliveryId, attempt: F) -> impl Future<Output = F::Output> {
+pub(crate) fn with_delivery_id<F: Future>(delivery: DeliveryId, attempt: F) -> impl Future<Output = F::Output> {
     DELIVERY.scope(delivery, attempt)
 }
 
@@ -30,7 +30,7 @@ pub(crate) async fn capture<T>(attempt: impl Future<Output = T>) -> (T, Vec<Stri
     CAPTURED.scope(RefCell::default(), async { (attempt.await, CAPTURED.with(RefCell::take)) }).await
 }
 
-pub(super) fn is_on() -> bool {
+pub(super) fn is_enabled() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 

@@ -11,7 +11,7 @@ type BlockV4 = ([u8; 4], u32, bool);
 /// A block of IPv6 addresses: network, prefix length, whether it is globally reachable.
 type BlockV6 = ([u16; 8], u32, bool);
 
-const V4: &[BlockV4] = &[
+const SPECIAL_BLOCKS_V4: &[BlockV4] = &[
     ([0, 0, 0, 0], 8, false),        // this network
     ([10, 0, 0, 0], 8, false),       // private use
     ([100, 64, 0, 0], 10, false),    // shared address space
@@ -36,7 +36,7 @@ const V4: &[BlockV4] = &[
 ];
 
 /// Holds blocks inside 2000::/3 only: everything outside it is refused before this table is used.
-const V6: &[BlockV6] = &[
+const SPECIAL_BLOCKS_V6: &[BlockV6] = &[
     ([0x2001, 0, 0, 0, 0, 0, 0, 0], 23, false), // IETF protocol assignments, Teredo among them
     ([0x2001, 1, 0, 0, 0, 0, 0, 1], 128, true), // PCP anycast
     ([0x2001, 1, 0, 0, 0, 0, 0, 2], 128, true), // TURN anycast
@@ -54,7 +54,7 @@ const V6: &[BlockV6] = &[
 pub(super) fn is_global_v4(address: Ipv4Addr) -> bool {
     let bits = u32::from(address);
     let holds = |&&(network, length, _): &&BlockV4| (bits ^ u32::from_be_bytes(network)) >> (32 - length) == 0;
-    V4.iter().filter(holds).max_by_key(|(_, length, _)| *length).is_none_or(|(.., global)| *global)
+    SPECIAL_BLOCKS_V4.iter().filter(holds).max_by_key(|(_, length, _)| *length).is_none_or(|(.., global)| *global)
 }
 
 /// The IPv6 version of [`is_global_v4`]. The caller first checks for an [embedded IPv4 address](embedded_v4).
@@ -64,7 +64,7 @@ pub(super) fn is_global_v6(address: Ipv6Addr) -> bool {
         return false; // outside 2000::/3: special, reserved by the IETF, or multicast
     }
     let holds = |&&(network, length, _): &&BlockV6| (bits ^ u128::from(Ipv6Addr::from(network))) >> (128 - length) == 0;
-    V6.iter().filter(holds).max_by_key(|(_, length, _)| *length).is_none_or(|(.., global)| *global)
+    SPECIAL_BLOCKS_V6.iter().filter(holds).max_by_key(|(_, length, _)| *length).is_none_or(|(.., global)| *global)
 }
 
 /// The IPv4 address that a packet to `address` ends up at: IPv4-mapped (RFC 4291 2.5.5.2), the well-known NAT64 prefix

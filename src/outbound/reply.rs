@@ -1,4 +1,4 @@
-//! A receiver's answer. The head is there at once; the body is read only if the caller asks for it.
+//! A receiver's response. The head is there at once; the body is read only if the caller asks for it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,9 +14,9 @@ use hyper::header::{DATE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
 
-use super::exchange::{Answer, Link, reason_of};
+use super::exchange::{Http1Connection, StreamingResponse, classify_http_error};
 use super::idle_connections::IdleConnections;
-use super::retry_after::{http_date, retry_after};
+use super::retry_after::{parse_http_date, retry_after};
 
 /// The most bytes of a body that are read.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -25,7 +25,7 @@ pub const MAX_BODY_BYTES: usize = 64 * 1024;
 const PREVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A complete head. The status counts, even if the body then breaks off. Dropping the reply closes the connection,
-/// unless the whole answer has arrived: then the connection is kept for a moment for the next attempt to the
+/// unless the whole response has arrived: then the connection is kept for a moment for the next attempt to the
 /// destination.
 pub struct Reply {
     /// The status code (RFC 9110 15): final, or 101.
@@ -36,10 +36,10 @@ pub struct Reply {
     body: Incoming,
     /// The results that [`Self::preview`] has read, and the caller has not.
     read_ahead: VecDeque<Result<Option<Bytes>, Reason>>,
-    link: Option<Link>,
+    connection: Option<Http1Connection>,
     deadline: Instant,
     /// The kept connections to return this one to, and its destination there.
-    keep: Option<(IdleConnections, String)>,
+    pool: Option<(IdleConnections, String)>,
 }
 
 /// The part of a body that was read.
@@ -62,15 +62,15 @@ impl ReplyBody {
 
 impl Reply {
     pub(super) fn new(
-        answer: Answer,
+        streaming: StreamingResponse,
         deadline: Instant,
-        keep: Option<(IdleConnections, String)>,
+        pool: Option<(IdleConnections, String)>,
     ) -> Result<Self, Reason> {
-        let (head, body) = answer.response.into_parts();
+        let (head, body) = streaming.response.into_parts();
         let status = ReplyCode::new(head.status.as_u16()).ok_or(Reason::Protocol)?;
         let lines = head.headers.get_all(RETRY_AFTER).into_iter().map(HeaderValue::as_bytes);
         // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
-        let sent = head.headers.get(DATE).and_then(|date| http_date(date.to_str().ok()?, Utc::now()));
+        let sent = head.headers.get(DATE).and_then(|date| parse_http_date(date.to_str().ok()?, Utc::now()));
         let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
         Ok(Self {
             status,
@@ -78,9 +78,9 @@ impl Reply {
             headers: head.headers,
             body,
             read_ahead: VecDeque::new(),
-            link: answer.link,
+            connection: streaming.connection,
             deadline,
-            keep,
+            pool,
         })
     }
 
@@ -96,25 +96,25 @@ impl Reply {
         let limit = limit.min(MAX_BODY_BYTES);
         let mut bytes = Vec::new();
         loop {
-            let part = match self.next_part().await {
-                Ok(Some(part)) => part,
+            let chunk = match self.next_chunk().await {
+                Ok(Some(chunk)) => chunk,
                 Ok(None) => return ReplyBody::Complete(bytes.into()),
                 Err(_) => return ReplyBody::Truncated(bytes.into()),
             };
             let room = limit - bytes.len();
-            bytes.extend_from_slice(part.get(..room).unwrap_or(&part));
-            if part.len() > room {
+            bytes.extend_from_slice(chunk.get(..room).unwrap_or(&chunk));
+            if chunk.len() > room {
                 return ReplyBody::Truncated(bytes.into());
             }
         }
     }
 
     /// Lets the body have up to `limit` bytes instead of [`MAX_BODY_BYTES`], for a caller that reads it
-    /// [part by part](Self::next_part) and keeps little of it.
-    pub(crate) fn allow_body(&mut self, limit: usize) {
-        // Without a link, all of the body has arrived.
-        if let Some(link) = &self.link {
-            link.allow(limit);
+    /// [chunk by chunk](Self::next_chunk) and keeps little of it.
+    pub(crate) fn set_body_limit(&mut self, limit: usize) {
+        // Without a connection, all of the body has arrived.
+        if let Some(connection) = &self.connection {
+            connection.set_read_limit(limit);
         }
     }
 
@@ -133,26 +133,26 @@ impl Reply {
         let now = Instant::now();
         let until = now + PREVIEW_TIMEOUT.min(self.deadline.saturating_duration_since(now) / 4);
         while text.len() < enough {
-            let Ok(read) = timeout_at(until, self.receive_part()).await else { break };
+            let Ok(read) = timeout_at(until, self.receive_chunk()).await else { break };
             self.read_ahead.push_back(read.clone());
-            let Ok(Some(part)) = read else { break };
-            text.extend_from_slice(&part);
+            let Ok(Some(chunk)) = read else { break };
+            text.extend_from_slice(&chunk);
         }
         text
     }
 
     /// Waits for the next part of the body until the attempt's deadline. `None` at the body's end.
-    pub(crate) async fn next_part(&mut self) -> Result<Option<Bytes>, Reason> {
+    pub(crate) async fn next_chunk(&mut self) -> Result<Option<Bytes>, Reason> {
         match self.read_ahead.pop_front() {
             Some(read) => read,
-            None => self.receive_part().await,
+            None => self.receive_chunk().await,
         }
     }
 
-    async fn receive_part(&mut self) -> Result<Option<Bytes>, Reason> {
+    async fn receive_chunk(&mut self) -> Result<Option<Bytes>, Reason> {
         loop {
-            let frame = match timeout_at(self.deadline, next_frame(&mut self.body, &mut self.link)).await {
-                Ok(Some(frame)) => frame.map_err(|error| reason_of(&error))?,
+            let frame = match timeout_at(self.deadline, next_frame(&mut self.body, &mut self.connection)).await {
+                Ok(Some(frame)) => frame.map_err(|error| classify_http_error(&error))?,
                 Ok(None) => return Ok(None),
                 Err(_) => return Err(Reason::Timeout),
             };
@@ -166,12 +166,12 @@ impl Reply {
 type Frame = hyper::Result<hyper::body::Frame<Bytes>>;
 
 /// Waits for a frame while moving the connection's bytes.
-pub(super) async fn next_frame(body: &mut Incoming, link: &mut Option<Link>) -> Option<Frame> {
-    if let Some(moving) = link {
+pub(super) async fn next_frame(body: &mut Incoming, connection: &mut Option<Http1Connection>) -> Option<Frame> {
+    if let Some(moving) = connection {
         tokio::select! {
             biased;
             frame = body.frame() => return frame,
-            () = moving.ended() => *link = None, // the body still holds everything that was read
+            () = moving.drive_until_closed() => *connection = None, // the body still holds everything that was read
         }
     }
     body.frame().await
@@ -179,18 +179,20 @@ pub(super) async fn next_frame(body: &mut Incoming, link: &mut Option<Link>) -> 
 
 impl Drop for Reply {
     fn drop(&mut self) {
-        let (Some(mut link), Some((kept, destination))) = (self.link.take(), self.keep.take()) else { return };
+        let (Some(mut connection), Some((pool, destination))) = (self.connection.take(), self.pool.take()) else {
+            return;
+        };
         // Read only the part of the body that has arrived, such as a few words behind the head. Do not wait for more.
         let (mut context, mut moved) = (Context::from_waker(Waker::noop()), false);
         while !self.body.is_end_stream() {
             match Pin::new(&mut self.body).poll_frame(&mut context) {
                 Poll::Ready(Some(Ok(_))) => {}
                 Poll::Ready(None) => break,
-                Poll::Pending if !moved && link.moves_on() => moved = true,
+                Poll::Pending if !moved && connection.drive_once() => moved = true,
                 Poll::Ready(Some(Err(_))) | Poll::Pending => return,
             }
         }
-        kept.put(destination, link);
+        pool.put(destination, connection);
     }
 }
 

@@ -13,24 +13,24 @@ pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(u32::MAX as u64);
 ///
 /// A weekday that does not fit its date is accepted, second 60 is a leap second, and names are case-sensitive.
 pub fn retry_after<'a>(lines: impl IntoIterator<Item = &'a [u8]>, now: DateTime<Utc>) -> Option<Duration> {
-    lines.into_iter().filter_map(|line| wait_of(line, now)).max()
+    lines.into_iter().filter_map(|line| parse_value(line, now)).max()
 }
 
-fn wait_of(line: &[u8], now: DateTime<Utc>) -> Option<Duration> {
+fn parse_value(line: &[u8], now: DateTime<Utc>) -> Option<Duration> {
     let text = std::str::from_utf8(line).ok()?.trim_matches([' ', '\t']);
-    if let Some(seconds) = seconds(text) {
+    if let Some(seconds) = parse_seconds(text) {
         return Some(seconds);
     }
-    Some(http_date(text, now)?.signed_duration_since(now).to_std().unwrap_or_default().min(MAX_RETRY_AFTER))
+    Some(parse_http_date(text, now)?.signed_duration_since(now).to_std().unwrap_or_default().min(MAX_RETRY_AFTER))
 }
 
 /// Parses a date in any of the three forms. `now` decides the century of a year with two digits.
-pub(super) fn http_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
-    imf_fixdate(text).or_else(|| rfc850_date(text, now)).or_else(|| asctime_date(text))
+pub(super) fn parse_http_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
+    parse_imf_fixdate(text).or_else(|| parse_rfc850_date(text, now)).or_else(|| parse_asctime_date(text))
 }
 
 /// `delay-seconds`: digits only. A number too large to parse is a long wait, not a malformed one.
-fn seconds(text: &str) -> Option<Duration> {
+fn parse_seconds(text: &str) -> Option<Duration> {
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
@@ -41,32 +41,34 @@ const DAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday",
 const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// `Thu, 01 Jan 2026 00:10:00 GMT`
-fn imf_fixdate(text: &str) -> Option<DateTime<Utc>> {
+fn parse_imf_fixdate(text: &str) -> Option<DateTime<Utc>> {
     let (day_name, rest) = text.split_once(", ")?;
-    let [day, month, year, time, "GMT"] = fields(rest, ' ')? else { return None };
-    is_short_day(day_name).then(|| date_time(number(year, 4)?, month, number(day, 2)?, time)).flatten()
+    let [day, month, year, time, "GMT"] = split_exact(rest, ' ')? else { return None };
+    is_short_day(day_name)
+        .then(|| build_date_time(parse_digits(year, 4)?, month, parse_digits(day, 2)?, time))
+        .flatten()
 }
 
 /// `Thu Jan  1 00:10:00 2026`: the day is padded with a space, and the zone is always GMT.
-fn asctime_date(text: &str) -> Option<DateTime<Utc>> {
+fn parse_asctime_date(text: &str) -> Option<DateTime<Utc>> {
     let day_name = text.get(..3)?;
     let month = text.get(3..8)?.strip_prefix(' ')?.strip_suffix(' ')?;
     let day = text.get(8..10)?;
     let day = match day.strip_prefix(' ') {
-        Some(digit) => number(digit, 1)?,
-        None => number(day, 2)?,
+        Some(digit) => parse_digits(digit, 1)?,
+        None => parse_digits(day, 2)?,
     };
-    let [time, year] = fields(text.get(10..)?.strip_prefix(' ')?, ' ')?;
-    is_short_day(day_name).then(|| date_time(number(year, 4)?, month, day, time)).flatten()
+    let [time, year] = split_exact(text.get(10..)?.strip_prefix(' ')?, ' ')?;
+    is_short_day(day_name).then(|| build_date_time(parse_digits(year, 4)?, month, day, time)).flatten()
 }
 
 /// `Thursday, 01-Jan-26 00:10:00 GMT`: the year is the latest with these two digits that is not more than 50 years
 /// ahead (RFC 9110 5.6.7).
-fn rfc850_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
+fn parse_rfc850_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
     let (day_name, rest) = text.split_once(", ")?;
-    let [date, time, "GMT"] = fields(rest, ' ')? else { return None };
-    let [day, month, year] = fields(date, '-')?;
-    let (day, year) = (number(day, 2)?, number(year, 2)?);
+    let [date, time, "GMT"] = split_exact(rest, ' ')? else { return None };
+    let [day, month, year] = split_exact(date, '-')?;
+    let (day, year) = (parse_digits(day, 2)?, parse_digits(year, 2)?);
     if !DAYS.contains(&day_name) {
         return None;
     }
@@ -74,7 +76,7 @@ fn rfc850_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
     let horizon = now.checked_add_months(Months::new(50 * 12))?;
     [century + 100, century, century.saturating_sub(100)]
         .into_iter()
-        .filter_map(|century| date_time(century + year, month, day, time))
+        .filter_map(|century| build_date_time(century + year, month, day, time))
         .find(|date| *date <= horizon)
 }
 
@@ -83,20 +85,20 @@ fn is_short_day(name: &str) -> bool {
 }
 
 /// Exactly `N` fields between single separators.
-fn fields<const N: usize>(text: &str, separator: char) -> Option<[&str; N]> {
+fn split_exact<const N: usize>(text: &str, separator: char) -> Option<[&str; N]> {
     text.split(separator).collect::<Vec<_>>().try_into().ok()
 }
 
 /// Exactly `digits` digits.
-fn number(text: &str, digits: usize) -> Option<u32> {
+fn parse_digits(text: &str, digits: usize) -> Option<u32> {
     let exact = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
     exact.then(|| text.parse().ok()).flatten()
 }
 
-fn date_time(year: u32, month: &str, day: u32, time: &str) -> Option<DateTime<Utc>> {
+fn build_date_time(year: u32, month: &str, day: u32, time: &str) -> Option<DateTime<Utc>> {
     let month = u32::try_from(MONTHS.iter().position(|name| *name == month)?).ok()? + 1;
-    let [hour, minute, second] = fields(time, ':')?;
-    let (hour, minute, second) = (number(hour, 2)?, number(minute, 2)?, number(second, 2)?);
+    let [hour, minute, second] = split_exact(time, ':')?;
+    let (hour, minute, second) = (parse_digits(hour, 2)?, parse_digits(minute, 2)?, parse_digits(second, 2)?);
     if second > 60 {
         return None;
     }

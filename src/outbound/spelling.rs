@@ -27,17 +27,17 @@ pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationErr
     let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     if authority.is_empty() {
         let only_slashes = tail.trim_start_matches('/').is_empty();
-        let fault = if tail.starts_with('/') && !only_slashes {
+        let error = if tail.starts_with('/') && !only_slashes {
             DestinationError::BadSyntax
         } else {
             DestinationError::BadHost
         };
-        return Err(fault);
+        return Err(error);
     }
     if authority.contains('@') {
         return Err(DestinationError::Userinfo);
     }
-    let host = host_of(authority)?;
+    let host = parse_host(authority)?;
     if tail.contains('#') {
         return Err(DestinationError::Fragment);
     }
@@ -59,7 +59,7 @@ fn is_scheme(text: &str) -> bool {
 }
 
 /// Splits off the port and checks it: decimal digits, 1 to 65535. Leading zeros and an empty port are legal.
-fn host_of(authority: &str) -> Result<&str, DestinationError> {
+fn parse_host(authority: &str) -> Result<&str, DestinationError> {
     let end_of_host = if authority.starts_with('[') {
         authority.find(']').ok_or(DestinationError::BadHost)? + 1
     } else {

@@ -37,8 +37,8 @@ pub enum TlsSetupError {
 /// Makes a configuration without ALPN. Sessions are not resumed, so that every handshake verifies the certificate.
 pub(crate) fn client_config(extra_roots: Option<&Path>) -> Result<ClientConfig, TlsSetupError> {
     let mut roots = RootCertStore::empty();
-    let named = extra_roots.map(read_roots).transpose()?.unwrap_or_default();
-    for root in &named {
+    let pinned = extra_roots.map(read_roots).transpose()?.unwrap_or_default();
+    for root in &pinned {
         roots.add(root.clone())?;
     }
     add_platform_roots(&mut roots);
@@ -52,7 +52,7 @@ pub(crate) fn client_config(extra_roots: Option<&Path>) -> Result<ClientConfig, 
     // Use rustls' own verifier, because rustls-platform-verifier logs the names in a peer's certificate as errors.
     let by_roots = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build();
     let by_roots = by_roots.map_err(|error| rustls::Error::General(error.to_string()))?;
-    let verifier = CertificateVerifier { by_roots, named, provider: Arc::clone(&provider) };
+    let verifier = CertificateVerifier { by_roots, pinned, provider: Arc::clone(&provider) };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()

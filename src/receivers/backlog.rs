@@ -1,4 +1,4 @@
-//! Shortens a receiver's backlog before an act that cancels all of it in one transaction.
+//! Shortens a receiver's backlog before an action that cancels all of it in one transaction.
 //!
 //! A cancel locks the ordering keys of its deliveries until the commit, and a host that records to such a key waits as long.
 
@@ -6,22 +6,22 @@ use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 
 use super::Receiver;
-use super::third_party::{self, LockRetries, gave_way};
+use super::third_party::{self, LockRetries, is_lock_or_idle_timeout};
 use crate::queue::{self, InFlightPolicy};
 
 /// The deliveries that one transaction cancels.
-const BATCH: usize = 500;
+const BATCH_SIZE: usize = 500;
 
 /// Cancels unfinished deliveries in short transactions, until at most two batches are left. Call it outside a transaction.
 ///
 /// The newest go first, so that no ordered delivery is sent after a gap. If it is interrupted, the receiver still exists, and
 /// the same request goes on from there.
-pub(crate) async fn shorten_backlog(
+pub(crate) async fn cancel_excess_backlog(
     connection: &mut PgConnection,
     receiver: &Receiver,
     reason: Reason,
 ) -> Result<(), sqlx::Error> {
-    shorten(connection, receiver, reason, &mut 0).await
+    cancel_in_batches(connection, receiver, reason, &mut 0).await
 }
 
 /// Shortens the backlog before a removal, for a caller that does not repeat a transaction that met a lock. Adds the deliveries
@@ -36,14 +36,14 @@ pub async fn prepare_removal(
 ) -> Result<(), sqlx::Error> {
     let mut retries = LockRetries::default();
     loop {
-        match shorten(connection, receiver, Reason::ReceiverRemoved, cancelled).await {
-            Err(error) if gave_way(&error) && !queue::was_cut_off(&error) && retries.wait().await => {}
+        match cancel_in_batches(connection, receiver, Reason::ReceiverRemoved, cancelled).await {
+            Err(error) if is_lock_or_idle_timeout(&error) && !queue::was_cut_off(&error) && retries.wait().await => {}
             done => return done,
         }
     }
 }
 
-async fn shorten(
+async fn cancel_in_batches(
     connection: &mut PgConnection,
     Receiver { id, channel, .. }: &Receiver,
     reason: Reason,
@@ -51,11 +51,11 @@ async fn shorten(
 ) -> Result<(), sqlx::Error> {
     loop {
         let unfinished = queue::unfinished_ids_of_owner(connection, channel, id).await?;
-        if unfinished.len() <= 2 * BATCH {
+        if unfinished.len() <= 2 * BATCH_SIZE {
             return Ok(());
         }
-        for batch in unfinished[BATCH..].rchunks(BATCH) {
-            let mut transaction = connection.begin_with(third_party::BEGIN).await?;
+        for batch in unfinished[BATCH_SIZE..].rchunks(BATCH_SIZE) {
+            let mut transaction = connection.begin_with(third_party::BEGIN_SQL).await?;
             let count = queue::cancel_by_ids(&mut transaction, channel, batch, InFlightPolicy::Cancel, reason).await?;
             transaction.commit().await?;
             *cancelled += count;

@@ -1,10 +1,10 @@
-//! The errors of acts on receivers.
+//! The errors of actions on receivers.
 
 use sqlx::postgres::PgDatabaseError;
 
 use crate::model::event::RecordError;
 
-/// An act on a receiver was refused or failed. Nothing changed.
+/// An action on a receiver was refused or failed. Nothing changed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReceiverError {
@@ -23,7 +23,7 @@ pub enum ReceiverError {
     /// Deliveries wait that cannot keep the old URL, and the change does not ask to redirect them.
     #[error("{0} unfinished deliveries cannot stay at the old URL")]
     WouldRedirect(usize),
-    /// A value or the receiver's state does not allow the act.
+    /// A value or the receiver's state does not allow the action.
     #[error("{why}")]
     Refused {
         /// The reason. It never contains a URL or a secret.
@@ -44,7 +44,7 @@ impl ReceiverError {
         Self::Refused { why: why.to_string(), next: None }
     }
 
-    pub(crate) fn advised(why: impl Into<String>, next: &str) -> Self {
+    pub(crate) fn refused_with_hint(why: impl Into<String>, next: &str) -> Self {
         Self::Refused { why: why.into(), next: Some(next.to_owned()) }
     }
 }
@@ -54,7 +54,7 @@ impl From<sqlx::Error> for ReceiverError {
         match refusal(&error) {
             Some((why, next)) => Self::Refused { why: why.to_owned(), next: next.map(str::to_owned) },
             None if error.as_database_error().is_some_and(|error| error.is_unique_violation()) => {
-                Self::advised("another receiver of this kind has the name", "choose another name")
+                Self::refused_with_hint("another receiver of this kind has the name", "choose another name")
             }
             None => Self::Database(error),
         }

@@ -35,7 +35,7 @@ pub async fn named(
     name: &str,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
     // A role that may only use the queue still names owners by their ids.
-    if access(receivers, connection).await? != Some(true) {
+    if can_read_receivers(receivers, connection).await? != Some(true) {
         return Ok(Vec::new());
     }
     let mut found = find(receivers, connection, &[name], Some(name)).await?;
@@ -73,7 +73,7 @@ pub async fn search(
     after: Option<&Receiver>,
     limit: u32,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
-    let Some(all) = select_all(kinds, connection).await? else { return Ok(Vec::new()) };
+    let Some(all) = build_select_all_sql(kinds, connection).await? else { return Ok(Vec::new()) };
     let statement = format!(
         "select r.id, r.name, r.url, r.channel
            from ({all}) as r (id, name, url, channel)
@@ -91,16 +91,16 @@ pub async fn search(
         .bind(after.map(|after| after.id.as_str()))
         .bind(i64::from(limit))
         .persistent(false);
-    read(rows.fetch_all(connection).await?)
+    decode_rows(rows.fetch_all(connection).await?)
 }
 
 /// The receivers that have one of `texts` as their id, name or URL, in any letter case. It reads all receivers once.
-pub(crate) async fn known_by(
+pub(crate) async fn find_by_id_name_or_url(
     kinds: &[&dyn Receivers],
     connection: &mut PgConnection,
     texts: &[String],
 ) -> Result<Vec<Receiver>, sqlx::Error> {
-    let Some(all) = select_all(kinds, connection).await? else { return Ok(Vec::new()) };
+    let Some(all) = build_select_all_sql(kinds, connection).await? else { return Ok(Vec::new()) };
     let statement = format!(
         "with texts (text) as (select pg_catalog.lower(t.text) from pg_catalog.unnest($4::text[]) as t (text))
          select r.id, r.name, r.url, r.channel
@@ -109,14 +109,17 @@ pub(crate) async fn known_by(
              or pg_catalog.lower(pg_catalog.split_part(r.url, '?', 1)) in (table texts)"
     );
     let rows = sqlx::query_as(AssertSqlSafe(statement)).bind(Vec::<String>::new()).bind(Vec::<Uuid>::new());
-    read(rows.bind("").bind(texts).persistent(false).fetch_all(connection).await?)
+    decode_rows(rows.bind("").bind(texts).persistent(false).fetch_all(connection).await?)
 }
 
 /// A query for all receivers of those `kinds` that the role may read. It has the parameters of [`Receivers::select`], but ignores them.
-async fn select_all(kinds: &[&dyn Receivers], connection: &mut PgConnection) -> Result<Option<String>, sqlx::Error> {
+async fn build_select_all_sql(
+    kinds: &[&dyn Receivers],
+    connection: &mut PgConnection,
+) -> Result<Option<String>, sqlx::Error> {
     let mut selects = Vec::new();
     for kind in kinds {
-        if access(*kind, connection).await? == Some(true) {
+        if can_read_receivers(*kind, connection).await? == Some(true) {
             selects.push(format!("({} or true)", kind.select()));
         }
     }
@@ -130,28 +133,31 @@ pub(crate) async fn find(
     ids: &[&str],
     name: Option<&str>,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
-    if (ids.is_empty() && name.is_none()) || access(receivers, connection).await?.is_none() {
+    if (ids.is_empty() && name.is_none()) || can_read_receivers(receivers, connection).await?.is_none() {
         return Ok(Vec::new());
     }
     let uuids: Vec<Uuid> = ids.iter().filter_map(|id| id.parse().ok()).collect();
-    read(sqlx::query_as(receivers.select()).bind(ids).bind(uuids).bind(name).fetch_all(connection).await?)
+    decode_rows(sqlx::query_as(receivers.select()).bind(ids).bind(uuids).bind(name).fetch_all(connection).await?)
 }
 
-fn read(rows: Vec<(String, String, Option<String>, String)>) -> Result<Vec<Receiver>, sqlx::Error> {
+fn decode_rows(rows: Vec<(String, String, Option<String>, String)>) -> Result<Vec<Receiver>, sqlx::Error> {
     let read = |(id, name, url, channel): (_, _, _, String)| {
         Ok(Receiver { id, name, url, channel: channel.parse().map_err(sqlx::Error::decode)? })
     };
     rows.into_iter().map(read).collect()
 }
 
-async fn access(receivers: &dyn Receivers, connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
+async fn can_read_receivers(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+) -> Result<Option<bool>, sqlx::Error> {
     let (schema, table) = receivers.table().split_once('.').unwrap_or_default();
-    table_access(connection, schema, &[table]).await
+    can_read_tables(connection, schema, &[table]).await
 }
 
 /// Whether the role may read all these tables, or `None` if one does not exist. Asks the catalog, because a statement that
 /// fails would abort the caller's transaction.
-pub(crate) async fn table_access(
+pub(crate) async fn can_read_tables(
     connection: &mut PgConnection,
     schema: &str,
     tables: &[&str],

@@ -2,7 +2,7 @@
 //!
 //! A receiver is the owner of its deliveries. A channel names its receivers and makes its test message through
 //! [`Receivers`]. If operators register them, it also implements [`ReceiverKind`], which only reads and writes the
-//! channel's table. The rules for waiting deliveries, holds and the record of acts are here.
+//! channel's table. The rules for waiting deliveries, holds and the record of actions are here.
 //!
 //! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
 
@@ -11,7 +11,7 @@ mod backlog;
 mod changes;
 mod error;
 mod find;
-mod life;
+mod lifecycle;
 mod test_message;
 #[cfg(feature = "http")]
 pub(crate) mod third_party;
@@ -22,19 +22,19 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 #[cfg(feature = "http")]
+pub(crate) use self::backlog::cancel_excess_backlog;
+#[cfg(feature = "http")]
 #[doc(hidden)]
 pub use self::backlog::prepare_removal;
-#[cfg(feature = "http")]
-pub(crate) use self::backlog::shorten_backlog;
 pub use self::error::{ReceiverError, refusal};
 #[cfg(feature = "http")]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
-pub(crate) use self::find::{find, known_by, table_access};
-pub(crate) use self::life::cancel_unfinished;
-pub use self::life::{Change, Changed, add, at_old_url, change, hold, release, remove};
+pub(crate) use self::find::{can_read_tables, find, find_by_id_name_or_url};
+pub(crate) use self::lifecycle::cancel_unfinished;
+pub use self::lifecycle::{Change, Changed, add, at_old_url, change, hold, release, remove};
 #[cfg(feature = "http")]
-pub(crate) use self::life::{begin_adding, begin_changing};
+pub(crate) use self::lifecycle::{begin_adding, begin_changing};
 #[cfg(feature = "http")]
 pub(crate) use self::test_message::last_attempt;
 pub use self::test_message::{Tested, first_attempt, test};

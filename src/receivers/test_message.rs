@@ -24,7 +24,10 @@ pub async fn test(
 ) -> Result<DeliveryId, ReceiverError> {
     let Receiver { id, channel, url, .. } = receiver;
     let waits = |held: &str| {
-        ReceiverError::advised(format!("the {held} is held, so a test message would only wait"), "release it first")
+        ReceiverError::refused_with_hint(
+            format!("the {held} is held, so a test message would only wait"),
+            "release it first",
+        )
     };
     if queue::is_held(connection, channel, None).await? {
         return Err(waits("channel"));

@@ -20,14 +20,14 @@ use crate::queue::was_cut_off;
 /// The commit waits for standbys if the database says so, because a failover must not lose a confirmed change.
 ///
 /// The pool may be the host's, so the transaction brings its own limits, with [`LONGEST_SILENCE`](crate::queue::LONGEST_SILENCE).
-pub(crate) const BEGIN: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default;
+pub(crate) const BEGIN_SQL: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default;
      set local statement_timeout = '5s'; set local idle_in_transaction_session_timeout = '700ms'";
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-const RETRY_FOR: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the transaction was rolled back for the host's sake: it waited too long for a lock, or stalled with its own.
-pub(crate) fn gave_way(error: &sqlx::Error) -> bool {
+pub(crate) fn is_lock_or_idle_timeout(error: &sqlx::Error) -> bool {
     was_cut_off(error) || is_lock_timeout(error)
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct LockRetries {
 impl LockRetries {
     /// Waits until the request may start over. Returns false if it has tried for long enough.
     pub(crate) async fn wait(&mut self) -> bool {
-        let has_time = Instant::now() < *self.until.get_or_insert_with(|| Instant::now() + RETRY_FOR);
+        let has_time = Instant::now() < *self.until.get_or_insert_with(|| Instant::now() + RETRY_TIMEOUT);
         if has_time {
             sleep(RETRY_DELAY).await;
         }
@@ -50,9 +50,9 @@ impl LockRetries {
 
 /// A lock for each third party, which exists only while a request holds it or waits for it.
 #[derive(Debug, Default)]
-pub(crate) struct OneAtATime(Mutex<HashMap<String, Weak<AsyncMutex<()>>>>);
+pub(crate) struct KeyedMutex(Mutex<HashMap<String, Weak<AsyncMutex<()>>>>);
 
-impl OneAtATime {
+impl KeyedMutex {
     /// Waits behind the party's earlier requests. The caller sets the deadline.
     pub(crate) async fn lock(&self, party: &str) -> OwnedMutexGuard<()> {
         let lock = {

@@ -167,7 +167,7 @@ mod private {
 
     impl<M: SimpleMessage> IntoStatement for M {
         fn statement_for(self, outbox: &Outbox) -> Result<Statement, Refusal> {
-            simple::record::statement(&self, outbox.seal_key.as_ref())
+            simple::record::build_statement(&self, outbox.seal_key.as_ref())
         }
     }
 

@@ -26,7 +26,7 @@ pub use self::token::{
 };
 use self::transport::{LogoutTransport, Signer};
 use crate::channels::offload::{SigningThreads, WAITING_TO_SIGN};
-use crate::channels::signing_settings;
+use crate::channels::shared_signing_settings;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::SessionRevoked;
@@ -86,7 +86,7 @@ impl Channel for BackchannelLogout {
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[PROBABLY_LOGGED_OUT, WAITING_TO_SIGN])
-            .with_shared_settings(signing_settings(&self.signer.issuer, &self.signer.keys))
+            .with_shared_settings(shared_signing_settings(&self.signer.issuer, &self.signer.keys))
     }
 
     /// One for each client that received tokens from the session and registered a logout URI.

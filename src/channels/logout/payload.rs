@@ -23,18 +23,18 @@ pub struct LogoutPayload {
 }
 
 /// The member of the payload that holds the client's options.
-const OPTIONS: &str = "options";
+const OPTIONS_FIELD: &str = "options";
 
 /// A [`LogoutPayload`] as it is stored, with the client's options. Without options, earlier releases can read it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct RecordedPayload {
     #[serde(flatten)]
     pub(super) payload: LogoutPayload,
-    #[serde(skip_serializing_if = "has_none")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(super) options: LogoutOptions,
 }
 
-fn has_none(options: &LogoutOptions) -> bool {
+fn is_default(options: &LogoutOptions) -> bool {
     *options == LogoutOptions::default()
 }
 
@@ -43,7 +43,7 @@ impl RecordedPayload {
     pub(super) fn parse(json: &str) -> Option<Self> {
         let mut members: Map<String, Value> = serde_json::from_str(json).ok()?;
         // serde cannot refuse unknown members of a flattened structure, so the options are taken out first.
-        let options = members.remove(OPTIONS).map(serde_json::from_value).transpose().ok()?.unwrap_or_default();
+        let options = members.remove(OPTIONS_FIELD).map(serde_json::from_value).transpose().ok()?.unwrap_or_default();
         let payload = serde_json::from_value(Value::Object(members)).ok()?;
         Some(Self { payload, options })
     }

@@ -54,7 +54,7 @@ impl Receivers for Clients {
 
     async fn record_test(&self, connection: &mut PgConnection, to: &str) -> Result<DeliveryId, ReceiverError> {
         send_test(connection, to).await.map_err(|error| match error {
-            sqlx::Error::RowNotFound => ReceiverError::advised(
+            sqlx::Error::RowNotFound => ReceiverError::refused_with_hint(
                 format!("there is no client {to} with a logout URI"),
                 "See `postrider clients list`.",
             ),
@@ -108,7 +108,7 @@ impl ReceiverKind for Clients {
         let insert =
             "insert into postrider_identity.oidc_clients (id, name) values ($1, $1) on conflict (id) do nothing";
         sqlx::query(insert).bind(id).execute(&mut *connection).await?;
-        write(connection, id, url, settings).await?;
+        update_client(connection, id, url, settings).await?;
         Ok(id.to_owned())
     }
 
@@ -119,7 +119,7 @@ impl ReceiverKind for Clients {
         url: Option<&str>,
         settings: &ClientSettings,
     ) -> Result<(), ReceiverError> {
-        Ok(write(connection, &receiver.id, url, settings).await?)
+        Ok(update_client(connection, &receiver.id, url, settings).await?)
     }
 
     async fn details(
@@ -136,7 +136,7 @@ impl ReceiverKind for Clients {
     }
 }
 
-async fn write(
+async fn update_client(
     connection: &mut PgConnection,
     id: &str,
     url: Option<&str>,

@@ -8,14 +8,14 @@ use serde::Serialize;
 use crate::keys::signing::SigningAlgorithm;
 use crate::queue::record::{Refusal, Statement};
 
-const TO_URI: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const LOG_OUT_URI_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.log_out_client(
                client => m.client, uri => m.uri, subject => m.subject, session => m.session, algorithm => m.algorithm,
                traceparent => m.traceparent))
       from json_to_record($1[1]::json) as m (
                client text, uri text, subject text, session text, algorithm text, traceparent text)')::pg_catalog.text as result";
 
-const TO_REGISTERED: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const LOG_OUT_REGISTERED_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select case when postrider.log_out(
                          subject => m.subject, session => m.session, client => m.client, traceparent => m.traceparent) >= 0
                 then to_jsonb(postrider.last_delivery_ids()) end
@@ -31,10 +31,10 @@ const TO_REGISTERED: &str = "select postrider.try_call(parameters => array[$1::p
 /// ```
 #[derive(Clone)]
 #[must_use]
-pub struct Logout(Arguments);
+pub struct Logout(LogoutArguments);
 
 #[derive(Clone, Default, Serialize)]
-struct Arguments {
+struct LogoutArguments {
     client: Option<String>,
     uri: Option<String>,
     subject: Option<String>,
@@ -46,51 +46,51 @@ struct Arguments {
 impl Logout {
     /// For a client in your own tables, with its `backchannel_logout_uri`.
     pub fn client(id: impl Display, uri: impl Into<String>) -> Self {
-        Self(Arguments { uri: Some(uri.into()), ..Self::registered_client(id).0 })
+        Self(LogoutArguments { uri: Some(uri.into()), ..Self::registered_client(id).0 })
     }
 
     /// For one client that is registered with Postrider. If it is unknown or has no logout URI, there is no delivery.
     pub fn registered_client(id: impl Display) -> Self {
-        Self(Arguments { client: Some(id.to_string()), ..Arguments::default() })
+        Self(LogoutArguments { client: Some(id.to_string()), ..LogoutArguments::default() })
     }
 
     /// For every client that is registered with Postrider and has a logout URI.
     pub fn registered_clients() -> Self {
-        Self(Arguments::default())
+        Self(LogoutArguments::default())
     }
 
     /// Sets the `sub` of the ID tokens that you issued: a number, a UUID or any other text.
     pub fn subject(self, sub: impl Display) -> Self {
-        Self(Arguments { subject: Some(sub.to_string()), ..self.0 })
+        Self(LogoutArguments { subject: Some(sub.to_string()), ..self.0 })
     }
 
     /// Sets the `sid` of the ID tokens that you issued. Without it, a client ends all sessions of the subject.
     pub fn session(self, sid: impl Display) -> Self {
-        Self(Arguments { session: Some(sid.to_string()), ..self.0 })
+        Self(LogoutArguments { session: Some(sid.to_string()), ..self.0 })
     }
 
     /// Sets the algorithm for a [`client`](Self::client). The default is that of the first signing key, or ES256 in a
     /// process without keys. A registered client has its own, so this is refused there.
     pub fn signed_with(self, algorithm: SigningAlgorithm) -> Self {
-        Self(Arguments { algorithm: Some(algorithm.as_str()), ..self.0 })
+        Self(LogoutArguments { algorithm: Some(algorithm.as_str()), ..self.0 })
     }
 
     /// Passes the host's trace on to the clients, as [`Recorder::within`](crate::Recorder::within) does.
     pub fn within(self, traceparent: Option<TraceParent>) -> Self {
-        Self(Arguments { traceparent: traceparent.map(|parent| parent.to_string()), ..self.0 })
+        Self(LogoutArguments { traceparent: traceparent.map(|parent| parent.to_string()), ..self.0 })
     }
 
     pub(crate) fn into_statement(self, default: Option<SigningAlgorithm>) -> Result<Statement, Refusal> {
         let Self(mut arguments) = self;
         if arguments.uri.is_some() {
             arguments.algorithm = arguments.algorithm.or(default.map(SigningAlgorithm::as_str));
-            return Statement::new(TO_URI, &arguments);
+            return Statement::new(LOG_OUT_URI_SQL, &arguments);
         }
         if arguments.algorithm.is_some() {
             let rule = "a registered client has its own algorithm: leave out signed_with, or use Logout::client";
             return Err(Refusal::new(Refusal::INVALID_SQLSTATE, rule));
         }
-        Statement::new(TO_REGISTERED, &arguments)
+        Statement::new(LOG_OUT_REGISTERED_SQL, &arguments)
     }
 }
 

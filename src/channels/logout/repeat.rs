@@ -4,14 +4,14 @@ use postrider_actors::{ErrorKind, Lease, Reason};
 
 use crate::queue::{Attempt, AttemptOutcome, Reads, attempt_log};
 
-/// An answer 400 to a token that an earlier attempt may have delivered. It is a failure and no success, because 400 can
+/// A 400 response to a token that an earlier attempt may have delivered. It is a failure and no success, because 400 can
 /// also mean that the client could not end the session (OIDC Back-Channel Logout 1.0, 2.8).
 pub(super) const PROBABLY_LOGGED_OUT: ErrorKind = ErrorKind::new(
     "probably_logged_out",
     "probably logged out already, because the client refused a repeat of a token whose first answer was lost",
 );
 
-/// Whether an earlier attempt may have reached the client although no answer came back.
+/// Whether an earlier attempt may have reached the client although no response came back.
 ///
 /// Several clients remember the `jti` of each logout token, end the session, and refuse the same `jti` from then on.
 pub(super) async fn may_have_arrived(reads: &Reads, lease: &Lease) -> bool {
@@ -19,7 +19,7 @@ pub(super) async fn may_have_arrived(reads: &Reads, lease: &Lease) -> bool {
         return false;
     }
     match reads.with_connection(async |connection| attempt_log(connection, lease.delivery.id).await).await {
-        Ok(attempts) => attempts.iter().filter(|attempt| attempt.number < lease.attempt).any(lost_its_answer),
+        Ok(attempts) => attempts.iter().filter(|attempt| attempt.number < lease.attempt).any(may_have_lost_response),
         Err(error) => {
             let delivery = lease.delivery.id;
             tracing::warn!(%delivery, error = %error, "the earlier attempts of a refused logout could not be read");
@@ -28,8 +28,8 @@ pub(super) async fn may_have_arrived(reads: &Reads, lease: &Lease) -> bool {
     }
 }
 
-/// Whether the request of an attempt may have been processed, and only the answer was lost.
-fn lost_its_answer(attempt: &Attempt) -> bool {
+/// Whether the request of an attempt may have been processed, and only the response was lost.
+fn may_have_lost_response(attempt: &Attempt) -> bool {
     match attempt.outcome {
         // The process died or lost the database, perhaps after the client had answered.
         AttemptOutcome::Unrecorded => true,

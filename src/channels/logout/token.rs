@@ -98,11 +98,11 @@ impl LogoutToken<'_> {
     /// # Errors
     /// [`Reason::SigningKey`] if no key uses `algorithm`. Another algorithm is never used instead.
     pub fn sign(&self, keys: &SigningKeys, algorithm: SigningAlgorithm) -> Result<String, Reason> {
-        self.sign_as(keys, algorithm, Some(LOGOUT_TOKEN_TYPE), self.delivery.to_string())
+        self.sign_with_overrides(keys, algorithm, Some(LOGOUT_TOKEN_TYPE), self.delivery.to_string())
     }
 
     /// Signs a token with another `typ` or `jti`, for a client that does not accept the usual ones.
-    pub(crate) fn sign_as(
+    pub(crate) fn sign_with_overrides(
         &self,
         keys: &SigningKeys,
         algorithm: SigningAlgorithm,

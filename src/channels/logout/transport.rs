@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::payload::RecordedPayload;
 use super::repeat::{PROBABLY_LOGGED_OUT, may_have_arrived};
 use super::{FORM_CONTENT_TYPE, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken, logout_token_form};
-use crate::channels::left_for_newer;
+use crate::channels::defer_to_newer_replica;
 use crate::channels::offload::SigningThreads;
 use crate::keys::signing::FOR_SLOW_CLOCKS;
 use crate::keys::signing::SigningKeys;
@@ -39,33 +39,33 @@ impl Transport<Effect> for LogoutTransport {
 impl LogoutTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let Some(payload) = RecordedPayload::parse(&lease.delivery.payload) else {
-            return left_for_newer().into();
+            return defer_to_newer_replica().into();
         };
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination).into();
         };
-        let token = match self.token(lease.delivery.id, payload.clone(), running).await {
+        let token = match self.sign_token(lease.delivery.id, payload.clone(), running).await {
             Ok(token) => token,
             Err(outcome) => return outcome.into(),
         };
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(FORM_CONTENT_TYPE))]);
         pass_on_trace(&mut headers, &lease.delivery);
-        let answer = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
-        let outcome = match judge(&answer) {
+        let response = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
+        let outcome = match judge(&response) {
             Outcome::Failed { reason: Reason::Code(code) } if code.get() == 400 => {
-                self.refused(lease, &payload, code).await
+                self.classify_bad_request(lease, &payload, code).await
             }
             outcome => outcome,
         };
-        match (outcome, answer) {
-            (Outcome::Failed { reason }, Ok(reply)) if self.client.retries(reply.status) => {
+        match (outcome, response) {
+            (Outcome::Failed { reason }, Ok(reply)) if self.client.is_retry_status(reply.status) => {
                 Outcome::Retry { reason, not_before: reply.retry_after }.into()
             }
             _ => outcome.into(),
         }
     }
 
-    async fn token(
+    async fn sign_token(
         &self,
         delivery: DeliveryId,
         recorded: RecordedPayload,
@@ -73,7 +73,7 @@ impl LogoutTransport {
     ) -> Result<String, Outcome> {
         let algorithm = recorded.payload.algorithm;
         let signer = self.signer.clone();
-        match self.threads.sign_token(running, algorithm, move || signer.token(delivery, &recorded)).await? {
+        match self.threads.sign_token(running, algorithm, move || signer.sign_token(delivery, &recorded)).await? {
             Ok(token) => Ok(token),
             // Earlier releases recorded a logout without a sub and a sid. No attempt can send it.
             Err(Reason::UnreadablePayload) => Err(Outcome::failed(Reason::UnreadablePayload)),
@@ -82,9 +82,9 @@ impl LogoutTransport {
         }
     }
 
-    /// Judges an answer 400. It can mean that the token is not accepted, that the logout failed at the client, or that the
+    /// Judges a 400 response. It can mean that the token is not accepted, that the logout failed at the client, or that the
     /// client has seen this `jti` before.
-    async fn refused(&self, lease: &Lease, payload: &RecordedPayload, code: ReplyCode) -> Outcome {
+    async fn classify_bad_request(&self, lease: &Lease, payload: &RecordedPayload, code: ReplyCode) -> Outcome {
         let is_repeat = !payload.options.jti_per_attempt && may_have_arrived(&self.reads, lease).await;
         let reason = Reason::Code(if is_repeat { code.with_kind(&PROBABLY_LOGGED_OUT) } else { code });
         if payload.options.retry_400 { Outcome::retry(reason) } else { Outcome::failed(reason) }
@@ -101,7 +101,7 @@ pub(super) struct Signer {
 impl Signer {
     /// Signs the token of one attempt. Only `iat` and `exp` differ between the attempts, unless the client needs another
     /// `jti` for each.
-    fn token(&self, delivery: DeliveryId, recorded: &RecordedPayload) -> Result<String, Reason> {
+    fn sign_token(&self, delivery: DeliveryId, recorded: &RecordedPayload) -> Result<String, Reason> {
         let RecordedPayload { payload, options } = recorded;
         let subject = LogoutSubject::new(payload.sub.as_deref(), payload.sid.as_deref())
             .map_err(|_| Reason::UnreadablePayload)?;
@@ -114,6 +114,6 @@ impl Signer {
             true => format!("{delivery}.{}", Uuid::new_v4().simple()),
             false => delivery.to_string(),
         };
-        token.sign_as(&self.keys, payload.algorithm, typ, jti)
+        token.sign_with_overrides(&self.keys, payload.algorithm, typ, jti)
     }
 }

@@ -13,12 +13,12 @@ use uuid::Uuid;
 use super::custom;
 use super::transport::{LinkContext, MailTransport, PreparedMail};
 use super::unsent::BuildMessageError;
-use crate::channels::LEFT_FOR_NEWER;
+use crate::channels::UNREADABLE_PAYLOAD_DELAY;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::relays::MAIL_ERROR_KINDS;
 use crate::channels::mail::{Letter, Mailer};
-use crate::channels::origin::{marked, tables_of};
+use crate::channels::origin::{tables_for_event, with_directory_mark};
 use crate::host::channel::{Channel, ChannelPolicy, Page};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
@@ -124,9 +124,9 @@ impl Channel for Announcement {
         let recipients =
             directory.announcement_recipients(connection, announcement, after, RECIPIENTS_PER_PAGE).await?;
         let Some(last) = recipients.last().copied() else { return Ok(None) };
-        let deliveries = recipients
-            .into_iter()
-            .map(|account| marked(build_delivery(account, announcement)?, tables_of(event, directory.tables())));
+        let deliveries = recipients.into_iter().map(|account| {
+            with_directory_mark(build_delivery(account, announcement)?, tables_for_event(event, directory.tables()))
+        });
         Ok(Some(Page { deliveries: deliveries.collect::<Result<_, _>>()?, last: last.0 }))
     }
 
@@ -154,7 +154,7 @@ struct DeferringTransport;
 #[async_trait]
 impl Transport<Effect> for DeferringTransport {
     async fn attempt(&self, _: &Lease) -> Attempted<Effect> {
-        Outcome::Deferred { reason: Reason::LinkKey, wait: LEFT_FOR_NEWER }.into()
+        Outcome::Deferred { reason: Reason::LinkKey, wait: UNREADABLE_PAYLOAD_DELAY }.into()
     }
 }
 

@@ -13,7 +13,7 @@ use super::message::{ComposeError, Draft, Mailbox, Message, compose_with_extras}
 use super::relays::{AttemptContext, NO_RELAY, Smtp};
 use super::unsent::{BuildMessageError, MISSING_MAIL_DOMAIN, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
-use crate::channels::offload::{SLOW_TO_ENCODE, SigningThreads, offload};
+use crate::channels::offload::{MIN_OFFLOAD_BYTES, SigningThreads, offload};
 use crate::identity::email_address::{AddressError, EmailAddress, host_name};
 use crate::keys::seal_key::SealKey;
 use crate::model::mutex::IgnorePoison;
@@ -179,7 +179,7 @@ impl Mailer {
         }
         let mailer = Arc::clone(self);
         let build = move || build(&mailer);
-        if bytes < SLOW_TO_ENCODE {
+        if bytes < MIN_OFFLOAD_BYTES {
             return self.threads.run(build).await;
         }
         // A large mail takes no signing thread, because a reset would wait for it. The slots limit how many are built at once.

@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 
 use super::unsent::MISSING_SEAL_KEY;
-use crate::channels::simple::payload::MARK;
+use crate::channels::simple::payload::MARKER_FIELD;
 use crate::model::names;
 use crate::queue::replicas;
 
@@ -61,7 +61,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     .bind([names::EMAIL, names::ANNOUNCEMENT].as_slice())
     .bind(MISSING_SEAL_KEY.name())
     .bind(MAX_SAMPLED_DELIVERIES)
-    .bind(MARK)
+    .bind(MARKER_FIELD)
     .fetch_all(&mut *connection)
     .await?;
     let replicas = replicas(connection).await?;

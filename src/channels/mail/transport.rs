@@ -17,8 +17,8 @@ use crate::channels::mail::mailer::{build_failure_outcome, no_relay_outcome};
 use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, NO_RELAY, RetryPace};
 use crate::channels::mail::unsent::{BuildMessageError, MISSING_LINK_KEY};
 use crate::channels::mail::{Letter, Mailer, Message};
-use crate::channels::origin::{is_foreign, leave_to_others};
-use crate::channels::{left_for_newer, until_set};
+use crate::channels::origin::{defer_to_other_directory, needs_other_directory};
+use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
 use crate::identity::directory::Directory;
 use crate::model::boxed::BoxFuture;
 use crate::model::directory::DirectoryTables;
@@ -77,7 +77,7 @@ pub(super) struct MailTransport {
 }
 
 impl MailTransport {
-    /// Decides about a mail whose recipient is not in this process's `own` tables. See [`is_foreign`].
+    /// Decides about a mail whose recipient is not in this process's `own` tables. See [`needs_other_directory`].
     pub(super) async fn handle_missing_recipient<T>(
         &self,
         lease: &Lease,
@@ -86,7 +86,7 @@ impl MailTransport {
         in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<Option<T>, sqlx::Error>>,
     ) -> Result<PreparedMail, QueueError> {
         let mut reading = self.reads.connection().await?;
-        let result = is_foreign(reading.get()?, lease, own, in_reference).await;
+        let result = needs_other_directory(reading.get()?, lease, own, in_reference).await;
         Ok(if reading.end(result)? { PreparedMail::InOtherDirectory(own) } else { PreparedMail::Obsolete(why) })
     }
 }
@@ -204,7 +204,7 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
             count_unsent(channel, Unsent::Moot);
             return Effect::not_sent(why, None);
         }
-        Ok(PreparedMail::InOtherDirectory(own)) => leave_to_others(reads, lease, own),
+        Ok(PreparedMail::InOtherDirectory(own)) => defer_to_other_directory(reads, lease, own),
         Ok(PreparedMail::Dropped) => {
             count_unsent(channel, Unsent::NoRelay);
             no_relay_outcome()
@@ -233,10 +233,10 @@ async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildM
             sending.await
         }
         Err(BuildMessageError::Failed(reason)) => build_failure_outcome(reason),
-        Err(BuildMessageError::UnreadablePayload) => left_for_newer(),
+        Err(BuildMessageError::UnreadablePayload) => defer_to_newer_replica(),
         Err(BuildMessageError::MissingSetting(kind, next)) => {
             mailer.log_missing_setting(lease.delivery.id, kind, &next);
-            until_set(kind, lease.age)
+            defer_for_missing_setting(kind, lease.age)
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the body of an answer part by part. It keeps the few attributes that matter and skips all others, so a group's
+//! Reads the body of a response part by part. It keeps the few attributes that matter and skips all others, so a group's
 //! members cost no memory unless the caller asks for them.
 
 use chrono::{DateTime, Utc};
@@ -6,25 +6,23 @@ use json_event_parser::{JsonEvent, LowLevelJsonParser};
 use postrider_actors::{Outcome, Reason};
 
 use super::errors::{ANSWER_TOO_LARGE, COMPRESSED_ANSWER};
-use super::shown::Shown;
+use super::flat_attributes::FlatAttributes;
 
-/// The most bytes of an id or a version. Real ones are shorter.
-const LONGEST: usize = 1000;
-/// The most bytes of one name or value, also of a skipped one. The largest are pictures.
-const LONGEST_VALUE: usize = 4 * 1024 * 1024;
-/// The most objects and lists within each other.
-const DEEPEST: usize = 100;
-/// The most e-mail addresses that are kept of one resource.
-const MOST_EMAILS: usize = 50;
+/// The maximum size of an id or a version. Real ones are shorter.
+const MAX_ID_BYTES: usize = 1000;
+/// The maximum size of one name or value, also of a skipped one. The largest are pictures.
+const MAX_VALUE_BYTES: usize = 4 * 1024 * 1024;
+const MAX_JSON_DEPTH: usize = 100;
+const MAX_EMAILS_PER_RESOURCE: usize = 50;
 /// The most bytes that are kept of one page. Each value is kept with its whole path, so this can exceed the body.
-const MOST_KEPT: usize = 128 * 1024 * 1024;
+const MAX_RETAINED_BYTES: usize = 128 * 1024 * 1024;
 
-/// The parts of a body to keep, besides those that every answer is read for.
+/// The parts of a body to keep, besides those that every response is read for.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Keep<'a> {
+pub(super) enum BodySelection<'a> {
     Nothing,
     /// The resource that a search asked for.
-    Found(Wanted<'a>),
+    Matching(SearchFilter<'a>),
     /// Every resource with its attributes, but without a group's members.
     Resources,
     /// The members of the group that is the body.
@@ -33,15 +31,15 @@ pub(super) enum Keep<'a> {
 
 /// The parts of a body that matter.
 #[derive(Debug, Default)]
-pub(super) struct Body {
+pub(super) struct ParsedBody {
     /// The resource that is the body, or the attributes of the body itself.
     pub(super) resource: Resource,
     /// The resource that a search asked for, and whether others fit too.
     pub(super) found: Option<Resource>,
     pub(super) has_several: bool,
-    /// The resources in the body's list, with [`Keep::Resources`].
+    /// The resources in the body's list, with [`BodySelection::Resources`].
     pub(super) resources: Vec<Resource>,
-    /// The ids of the group's members, each followed by a line feed, with [`Keep::Members`].
+    /// The ids of the group's members, each followed by a line feed, with [`BodySelection::Members`].
     pub(super) members: String,
     /// Whether the body has a list of resources, which may be empty.
     pub(super) has_list: bool,
@@ -61,7 +59,7 @@ pub(super) struct Body {
     /// Whether the resource is a disabled account.
     pub(super) is_disabled: bool,
     /// Whether a ServiceProviderConfig declares PATCH.
-    pub(super) patches: Option<bool>,
+    pub(super) supports_patch: Option<bool>,
 }
 
 /// A resource at the destination.
@@ -75,8 +73,8 @@ pub(super) struct Resource {
     pub(super) emails: Vec<String>,
     /// The address that is marked as primary.
     pub(super) primary_email: Option<String>,
-    /// All attributes, with [`Keep::Resources`].
-    pub(super) shown: Shown,
+    /// All attributes, with [`BodySelection::Resources`].
+    pub(super) attributes: FlatAttributes,
     pub(super) user_name: Option<String>,
     pub(super) display_name: Option<String>,
 }
@@ -91,21 +89,21 @@ impl Resource {
 
 /// The attribute that a search compares, and its value.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct SearchFilter<'a> {
     pub(super) attribute: &'static str,
     pub(super) value: &'a str,
     /// If several resources fit, the one with this `externalId` is kept, or else the first.
     pub(super) preferred: Option<&'a str>,
 }
 
-impl<'a> Wanted<'a> {
-    pub(super) const fn by(attribute: &'static str, value: &'a str) -> Self {
+impl<'a> SearchFilter<'a> {
+    pub(super) const fn new(attribute: &'static str, value: &'a str) -> Self {
         Self { attribute, value, preferred: None }
     }
 
     /// Whether this is the resource. `None` if it lacks the attribute. An externalId is compared exactly, names are not
     /// (RFC 7643 3.1, 4.1.1).
-    fn is(&self, resource: &Resource) -> Option<bool> {
+    fn matches(&self, resource: &Resource) -> Option<bool> {
         let name = match self.attribute {
             "userName" => &resource.user_name,
             "displayName" => &resource.display_name,
@@ -119,26 +117,25 @@ impl<'a> Wanted<'a> {
     }
 }
 
-/// The reason that a body cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unreadable {
+pub(super) enum BodyError {
     /// It is not JSON, or has ended early.
     Invalid,
     TooLarge,
     /// It has a content coding, although the request accepts none.
-    Coded,
+    Compressed,
     /// The connection or the time ended before the body did.
-    CutOff(Reason),
+    Truncated(Reason),
 }
 
-impl Unreadable {
+impl BodyError {
     /// The outcome if the body is needed. A proxy may be the cause of all faults but the size.
     pub(super) const fn outcome(self) -> Outcome {
         match self {
             Self::Invalid => Outcome::retry(Reason::Protocol),
             Self::TooLarge => Outcome::failed(Reason::declared(&ANSWER_TOO_LARGE)),
-            Self::Coded => Outcome::retry(Reason::declared(&COMPRESSED_ANSWER)),
-            Self::CutOff(reason) => Outcome::retry(reason),
+            Self::Compressed => Outcome::retry(Reason::declared(&COMPRESSED_ANSWER)),
+            Self::Truncated(reason) => Outcome::retry(reason),
         }
     }
 }
@@ -195,59 +192,70 @@ impl Attribute {
         ("nextCursor", Self::NextCursor),
     ];
 
-    fn of(key: &str) -> Self {
+    fn from_key(key: &str) -> Self {
         Self::ALL.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map_or(Self::Other, |(_, name)| *name)
     }
 }
 
 /// Reads one body.
 pub(super) struct BodyReader<'a> {
-    keep: Keep<'a>,
+    selection: BodySelection<'a>,
     parser: LowLevelJsonParser,
     /// The bytes that are not parsed yet: less than a value, and the newest part.
     pending: Vec<u8>,
     /// The length at which `pending` is worth another try, so that a long value is not parsed again with each part.
-    enough: usize,
+    reparse_threshold: usize,
     /// The names that lead to the current value, one for each open object. Lists add none, because some destinations
     /// leave the one around a single resource out and others add one.
     path: Vec<Attribute>,
-    /// The names of `path` as text, with [`Keep::Resources`].
+    /// The names of `path` as text, with [`BodySelection::Resources`].
     names: Vec<String>,
     /// Whether the body is a list of resources with nothing around it.
     is_bare_list: bool,
     /// The bytes of attributes that are kept.
-    kept: usize,
+    retained_bytes: usize,
     /// The address and the mark of the e-mail that is being read, which come in any order.
     email: (Option<String>, bool),
     item: Resource,
-    body: Body,
+    body: ParsedBody,
 }
 
 impl<'a> BodyReader<'a> {
-    pub(super) fn new(keep: Keep<'a>) -> Self {
-        let parser = LowLevelJsonParser::new().with_max_stack_size(DEEPEST);
+    pub(super) fn new(selection: BodySelection<'a>) -> Self {
+        let parser = LowLevelJsonParser::new().with_max_stack_size(MAX_JSON_DEPTH);
         let (pending, path, names, email, item, body) = Default::default();
-        Self { keep, parser, pending, enough: 0, path, names, is_bare_list: false, kept: 0, email, item, body }
+        Self {
+            selection,
+            parser,
+            pending,
+            reparse_threshold: 0,
+            path,
+            names,
+            is_bare_list: false,
+            retained_bytes: 0,
+            email,
+            item,
+            body,
+        }
     }
 
     /// Reads the next part.
-    pub(super) fn read(&mut self, part: &[u8]) -> Result<(), Unreadable> {
+    pub(super) fn read(&mut self, part: &[u8]) -> Result<(), BodyError> {
         self.pending.extend_from_slice(part);
-        if self.pending.len() < self.enough {
+        if self.pending.len() < self.reparse_threshold {
             return Ok(());
         }
         self.parse(false)?;
-        self.enough = self.pending.len() * 2;
-        if self.pending.len() > LONGEST_VALUE { Err(Unreadable::TooLarge) } else { Ok(()) }
+        self.reparse_threshold = self.pending.len() * 2;
+        if self.pending.len() > MAX_VALUE_BYTES { Err(BodyError::TooLarge) } else { Ok(()) }
     }
 
-    /// Ends the body.
-    pub(super) fn end(mut self) -> Result<Body, Unreadable> {
+    pub(super) fn finish(mut self) -> Result<ParsedBody, BodyError> {
         self.parse(true)?;
         Ok(self.body)
     }
 
-    fn parse(&mut self, is_ending: bool) -> Result<(), Unreadable> {
+    fn parse(&mut self, is_ending: bool) -> Result<(), BodyError> {
         let pending = std::mem::take(&mut self.pending);
         let mut rest = pending.as_slice();
         loop {
@@ -255,9 +263,9 @@ impl<'a> BodyReader<'a> {
             rest = rest.get(parsed.consumed_bytes..).unwrap_or_default();
             match parsed.event {
                 None => break,
-                Some(Ok(_)) if self.kept > MOST_KEPT => return Err(Unreadable::TooLarge),
-                Some(Ok(event)) => self.take(event),
-                Some(Err(_)) => return Err(Unreadable::Invalid),
+                Some(Ok(_)) if self.retained_bytes > MAX_RETAINED_BYTES => return Err(BodyError::TooLarge),
+                Some(Ok(event)) => self.handle_event(event),
+                Some(Err(_)) => return Err(BodyError::Invalid),
             }
         }
         let parsed = pending.len() - rest.len();
@@ -266,7 +274,7 @@ impl<'a> BodyReader<'a> {
         Ok(())
     }
 
-    fn take(&mut self, event: JsonEvent<'_>) {
+    fn handle_event(&mut self, event: JsonEvent<'_>) {
         match event {
             JsonEvent::StartObject => {
                 match *self.path {
@@ -279,9 +287,9 @@ impl<'a> BodyReader<'a> {
             }
             JsonEvent::ObjectKey(key) => {
                 if let Some(name) = self.path.last_mut() {
-                    *name = Attribute::of(&key);
+                    *name = Attribute::from_key(&key);
                 }
-                if let (Some(name), Keep::Resources) = (self.names.last_mut(), self.keep) {
+                if let (Some(name), BodySelection::Resources) = (self.names.last_mut(), self.selection) {
                     *name = key.into_owned();
                 }
                 self.body.has_list |= self.path == [Attribute::Resources];
@@ -301,18 +309,18 @@ impl<'a> BodyReader<'a> {
                     _ => {}
                 }
             }
-            JsonEvent::String(text) => self.set(&text),
-            JsonEvent::Number(number) => self.set(&decimal(&number)),
-            JsonEvent::Boolean(value) => self.set(if value { "true" } else { "false" }),
+            JsonEvent::String(text) => self.handle_value(&text),
+            JsonEvent::Number(number) => self.handle_value(&normalize_number(&number)),
+            JsonEvent::Boolean(value) => self.handle_value(if value { "true" } else { "false" }),
             JsonEvent::StartArray if self.path.is_empty() => (self.is_bare_list, self.body.has_list) = (true, true),
             JsonEvent::Null | JsonEvent::StartArray | JsonEvent::EndArray => {}
         }
     }
 
     fn end_resource(&mut self, resource: Resource, is_listed: bool) {
-        match self.keep {
-            Keep::Found(wanted) => {
-                let is_wanted = wanted.is(&resource);
+        match self.selection {
+            BodySelection::Matching(wanted) => {
+                let is_wanted = wanted.matches(&resource);
                 self.body.comparable += u64::from(is_wanted.is_some());
                 if is_wanted == Some(true) {
                     self.body.has_several |= self.body.found.as_ref().is_some_and(|other| other.id != resource.id);
@@ -321,36 +329,40 @@ impl<'a> BodyReader<'a> {
                     self.body.found = self.body.found.take().filter(|_| !is_preferred).or(Some(resource));
                 }
             }
-            Keep::Resources if is_listed => {
-                self.kept += size_of::<Resource>();
+            BodySelection::Resources if is_listed => {
+                self.retained_bytes += size_of::<Resource>();
                 self.body.resources.push(resource);
             }
-            Keep::Resources | Keep::Members | Keep::Nothing => {}
+            BodySelection::Resources | BodySelection::Members | BodySelection::Nothing => {}
         }
     }
 
     /// Keeps a value if it matters.
-    fn set(&mut self, text: &str) {
+    fn handle_value(&mut self, text: &str) {
         let (resource, path) = match self.path.as_slice() {
             [Attribute::Resources, path @ ..] => (&mut self.item, path),
             path => (&mut self.body.resource, path),
         };
         let is_own = !matches!(path, [] | [Attribute::Members | Attribute::Groups | Attribute::Meta, ..]);
-        if is_own && matches!(self.keep, Keep::Resources) {
-            self.kept += resource.shown.add(&self.names[self.names.len() - path.len()..], text);
+        if is_own && matches!(self.selection, BodySelection::Resources) {
+            self.retained_bytes += resource.attributes.add(&self.names[self.names.len() - path.len()..], text);
         }
         match path {
-            [Attribute::Id] => resource.id = usable(text),
-            [Attribute::ExternalId] => resource.external_id = usable(text),
-            [Attribute::Meta, Attribute::Version] => resource.version = usable(text),
+            [Attribute::Id] => resource.id = validate_identifier(text),
+            [Attribute::ExternalId] => resource.external_id = validate_identifier(text),
+            [Attribute::Meta, Attribute::Version] => resource.version = validate_identifier(text),
             [Attribute::Meta, Attribute::Created] => resource.created = text.parse().ok(),
-            [Attribute::Emails] | [Attribute::Emails, Attribute::Value] if resource.emails.len() < MOST_EMAILS => {
-                self.email.0 = usable(text);
+            [Attribute::Emails] | [Attribute::Emails, Attribute::Value]
+                if resource.emails.len() < MAX_EMAILS_PER_RESOURCE =>
+            {
+                self.email.0 = validate_identifier(text);
                 resource.emails.extend(self.email.0.clone());
             }
             [Attribute::Emails, Attribute::Primary] => self.email.1 = text.eq_ignore_ascii_case("true"),
-            [Attribute::Members] | [Attribute::Members, Attribute::Value] if matches!(self.keep, Keep::Members) => {
-                self.body.members.extend(usable(text).map(|id| id + "\n"));
+            [Attribute::Members] | [Attribute::Members, Attribute::Value]
+                if matches!(self.selection, BodySelection::Members) =>
+            {
+                self.body.members.extend(validate_identifier(text).map(|id| id + "\n"));
             }
             [Attribute::StartIndex] => self.body.has_start = true,
             [Attribute::ItemsPerPage] => self.body.has_size = true,
@@ -358,26 +370,28 @@ impl<'a> BodyReader<'a> {
             [Attribute::UserName] => resource.user_name = Some(text.to_owned()),
             [Attribute::DisplayName] => resource.display_name = Some(text.to_owned()),
             [Attribute::TotalResults] => self.body.total = text.trim().parse().ok(),
-            [Attribute::ScimType] => self.body.error = usable(text),
+            [Attribute::ScimType] => self.body.error = validate_identifier(text),
             [Attribute::Active] => self.body.is_disabled = text.eq_ignore_ascii_case("false"),
-            [Attribute::Patch, Attribute::Supported] => self.body.patches = Some(text.eq_ignore_ascii_case("true")),
+            [Attribute::Patch, Attribute::Supported] => {
+                self.body.supports_patch = Some(text.eq_ignore_ascii_case("true"))
+            }
             _ => {}
         }
     }
 }
 
 /// The text if it can be stored and sent back.
-pub(super) fn usable(text: &str) -> Option<String> {
-    let fits = !text.is_empty() && text.len() <= LONGEST && !text.chars().any(char::is_control);
+pub(super) fn validate_identifier(text: &str) -> Option<String> {
+    let fits = !text.is_empty() && text.len() <= MAX_ID_BYTES && !text.chars().any(char::is_control);
     fits.then(|| text.to_owned())
 }
 
 /// The text that a number stands for. Some destinations write ids as numbers, and some of these a whole one as `53.0`.
-pub(super) fn decimal(number: &str) -> String {
+pub(super) fn normalize_number(number: &str) -> String {
     /// Above this, a float no longer holds every whole number.
-    const EXACT: f64 = 9_007_199_254_740_992.0;
+    const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
     match number.parse::<f64>() {
-        Ok(value) if number.contains(['.', 'e', 'E']) && value.fract() == 0.0 && value.abs() < EXACT => {
+        Ok(value) if number.contains(['.', 'e', 'E']) && value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER => {
             format!("{value:.0}")
         }
         _ => number.to_owned(),
@@ -389,10 +403,10 @@ pub(super) fn decimal(number: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read_in_parts(text: &str, size: usize, wanted: Option<Wanted<'_>>) -> Result<Body, Unreadable> {
-        let mut reader = BodyReader::new(wanted.map_or(Keep::Nothing, Keep::Found));
+    fn read_in_parts(text: &str, size: usize, wanted: Option<SearchFilter<'_>>) -> Result<ParsedBody, BodyError> {
+        let mut reader = BodyReader::new(wanted.map_or(BodySelection::Nothing, BodySelection::Matching));
         text.as_bytes().chunks(size).try_for_each(|part| reader.read(part))?;
-        reader.end()
+        reader.finish()
     }
 
     #[test]
@@ -416,35 +430,35 @@ mod tests {
 
     #[test]
     fn a_resource_is_found_in_a_list_a_bare_list_and_alone_however_the_body_is_cut() {
-        let one = r#"{"members":[{"id":"1","externalId":"e"}],"id":2,"externalId":"e"}"#;
+        let resource = r#"{"members":[{"id":"1","externalId":"e"}],"id":2,"externalId":"e"}"#;
         let other = r#"{"id":3,"externalId":"E","userName":"e"}"#;
         for text in [
-            format!(r#"{{"totalResults":"2","resources":[{other},{one}]}}"#),
-            format!(r#"{{"Resources":{one}}}"#),
-            format!("[{other},{one}]"),
-            one.to_owned(),
-            format!("\u{feff}{one}"),
+            format!(r#"{{"totalResults":"2","resources":[{other},{resource}]}}"#),
+            format!(r#"{{"Resources":{resource}}}"#),
+            format!("[{other},{resource}]"),
+            resource.to_owned(),
+            format!("\u{feff}{resource}"),
         ] {
             for size in 1..text.len() {
-                let body = read_in_parts(&text, size, Some(Wanted::by("externalId", "e"))).unwrap();
+                let body = read_in_parts(&text, size, Some(SearchFilter::new("externalId", "e"))).unwrap();
                 assert_eq!(body.found.and_then(|found| found.id).as_deref(), Some("2"), "{text} by {size}");
             }
         }
     }
 
     #[test]
-    fn what_is_skipped_is_not_held_and_what_is_cut_off_or_endless_is_refused() {
-        let mut reader = BodyReader::new(Keep::Nothing);
+    fn skipped_values_are_not_buffered_and_truncated_or_endless_bodies_fail() {
+        let mut reader = BodyReader::new(BodySelection::Nothing);
         reader.read(b"{\"members\":[").unwrap();
         for _ in 0..10_000 {
             reader.read(b"{\"value\":\"1234567890\"},").unwrap();
             assert!(reader.pending.capacity() < 1000);
         }
-        assert_eq!(reader.end().unwrap_err(), Unreadable::Invalid);
-        let mut reader = BodyReader::new(Keep::Nothing);
+        assert_eq!(reader.finish().unwrap_err(), BodyError::Invalid);
+        let mut reader = BodyReader::new(BodySelection::Nothing);
         let endless = std::iter::repeat_n([b'x'; 100_000], 100);
         reader.read(b"\"").unwrap();
-        assert_eq!(endless.map(|part| reader.read(&part)).find(Result::is_err), Some(Err(Unreadable::TooLarge)));
-        assert_eq!(read_in_parts(&"[".repeat(1000), 100, None).unwrap_err(), Unreadable::Invalid);
+        assert_eq!(endless.map(|part| reader.read(&part)).find(Result::is_err), Some(Err(BodyError::TooLarge)));
+        assert_eq!(read_in_parts(&"[".repeat(1000), 100, None).unwrap_err(), BodyError::Invalid);
     }
 }

@@ -9,13 +9,13 @@ use postrider_actors::{Attempted, ChannelName, Lease, RunningAttempt, Transport}
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
-use crate::channels::left_for_newer;
-use crate::channels::origin::tables_of;
-use crate::channels::scim::errors::ERRORS;
+use crate::channels::defer_to_newer_replica;
+use crate::channels::origin::tables_for_event;
+use crate::channels::scim::errors::ERROR_KINDS;
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::{StoredPayload, new_deliveries};
 use crate::channels::scim::receivers::TestRequested;
-use crate::channels::scim::{Sending, Subject, SynchronisationRequested, destination, destinations};
+use crate::channels::scim::{ScimSender, Subject, SynchronisationRequested, destination, destinations};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
@@ -40,7 +40,7 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 /// cancels it. It holds back nothing else.
 pub struct Scim {
     pub(super) directory: Arc<dyn ProvisioningDirectory>,
-    pub(super) sending: Option<Arc<Sending>>,
+    pub(super) sender: Option<Arc<ScimSender>>,
     pub(super) linking_by_name: Vec<DestinationId>,
     pub(super) limits: Limits,
 }
@@ -61,12 +61,12 @@ impl Scim {
     /// Sends with `client`, whose total timeout is the engine's send timeout; `secrets` has what destinations are shown for
     /// authorization.
     pub fn new(directory: Arc<dyn ProvisioningDirectory>, client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
-        Self { sending: Some(Arc::new(Sending::new(client, secrets))), ..Self::recording(directory) }
+        Self { sender: Some(Arc::new(ScimSender::new(client, secrets))), ..Self::recording(directory) }
     }
 
     /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another replica.
     pub fn recording(directory: Arc<dyn ProvisioningDirectory>) -> Self {
-        Self { directory, sending: None, linking_by_name: Vec::new(), limits: Limits::default() }
+        Self { directory, sender: None, linking_by_name: Vec::new(), limits: Limits::default() }
     }
 
     /// Lets a name alone link an account that one of these destinations has already. Without this, a verified address
@@ -94,8 +94,8 @@ impl Channel for Scim {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .with_directory_tables(self.sending.is_some().then(|| self.directory.tables()));
-        policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERRORS)
+            .with_directory_tables(self.sender.is_some().then(|| self.directory.tables()));
+        policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(ERROR_KINDS)
     }
 
     /// One for each destination and each account or group that the event is about.
@@ -123,7 +123,7 @@ impl Channel for Scim {
         };
         let mut destinations = destinations(connection).await?;
         destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
-        let mut tables = tables_of(event, self.directory.tables());
+        let mut tables = tables_for_event(event, self.directory.tables());
         // `account_changed` reads no table, so a host can call it for an account of its own.
         if let Some(AccountChanged { account }) = event.of().copied()
             && tables == DirectoryTables::Both
@@ -136,10 +136,10 @@ impl Channel for Scim {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
+        let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
         Arc::new(ScimTransport {
             directory,
-            sending,
+            sender,
             linking_by_name: self.linking_by_name.clone(),
             reads: reads.clone(),
         })
@@ -152,7 +152,7 @@ fn test_payload() -> Value {
 
 struct ScimTransport {
     directory: Arc<dyn ProvisioningDirectory>,
-    sending: Option<Arc<Sending>>,
+    sender: Option<Arc<ScimSender>>,
     linking_by_name: Vec<DestinationId>,
     reads: Reads,
 }
@@ -170,16 +170,16 @@ impl Transport<Effect> for ScimTransport {
 
 impl ScimTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let Some(sending) = &self.sending else { return left_for_newer().into() };
+        let Some(sender) = &self.sender else { return defer_to_newer_replica().into() };
         let payload = &lease.delivery.payload;
         match serde_json::from_str::<StoredPayload>(payload) {
             Ok(stored) => {
-                sending.attempt(&*self.directory, &self.reads, lease, running, stored, &self.linking_by_name).await
+                sender.attempt(&*self.directory, &self.reads, lease, running, stored, &self.linking_by_name).await
             }
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
-                sending.test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
+                sender.send_test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
             }
-            Err(_) => left_for_newer().into(),
+            Err(_) => defer_to_newer_replica().into(),
         }
     }
 }

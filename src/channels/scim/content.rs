@@ -8,19 +8,19 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::links::{Link, Members};
+use super::links::{ResolvedMembers, ResourceLink};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
 
 /// A digest of each attribute's value, by the attribute's name.
-pub(crate) type Digests = BTreeMap<String, String>;
+pub(crate) type AttributeDigests = BTreeMap<String, String>;
 
 /// The attributes that a host cannot set, because Postrider or the destination does.
-const RESERVED: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
+const RESERVED_ATTRIBUTES: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
 /// Sent only when a user is created. Nothing about it is stored.
-const PASSWORD: &str = "password";
-pub(super) const ACTIVE: &str = "active";
+const PASSWORD_ATTRIBUTE: &str = "password";
+pub(super) const ACTIVE_ATTRIBUTE: &str = "active";
 
 /// Whether a resource without a link belongs to a subject.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,45 +34,44 @@ pub(super) enum Ownership {
 
 /// The wanted state of a subject's resource at a destination.
 #[derive(Clone)]
-pub(super) struct Content {
+pub(super) struct DesiredResource {
     pub(super) subject: Subject,
     /// All attributes except a group's members and a user's password.
     attributes: Map<String, Value>,
     password: Option<Value>,
-    /// The addresses that the user has verified.
-    verified: Vec<String>,
-    /// Whether requests name only the primary e-mail address, because the destination takes no more.
-    one_email: bool,
+    verified_emails: Vec<String>,
+    /// Set if the destination accepts only one e-mail address.
+    primary_email_only: bool,
     /// The remote ids of the group's members that the destination has.
     pub(super) members: RemoteIds,
     /// The group's members that the destination lacks.
     pub(super) missing: Vec<Uuid>,
-    /// See [`Members::are_doubted`].
-    pub(super) has_doubted_members: bool,
+    /// See [`ResolvedMembers::are_doubted`].
+    pub(super) has_dirty_members: bool,
 }
 
-impl Content {
+impl DesiredResource {
     /// The content for a user. `others` are the host's own attributes, which replace the usual ones.
-    pub(super) fn of_user(subject: Subject, user: ProvisionedUser, others: Map<String, Value>) -> Self {
+    pub(super) fn from_user(subject: Subject, user: ProvisionedUser, others: Map<String, Value>) -> Self {
         let ProvisionedUser { user_name, is_active, display_name, emails } = user;
         let display_name = display_name.filter(|name| !name.trim().is_empty()).unwrap_or_else(|| user_name.clone());
-        let verified = emails.iter().map(|email| email.address.clone()).collect();
+        let verified_emails = emails.iter().map(|email| email.address.clone()).collect();
         let mut attributes = Map::from_iter([
             ("userName".to_owned(), user_name.into()),
-            ("name".to_owned(), name_of(&display_name)),
+            ("name".to_owned(), build_name_attribute(&display_name)),
             ("displayName".to_owned(), display_name.into()),
             ("active".to_owned(), is_active.into()),
-            ("emails".to_owned(), emails_of(emails)),
+            ("emails".to_owned(), build_emails_attribute(emails)),
         ]);
-        attributes.extend(others.into_iter().filter(|(name, _)| !RESERVED.contains(&name.as_str())));
-        let password = attributes.remove(PASSWORD);
-        Self { password, verified, ..Self::new(subject, attributes) }
+        attributes.extend(others.into_iter().filter(|(name, _)| !RESERVED_ATTRIBUTES.contains(&name.as_str())));
+        let password = attributes.remove(PASSWORD_ATTRIBUTE);
+        Self { password, verified_emails, ..Self::new(subject, attributes) }
     }
 
-    pub(super) fn of_group(subject: Subject, name: String, members: Members) -> Self {
+    pub(super) fn from_group(subject: Subject, name: String, members: ResolvedMembers) -> Self {
         let attributes = Map::from_iter([("displayName".to_owned(), name.into())]);
-        let Members { there: members, missing, are_doubted: has_doubted_members } = members;
-        Self { members, missing, has_doubted_members, ..Self::new(subject, attributes) }
+        let ResolvedMembers { there: members, missing, are_doubted: has_dirty_members } = members;
+        Self { members, missing, has_dirty_members, ..Self::new(subject, attributes) }
     }
 
     fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
@@ -81,16 +80,16 @@ impl Content {
             subject,
             attributes,
             password: None,
-            verified: Vec::new(),
-            one_email: false,
+            verified_emails: Vec::new(),
+            primary_email_only: false,
             members: RemoteIds::default(),
             missing: Vec::new(),
-            has_doubted_members: false,
+            has_dirty_members: false,
         }
     }
 
     /// Replaces the `externalId` by the host's own id, if there is one.
-    pub(super) fn known_as(mut self, external_id: Option<String>) -> Self {
+    pub(super) fn with_external_id(mut self, external_id: Option<String>) -> Self {
         self.attributes.extend(external_id.map(|id| ("externalId".to_owned(), id.into())));
         self
     }
@@ -100,7 +99,7 @@ impl Content {
     }
 
     /// Whether the destination lacks some of a group's members, so that more of the group may be sent later.
-    pub(super) const fn is_partial(&self) -> bool {
+    pub(super) const fn has_missing_members(&self) -> bool {
         !self.missing.is_empty()
     }
 
@@ -120,7 +119,8 @@ impl Content {
         shares_name: bool,
         by_name: bool,
     ) -> Ownership {
-        let is_verified = |address: &str| self.verified.iter().any(|verified| verified.eq_ignore_ascii_case(address));
+        let is_verified =
+            |address: &str| self.verified_emails.iter().any(|verified| verified.eq_ignore_ascii_case(address));
         let is_proven = matches!(self.subject, Subject::Group(_))
             || by_name
             || emails.iter().map(String::as_str).chain([self.name()]).any(is_verified);
@@ -138,11 +138,11 @@ impl Content {
     }
 
     pub(super) fn is_disabled(&self) -> bool {
-        self.attributes.get(ACTIVE) == Some(&Value::Bool(false))
+        self.attributes.get(ACTIVE_ATTRIBUTE) == Some(&Value::Bool(false))
     }
 
     /// Replaces the name that users see.
-    pub(super) fn named(mut self, name: String) -> Self {
+    pub(super) fn with_name(mut self, name: String) -> Self {
         self.attributes.insert(self.subject.name_attribute().to_owned(), name.into());
         self
     }
@@ -157,56 +157,59 @@ impl Content {
     pub(super) fn with_temporary_address(mut self) -> Self {
         let email = ProvisionedEmail { address: format!("{}@postrider.invalid", self.subject.id()), is_primary: true };
         if let Some(emails) = self.attributes.get_mut("emails") {
-            *emails = emails_of(vec![email]);
+            *emails = build_emails_attribute(vec![email]);
         }
         self
     }
 
     /// Whether the last request gave the resource of `link` the same value of `attribute`.
-    pub(super) fn was_given(&self, attribute: &str, link: &Link) -> bool {
+    pub(super) fn is_attribute_in_sync(&self, attribute: &str, link: &ResourceLink) -> bool {
         self.attributes.get(attribute).is_some_and(|value| link.content.get(attribute) == Some(&digest_of(value)))
     }
 
     /// Whether requests name other e-mail addresses than the primary one.
-    pub(super) fn has_more_emails(&self) -> bool {
+    pub(super) fn has_secondary_emails(&self) -> bool {
         let emails = self.attributes.get("emails").and_then(Value::as_array);
-        !self.one_email && emails.is_some_and(|emails| emails.len() > 1)
+        !self.primary_email_only && emails.is_some_and(|emails| emails.len() > 1)
     }
 
     /// Leaves all e-mail addresses but the primary one out of requests.
-    pub(super) fn with_one_email(self) -> Self {
-        Self { one_email: true, ..self }
+    pub(super) fn with_primary_email_only(self) -> Self {
+        Self { primary_email_only: true, ..self }
     }
 
     /// Whether the destination already has exactly this content.
-    pub(super) fn is_as_sent(&self, link: &Link) -> bool {
-        link.content.0 == self.digests() && link.members == self.members && !link.is_doubted()
+    pub(super) fn is_in_sync(&self, link: &ResourceLink) -> bool {
+        link.content.0 == self.digests() && link.members == self.members && !link.is_dirty()
     }
 
     /// Whether a group differs from the last request only by members who joined.
-    pub(super) fn only_adds(&self, link: &Link) -> bool {
-        let mut may_be_there = link.members.iter().chain(link.doubts.members.iter());
+    pub(super) fn only_adds_members(&self, link: &ResourceLink) -> bool {
+        let mut may_be_there = link.members.iter().chain(link.dirty.members.iter());
         link.content.0 == self.digests() && may_be_there.all(|id| self.members.contains(id))
     }
 
     /// The link to store once the attributes have been sent. A group's members are as they were.
-    pub(super) fn sent(&self, link: Link, etag: Option<String>) -> Link {
-        Link { etag, content: self.digests().into(), missing: self.missing.clone(), ..link }
+    pub(super) fn link_after_update(&self, link: ResourceLink, etag: Option<String>) -> ResourceLink {
+        ResourceLink { etag, content: self.digests().into(), missing: self.missing.clone(), ..link }
     }
 
     /// The link to store once all members have been replaced too.
-    pub(super) fn sent_whole(&self, remote_id: String, etag: Option<String>) -> Link {
-        Link { members: self.members.clone(), ..self.sent(Link::unknown(remote_id, None), etag) }
+    pub(super) fn link_after_replace(&self, remote_id: String, etag: Option<String>) -> ResourceLink {
+        ResourceLink {
+            members: self.members.clone(),
+            ..self.link_after_update(ResourceLink::with_unknown_content(remote_id, None), etag)
+        }
     }
 
-    fn digests(&self) -> Digests {
+    fn digests(&self) -> AttributeDigests {
         self.attributes.iter().map(|(name, value)| (name.clone(), digest_of(value))).collect()
     }
 
     /// The attributes as requests contain them.
-    fn shown(&self) -> impl Iterator<Item = (&String, Value)> {
+    fn request_attributes(&self) -> impl Iterator<Item = (&String, Value)> {
         self.attributes.iter().map(|(name, value)| match value.as_array() {
-            Some(emails) if self.one_email && name == "emails" => {
+            Some(emails) if self.primary_email_only && name == "emails" => {
                 let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first());
                 (name, primary.cloned().into_iter().collect())
             }
@@ -216,17 +219,17 @@ impl Content {
 
     /// The resource to create. A group's members are sent afterwards, because destinations limit how many one request
     /// may have.
-    pub(super) fn new_resource(&self) -> Value {
-        let mut resource = self.resource();
-        resource.extend(self.password.clone().map(|password| (PASSWORD.to_owned(), password)));
+    pub(super) fn build_create_body(&self) -> Value {
+        let mut resource = self.to_json_map();
+        resource.extend(self.password.clone().map(|password| (PASSWORD_ATTRIBUTE.to_owned(), password)));
         resource.retain(|_, value| !is_empty(value));
         resource.into()
     }
 
     /// The whole resource, to replace the one with this `id`. An empty list is part of it, because some destinations
     /// keep what a request leaves out.
-    pub(super) fn whole(&self, id: &str) -> String {
-        let mut resource = self.resource();
+    pub(super) fn build_put_body(&self, id: &str) -> String {
+        let mut resource = self.to_json_map();
         resource.insert("id".to_owned(), id.into());
         resource.retain(|_, value| !value.is_null());
         let mut text = Value::from(resource).to_string();
@@ -240,10 +243,11 @@ impl Content {
         text
     }
 
-    fn resource(&self) -> Map<String, Value> {
+    fn to_json_map(&self) -> Map<String, Value> {
         let extensions = self.attributes.keys().filter(|name| name.starts_with("urn:")).map(String::as_str);
         let schemas: Vec<&str> = std::iter::once(self.subject.schema()).chain(extensions).collect();
-        let mut resource: Map<String, Value> = self.shown().map(|(name, value)| (name.clone(), value)).collect();
+        let mut resource: Map<String, Value> =
+            self.request_attributes().map(|(name, value)| (name.clone(), value)).collect();
         resource.insert("schemas".to_owned(), json!(schemas));
         resource
     }
@@ -251,24 +255,24 @@ impl Content {
     /// The PATCH that leads to these attributes (RFC 7644 3.5.2): the difference to the last request, or all attributes
     /// that Postrider manages if the last request is not known. `None` if there is no difference. A group's members are
     /// changed by requests of their own.
-    pub(super) fn patch(&self, link: &Link) -> Option<Value> {
+    pub(super) fn build_patch_body(&self, link: &ResourceLink) -> Option<Value> {
         let (sent, digests) = (&link.content.0, self.digests());
-        let changed = self.shown().filter(|(name, _)| sent.get(*name) != digests.get(*name));
-        let mut operations: Vec<Value> = changed.map(|(name, value)| set(name, value)).collect();
-        operations.extend(sent.keys().filter(|name| !digests.contains_key(*name)).map(|name| remove(name)));
-        (!operations.is_empty()).then(|| patch_of(operations))
+        let changed = self.request_attributes().filter(|(name, _)| sent.get(*name) != digests.get(*name));
+        let mut operations: Vec<Value> = changed.map(|(name, value)| replace_operation(name, value)).collect();
+        operations.extend(sent.keys().filter(|name| !digests.contains_key(*name)).map(|name| remove_operation(name)));
+        (!operations.is_empty()).then(|| build_patch(operations))
     }
 }
 
 /// The parts of a name. Many destinations require both, so a single word serves as both.
-fn name_of(display_name: &str) -> Value {
+fn build_name_attribute(display_name: &str) -> Value {
     let name = display_name.trim();
     let (given, family) = name.rsplit_once(char::is_whitespace).unwrap_or((name, name));
     json!({ "givenName": given.trim_end(), "familyName": family })
 }
 
 /// The addresses. Exactly one is primary (RFC 7643 2.4): the first that the host marks, or else the first.
-fn emails_of(emails: Vec<ProvisionedEmail>) -> Value {
+fn build_emails_attribute(emails: Vec<ProvisionedEmail>) -> Value {
     let primary = emails.iter().position(|email| email.is_primary).unwrap_or(0);
     let value = |(nth, email): (usize, ProvisionedEmail)| {
         let kind = if nth == primary { "work" } else { "other" };
@@ -278,20 +282,20 @@ fn emails_of(emails: Vec<ProvisionedEmail>) -> Value {
 }
 
 /// A PATCH request with these operations.
-pub(super) fn patch_of(operations: Vec<Value>) -> Value {
+pub(super) fn build_patch(operations: Vec<Value>) -> Value {
     json!({ "schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations })
 }
 
 /// Sets an attribute, or removes it if it has no value.
-pub(super) fn set(name: &str, value: Value) -> Value {
-    if is_empty(&value) { remove(name) } else { json!({ "op": "replace", "path": name, "value": value }) }
+pub(super) fn replace_operation(name: &str, value: Value) -> Value {
+    if is_empty(&value) { remove_operation(name) } else { json!({ "op": "replace", "path": name, "value": value }) }
 }
 
-pub(super) fn remove(path: &str) -> Value {
+pub(super) fn remove_operation(path: &str) -> Value {
     json!({ "op": "remove", "path": path })
 }
 
-pub(super) fn values(ids: impl IntoIterator<Item = impl AsRef<str>>) -> Value {
+pub(super) fn member_values(ids: impl IntoIterator<Item = impl AsRef<str>>) -> Value {
     ids.into_iter().map(|id| json!({ "value": id.as_ref() })).collect()
 }
 
@@ -301,13 +305,14 @@ pub(super) fn is_empty(value: &Value) -> bool {
 }
 
 /// The digests of a user who is enabled, and whose other attributes are not known.
-pub(super) fn enabled() -> Digests {
-    Digests::from([(ACTIVE.to_owned(), digest_of(&Value::Bool(true)))])
+pub(super) fn enabled_user_digests() -> AttributeDigests {
+    AttributeDigests::from([(ACTIVE_ATTRIBUTE.to_owned(), digest_of(&Value::Bool(true)))])
 }
 
 /// Whether the destination is known to have the user enabled.
-pub(super) fn is_enabled(link: &Link) -> bool {
-    link.content.get(ACTIVE) == enabled().get(ACTIVE) && !link.doubts.attributes.iter().any(|name| name == ACTIVE)
+pub(super) fn is_enabled(link: &ResourceLink) -> bool {
+    link.content.get(ACTIVE_ATTRIBUTE) == enabled_user_digests().get(ACTIVE_ATTRIBUTE)
+        && !link.dirty.attributes.iter().any(|name| name == ACTIVE_ATTRIBUTE)
 }
 
 fn digest_of(value: &Value) -> String {
@@ -315,6 +320,6 @@ fn digest_of(value: &Value) -> String {
 }
 
 /// A string in a filter (RFC 7644 3.4.2.2), written as in JSON.
-pub(super) fn filter_string(text: &str) -> String {
+pub(super) fn quote_filter_value(text: &str) -> String {
     Value::from(text).to_string()
 }

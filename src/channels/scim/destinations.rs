@@ -54,13 +54,13 @@ impl std::str::FromStr for ChangeMethod {
 
     /// Reads `auto`, `patch` or `put`.
     fn from_str(word: &str) -> Result<Self, Self::Err> {
-        let is_named = |method: &Self| method.stored().unwrap_or("auto") == word;
+        let is_named = |method: &Self| method.to_column().unwrap_or("auto") == word;
         [Self::Automatic, Self::Patch, Self::Put].into_iter().find(is_named).ok_or("expected auto, patch or put")
     }
 }
 
 impl ChangeMethod {
-    fn of(stored: Option<&str>) -> Self {
+    fn from_column(stored: Option<&str>) -> Self {
         match stored {
             None => Self::Automatic,
             Some("patch") => Self::Patch,
@@ -68,7 +68,7 @@ impl ChangeMethod {
         }
     }
 
-    pub(super) const fn stored(self) -> Option<&'static str> {
+    pub(super) const fn to_column(self) -> Option<&'static str> {
         match self {
             Self::Automatic => None,
             Self::Patch => Some("patch"),
@@ -96,10 +96,10 @@ pub enum DestinationRefused {
     Database(#[from] sqlx::Error),
 }
 
-type Row = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
+type DestinationRow = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
 
-/// Selects destinations as a [`Row`].
-macro_rules! select_rows {
+/// Selects destinations as a [`DestinationRow`].
+macro_rules! select_destinations_sql {
     () => {
         "select d.id, d.name, d.base_url, d.secret,
                 (select h.kind = 'operator' from postrider.delivery_holds h where h.channel = 'scim' and h.owner = d.id::text) is true,
@@ -109,11 +109,11 @@ macro_rules! select_rows {
 }
 
 impl ScimDestination {
-    fn read(
-        (id, name, base_url, secret, is_paused, patches, method): Row,
+    fn from_row(
+        (id, name, base_url, secret, is_paused, patches, method): DestinationRow,
     ) -> Result<(Self, ChangeMethod), sqlx::Error> {
         let secret = secret.parse().map_err(sqlx::Error::decode)?;
-        let method = ChangeMethod::of(method.as_deref());
+        let method = ChangeMethod::from_column(method.as_deref());
         let patches = if method == ChangeMethod::Automatic { patches } else { Some(method == ChangeMethod::Patch) };
         Ok((Self { id, name, base_url, secret, is_paused, patches }, method))
     }
@@ -161,8 +161,9 @@ pub async fn add_destination(
 /// # Errors
 /// The database.
 pub async fn destinations(connection: &mut PgConnection) -> Result<Vec<ScimDestination>, sqlx::Error> {
-    let rows: Vec<Row> = statement::query_as(concat!(select_rows!(), " order by d.id")).fetch_all(connection).await?;
-    rows.into_iter().map(|row| Ok(ScimDestination::read(row)?.0)).collect()
+    let rows: Vec<DestinationRow> =
+        statement::query_as(concat!(select_destinations_sql!(), " order by d.id")).fetch_all(connection).await?;
+    rows.into_iter().map(|row| Ok(ScimDestination::from_row(row)?.0)).collect()
 }
 
 /// The destination with this id, if there is one.
@@ -173,17 +174,19 @@ pub async fn destination(
     connection: &mut PgConnection,
     id: DestinationId,
 ) -> Result<Option<ScimDestination>, sqlx::Error> {
-    Ok(with_method(connection, id).await?.map(|(destination, _)| destination))
+    Ok(read_with_method(connection, id).await?.map(|(destination, _)| destination))
 }
 
 /// The destination with this id and the method that is set for it.
-pub(super) async fn with_method(
+pub(super) async fn read_with_method(
     connection: &mut PgConnection,
     id: DestinationId,
 ) -> Result<Option<(ScimDestination, ChangeMethod)>, sqlx::Error> {
-    let row: Option<Row> =
-        statement::query_as(concat!(select_rows!(), " where d.id = $1")).bind(id).fetch_optional(connection).await?;
-    row.map(ScimDestination::read).transpose()
+    let row: Option<DestinationRow> = statement::query_as(concat!(select_destinations_sql!(), " where d.id = $1"))
+        .bind(id)
+        .fetch_optional(connection)
+        .await?;
+    row.map(ScimDestination::from_row).transpose()
 }
 
 /// The method that is set for a destination, or [`ChangeMethod::Automatic`] if there is no such destination.
@@ -191,7 +194,7 @@ pub(super) async fn with_method(
 /// # Errors
 /// The database.
 pub async fn change_method(connection: &mut PgConnection, id: DestinationId) -> Result<ChangeMethod, sqlx::Error> {
-    Ok(with_method(connection, id).await?.map_or(ChangeMethod::Automatic, |(_, method)| method))
+    Ok(read_with_method(connection, id).await?.map_or(ChangeMethod::Automatic, |(_, method)| method))
 }
 
 /// Sets the method that changes accounts and groups at a destination, from the next attempt on. False if there is no
@@ -208,6 +211,6 @@ pub async fn set_change_method(
     method: ChangeMethod,
 ) -> Result<bool, sqlx::Error> {
     let update = "update postrider_identity.scim_destinations set method = $2 where id = $1";
-    let updated = sqlx::query(update).bind(id).bind(method.stored()).execute(connection).await?;
+    let updated = sqlx::query(update).bind(id).bind(method.to_column()).execute(connection).await?;
     Ok(updated.rows_affected() == 1)
 }

@@ -21,7 +21,7 @@ pub(super) const UNCONFIRMED_DELETION: ErrorKind = ErrorKind::new(
 );
 
 /// All of them, for the channel's policy.
-pub(crate) const ERRORS: &[ErrorKind] = &[
+pub(crate) const ERROR_KINDS: &[ErrorKind] = &[
     WAITING_FOR_MEMBERS,
     WAITING_FOR_NAME,
     COMPRESSED_ANSWER,

@@ -1,4 +1,4 @@
-//! Stores links: the state of a subject's resource at a destination, as of the last answer.
+//! Stores links: the state of a subject's resource at a destination, as of the last response.
 
 use std::collections::HashMap;
 
@@ -7,58 +7,58 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::content::Digests;
-use super::doubts::{Doubts, Heeded};
-use super::paging::Paging;
+use super::content::AttributeDigests;
+use super::dirty::{DirtyMarks, HandledMarkCounts};
+use super::paging::PagingState;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::{AccountId, DestinationId};
 
 /// A subject's resource at a destination.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
-pub(super) struct Link {
+pub(super) struct ResourceLink {
     pub(super) remote_id: String,
     /// The resource's version at the destination (RFC 7644 3.14), exactly as it was received.
     pub(super) etag: Option<String>,
     /// The digests of the last content sent. Empty if it is not known or no longer valid.
-    pub(super) content: Json<Digests>,
+    pub(super) content: Json<AttributeDigests>,
     /// The remote ids of a group's members.
     #[sqlx(try_from = "String")]
     pub(super) members: RemoteIds,
     /// The members that the group had to be sent without.
     pub(super) missing: Vec<Uuid>,
     /// How far the group's members have been read. While this is set, the group may have others than `members`.
-    pub(super) unread_members: Option<Json<Paging>>,
+    pub(super) unread_members: Option<Json<PagingState>>,
     #[sqlx(flatten)]
-    pub(super) doubts: Doubts,
+    pub(super) dirty: DirtyMarks,
 }
 
-impl Link {
+impl ResourceLink {
     /// A link to a resource whose content is not known.
-    pub(super) fn unknown(remote_id: String, etag: Option<String>) -> Self {
-        let (content, members, missing, doubts) = Default::default();
-        Self { remote_id, etag, content, members, missing, unread_members: None, doubts }
+    pub(super) fn with_unknown_content(remote_id: String, etag: Option<String>) -> Self {
+        let (content, members, missing, dirty) = Default::default();
+        Self { remote_id, etag, content, members, missing, unread_members: None, dirty }
     }
 
     /// A link to a resource that another client may have created. A group may have any members.
-    pub(super) fn adopted(subject: Subject, remote_id: String, etag: Option<String>) -> Self {
+    pub(super) fn for_adopted_resource(subject: Subject, remote_id: String, etag: Option<String>) -> Self {
         let unread_members = matches!(subject, Subject::Group(_)).then(Json::default);
-        Self { unread_members, ..Self::unknown(remote_id, etag) }
+        Self { unread_members, ..Self::with_unknown_content(remote_id, etag) }
     }
 
     /// The link to a resource that another client has changed. A group's members may still be there.
-    pub(super) fn changed_there(self, etag: Option<String>) -> Self {
+    pub(super) fn invalidate_with_etag(self, etag: Option<String>) -> Self {
         Self { etag, content: Json::default(), ..self }
     }
 
     /// The link to a resource that an unnoted request may have changed.
-    pub(super) fn distrusted(self) -> Self {
+    pub(super) fn invalidate(self) -> Self {
         let etag = self.etag.clone();
-        self.changed_there(etag)
+        self.invalidate_with_etag(etag)
     }
 
     /// Whether the last content sent is known.
-    pub(super) fn is_known(&self) -> bool {
+    pub(super) fn is_content_known(&self) -> bool {
         !self.content.is_empty()
     }
 }
@@ -71,11 +71,11 @@ pub(super) async fn has_links(connection: &mut PgConnection, destination: Destin
         .await
 }
 
-pub(super) async fn link(
+pub(super) async fn read_link(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
-) -> Result<Option<Link>, sqlx::Error> {
+) -> Result<Option<ResourceLink>, sqlx::Error> {
     sqlx::query_as(
         "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
                 l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
@@ -90,7 +90,7 @@ pub(super) async fn link(
 }
 
 /// The subjects that these resources are linked to, by remote id.
-pub(super) async fn owners_of(
+pub(super) async fn subjects_by_remote_id(
     connection: &mut PgConnection,
     destination: DestinationId,
     kind: &str,
@@ -106,12 +106,12 @@ pub(super) async fn owners_of(
     .persistent(false)
     .fetch_all(connection)
     .await?;
-    Ok(rows.into_iter().map(|(remote_id, id)| (remote_id, Subject::of(kind, id))).collect())
+    Ok(rows.into_iter().map(|(remote_id, id)| (remote_id, Subject::from_kind(kind, id))).collect())
 }
 
 /// A group's members, parted into those that the destination has and those that it lacks.
 #[derive(Debug, Clone, Default, sqlx::FromRow)]
-pub(super) struct Members {
+pub(super) struct ResolvedMembers {
     /// The remote ids of those that the destination has.
     #[sqlx(try_from = "String")]
     pub(super) there: RemoteIds,
@@ -121,11 +121,11 @@ pub(super) struct Members {
     pub(super) are_doubted: bool,
 }
 
-pub(super) async fn members(
+pub(super) async fn resolve_members(
     connection: &mut PgConnection,
     destination: DestinationId,
     accounts: &[AccountId],
-) -> Result<Members, sqlx::Error> {
+) -> Result<ResolvedMembers, sqlx::Error> {
     sqlx::query_as(
         "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), '') as there,
                 coalesce(array_agg(account.id) filter (where l.subject is null), '{}') as missing,
@@ -141,7 +141,7 @@ pub(super) async fn members(
 }
 
 /// Up to `limit` subjects that a destination has, ordered by id, starting after `after`.
-pub(super) async fn linked(
+pub(super) async fn list_linked_subjects(
     connection: &mut PgConnection,
     destination: DestinationId,
     after: Uuid,
@@ -159,11 +159,14 @@ pub(super) async fn linked(
     .persistent(false)
     .fetch_all(connection)
     .await?;
-    Ok(rows.into_iter().map(|(kind, id)| Subject::of(&kind, id)).collect())
+    Ok(rows.into_iter().map(|(kind, id)| Subject::from_kind(&kind, id)).collect())
 }
 
 /// The subjects that `deliveries` are about.
-pub(super) async fn subjects_of(connection: &mut PgConnection, deliveries: &[Uuid]) -> Result<Vec<Uuid>, sqlx::Error> {
+pub(super) async fn read_delivery_subjects(
+    connection: &mut PgConnection,
+    deliveries: &[Uuid],
+) -> Result<Vec<Uuid>, sqlx::Error> {
     let subjects: Vec<String> = sqlx::query_scalar(
         "select distinct d.subject from postrider.deliveries d where d.id = any ($1) and d.subject is not null",
     )
@@ -175,7 +178,7 @@ pub(super) async fn subjects_of(connection: &mut PgConnection, deliveries: &[Uui
 }
 
 /// The last one of `deliveries` about each subject that has no link, with the subject.
-pub(super) async fn last_without_link(
+pub(super) async fn last_deliveries_without_link(
     connection: &mut PgConnection,
     destination: DestinationId,
     deliveries: &[Uuid],
@@ -196,11 +199,11 @@ pub(super) async fn last_without_link(
 }
 
 /// Links a resource outside an attempt, unless the subject or the resource has a link by now. Returns whether it did.
-pub(super) async fn insert_new(
+pub(super) async fn insert_if_absent(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
-    link: &Link,
+    link: &ResourceLink,
 ) -> Result<bool, sqlx::Error> {
     let inserted = sqlx::query(
         "insert into postrider_identity.scim_links (destination_id, subject, kind, remote_id, content, unread_members)
@@ -222,7 +225,7 @@ pub(super) async fn insert_new(
 }
 
 /// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now.
-pub(super) async fn forget(
+pub(super) async fn delete_link(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
@@ -236,35 +239,38 @@ pub(super) async fn forget(
 /// A fact about a destination that an attempt found out. It holds whatever the attempt's outcome is.
 #[derive(Debug, Clone)]
 #[expect(clippy::large_enum_variant, reason = "an attempt keeps only a few, and nearly all have a link")]
-pub(super) enum Learnt {
+pub(super) enum RemoteObservation {
     /// The subject has this resource now.
-    Has(Subject, Link),
+    Linked(Subject, ResourceLink),
     /// The subject has no resource any longer.
     Gone(Subject),
     /// Whether the destination supports PATCH.
-    Patches(bool),
+    SupportsPatch(bool),
 }
 
-/// Writes all facts, unless another claim has taken the delivery since. A newer attempt knows better.
+/// Writes all observations, unless another claim has taken the delivery since. A newer attempt knows better.
 ///
-/// This happens before the outcome is recorded and not with it, because outcomes without an effect are recorded many at
+/// This happens before the outcome is stored and not with it, because outcomes without an effect are stored many at
 /// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
-/// disk: the outcome does, and follows in the log. `heeded` are the doubts that the facts have answered.
-pub(super) async fn write_all(
+/// disk: the outcome does, and follows in the log. `handled` counts the dirty marks that the observations resolve.
+pub(super) async fn store_observations(
     connection: &mut PgConnection,
     lease: &Lease,
     destination: DestinationId,
-    learnt: &[Learnt],
-    heeded: Heeded,
+    observations: &[RemoteObservation],
+    handled: HandledMarkCounts,
 ) -> Result<(), sqlx::Error> {
     // Each statement checks that the claim token `$2` still holds the delivery `$1`. `set_config` turns off the wait for the
     // disk, for that statement alone.
     let fenced = |statement: &'static str| {
         sqlx::query(statement).bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination)
     };
-    for fact in learnt {
-        match fact {
-            Learnt::Has(subject, Link { remote_id, etag, content, members, missing, unread_members, doubts }) => {
+    for observation in observations {
+        match observation {
+            RemoteObservation::Linked(
+                subject,
+                ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty },
+            ) => {
                 // The select adds no link if the destination has been removed in the meantime.
                 let upsert = fenced(
                     "insert into postrider_identity.scim_links as l
@@ -286,17 +292,17 @@ pub(super) async fn write_all(
                     .bind(remote_id)
                     .bind(etag)
                     .bind(content)
-                    .bind(members.parts().next())
+                    .bind(members.chunks().next())
                     .bind(missing)
                     .bind(unread_members)
-                    .bind(doubts.members.lines())
-                    .bind(heeded.about(*subject).members)
-                    .bind(heeded.about(*subject).attributes)
+                    .bind(dirty.members.lines())
+                    .bind(handled.for_subject(*subject).members)
+                    .bind(handled.for_subject(*subject).attributes)
                     .execute(&mut *connection)
                     .await?;
                 // Each statement has a part of the members, because all would need much memory. If the process ends in
                 // between, the group differs and is sent again.
-                for part in members.parts().skip(1) {
+                for part in members.chunks().skip(1) {
                     let append = fenced(
                         "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
                           where l.destination_id = $3 and l.subject = $4
@@ -306,7 +312,7 @@ pub(super) async fn write_all(
                     append.bind(subject.id()).bind(part).execute(&mut *connection).await?;
                 }
             }
-            Learnt::Gone(subject) => {
+            RemoteObservation::Gone(subject) => {
                 let delete = fenced(
                     "delete from postrider_identity.scim_links
                       where destination_id = $3 and subject = $4
@@ -315,7 +321,7 @@ pub(super) async fn write_all(
                 );
                 delete.bind(subject.id()).execute(&mut *connection).await?;
             }
-            Learnt::Patches(patches) => {
+            RemoteObservation::SupportsPatch(patches) => {
                 let update = fenced(
                     "update postrider_identity.scim_destinations set patches = $4
                       where id = $3 and patches is distinct from $4

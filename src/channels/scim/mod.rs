@@ -5,7 +5,7 @@
 //! destination, in the channel [`Scim`], and is in order with the others about the same subject.
 //! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
 //! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
-//! differs. A [comparison](Scim::compare) reads the destination, and puts the links in doubt that are wrong.
+//! differs. A [comparison](Scim::compare) reads the destination, and marks the wrong links dirty.
 //!
 //! Accounts and groups belong to the host: see [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
 
@@ -18,23 +18,23 @@ struct Guide;
 #[doc = include_str!("../../../docs/scim-sync.md")]
 struct SyncGuide;
 
-mod answer;
-mod arrival;
 mod attempt;
 mod body;
 mod channel;
 mod comparison;
 mod compat;
+mod conflicts;
 mod content;
 mod destinations;
-mod doubts;
+mod dirty;
 pub(crate) mod errors;
-mod foreign;
+mod flat_attributes;
+mod group_refresh;
 mod links;
 mod member_list;
 mod members;
-mod names;
 pub(crate) mod order;
+mod other_directory;
 mod pace;
 mod paging;
 mod peer;
@@ -42,7 +42,7 @@ mod provision;
 mod quirks;
 mod receivers;
 mod remote_ids;
-mod shown;
+mod response;
 mod subject;
 mod synchronise;
 
@@ -57,13 +57,14 @@ pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations}
 pub use self::subject::Subject;
 pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise};
 
-pub(crate) use self::attempt::Sending;
+pub(crate) use self::attempt::ScimSender;
 pub(crate) use self::synchronise::SynchronisationRequested;
 
 /// If row security hid rows of these, an account would be deleted at the destination, or a member removed.
-const TABLES: &[&str] = &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
+const REQUIRED_TABLES: &[&str] =
+    &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
 
-async fn require_visible(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
+async fn check_row_security(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
     use crate::queue::row_security::{RowAccess, check_hidden_rows};
-    check_hidden_rows(connection, TABLES, RowAccess::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
+    check_hidden_rows(connection, REQUIRED_TABLES, RowAccess::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
 }

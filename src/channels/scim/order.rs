@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 
 use super::destinations::ScimDestination;
 use super::subject::Subject;
-use crate::channels::origin::marked;
+use crate::channels::origin::with_directory_mark;
 use crate::model::delivery::NewDelivery;
 use crate::model::directory::DirectoryTables;
 use crate::model::event::RecordError;
@@ -39,7 +39,7 @@ pub(crate) async fn new_deliveries(
     subjects: &[Subject],
     tables: DirectoryTables,
 ) -> Result<Vec<NewDelivery>, RecordError> {
-    let shared = in_shared_keys(connection, destinations, subjects).await?;
+    let shared = find_legacy_key_subjects(connection, destinations, subjects).await?;
     let mut deliveries = Vec::with_capacity(destinations.len() * subjects.len());
     for ScimDestination { id, base_url, .. } in destinations {
         let owner = id.to_string();
@@ -48,7 +48,7 @@ pub(crate) async fn new_deliveries(
             let is_shared = !shared.is_empty() && shared.contains(&(owner.clone(), about.clone()));
             let key = if is_shared { owner.clone() } else { format!("{owner}/{about}") };
             let delivery = NewDelivery::new(&owner, base_url, &ScimPayload { subject: *subject })?;
-            deliveries.push(marked(delivery.about(about)?.ordered_by(key)?, tables)?);
+            deliveries.push(with_directory_mark(delivery.about(about)?.ordered_by(key)?, tables)?);
         }
     }
     Ok(deliveries)
@@ -59,7 +59,7 @@ pub(crate) async fn new_deliveries(
 /// Earlier releases recorded all deliveries of a destination under one key. While one about a subject is unfinished
 /// there, later ones about it must wait behind it. The key's row is locked first, so that no other transaction adds to
 /// the key or finds it empty meanwhile. Once the key is empty, nothing is locked.
-async fn in_shared_keys(
+async fn find_legacy_key_subjects(
     connection: &mut PgConnection,
     destinations: &[ScimDestination],
     subjects: &[Subject],

@@ -7,22 +7,22 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use postrider_actors::Outcome;
 use serde::{Deserialize, Serialize};
 
-use super::answer::Answer;
-use super::body::{Body, Keep, Resource};
-use super::peer::{Peer, is_unsupported};
+use super::body::{BodySelection, ParsedBody, Resource};
+use super::peer::{ScimPeer, is_unsupported};
+use super::response::ScimResponse;
 use super::subject::Subject;
 
 /// The number of resources to ask for. AWS IAM Identity Center allows no more.
-const COUNT: u32 = 100;
+const PAGE_SIZE: u32 = 100;
 /// A list with more resources is taken for endless.
-const MOST_RESOURCES: u64 = 5_000_000;
+const MAX_RESOURCES: u64 = 5_000_000;
 /// A page with a cursor may be empty, but not so many in a row.
-const MOST_IDLE_PAGES: u32 = 100;
+const MAX_IDLE_PAGES: u32 = 100;
 
 /// How far a list has been read. Links store it between attempts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Paging {
+pub(super) struct PagingState {
     /// The resources on all pages so far, and how many of them were different ones.
     listed: u64,
     distinct: u64,
@@ -39,12 +39,11 @@ pub(super) struct Paging {
     pub(super) failures: u32,
 }
 
-/// The reason that a list could not be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unlisted {
-    /// A request failed, or its answer could not be read.
-    Unanswered(Outcome),
-    /// The answer is no list, or has a resource without an id.
+pub(super) enum ListError {
+    /// A request failed, or its response could not be read.
+    Request(Outcome),
+    /// The response is no list, or has a resource without an id.
     Malformed,
     /// The list ended before its total.
     Short { read: u64, total: u64 },
@@ -52,8 +51,8 @@ pub(super) enum Unlisted {
     Repeats { read: u64 },
 }
 
-impl Paging {
-    pub(super) fn after_failures(failures: u32) -> Self {
+impl PagingState {
+    pub(super) fn with_failures(failures: u32) -> Self {
         Self { failures, ..Self::default() }
     }
 
@@ -63,55 +62,65 @@ impl Paging {
 
     /// Reads the next page of the resources of `kind` that match `filter`. Returns those that are not `known` from earlier
     /// pages, each with its id.
-    pub(super) async fn next(
+    pub(super) async fn next_page(
         &mut self,
-        peer: &Peer<'_>,
+        peer: &ScimPeer<'_>,
         kind: Subject,
         filter: Option<&str>,
         known: impl Fn(&str) -> bool,
-    ) -> Result<Vec<(String, Resource)>, Unlisted> {
-        let answer = self.ask(peer, kind, filter).await.map_err(Unlisted::Unanswered)?;
-        let body = match answer.status() {
-            204 => Body { has_list: true, ..Body::default() },
-            404 if answer.is_empty_list() => Body { has_list: true, ..Body::default() },
-            _ => answer.into_body().map_err(Unlisted::Unanswered)?,
+    ) -> Result<Vec<(String, Resource)>, ListError> {
+        let response = self.request_page(peer, kind, filter).await.map_err(ListError::Request)?;
+        let body = match response.status() {
+            204 => ParsedBody { has_list: true, ..ParsedBody::default() },
+            404 if response.is_empty_list() => ParsedBody { has_list: true, ..ParsedBody::default() },
+            _ => response.into_body().map_err(ListError::Request)?,
         };
-        self.take(body, known)
+        self.process_page(body, known)
     }
 
-    async fn ask(&self, peer: &Peer<'_>, kind: Subject, filter: Option<&str>) -> Result<Answer, Outcome> {
+    async fn request_page(
+        &self,
+        peer: &ScimPeer<'_>,
+        kind: Subject,
+        filter: Option<&str>,
+    ) -> Result<ScimResponse, Outcome> {
         let filter = filter.map(|filter| format!("{filter}&")).unwrap_or_default();
-        let query = |place: String| format!("{filter}{place}&count={COUNT}");
+        let query = |position: String| format!("{filter}{position}&count={PAGE_SIZE}");
         if let Some(cursor) = &self.cursor {
-            return peer.query(kind, &query(format!("cursor={cursor}")), Keep::Resources).await;
+            return peer.query(kind, &query(format!("cursor={cursor}")), BodySelection::Resources).await;
         }
         // A destination that knows only cursors may cut its list short without a word unless it is asked for one. Most
         // others ignore the parameter.
-        let offers_cursor = self.is_at_start() && !peer.quirk().refuses_cursors;
+        let offers_cursor = self.is_at_start() && !peer.quirks().refuses_cursors;
         if offers_cursor {
-            let answer = peer.query(kind, &query("cursor".to_owned()), Keep::Resources).await?;
-            if !is_unsupported(&answer) {
-                return Ok(answer);
+            let response = peer.query(kind, &query("cursor".to_owned()), BodySelection::Resources).await?;
+            if !is_unsupported(&response) {
+                return Ok(response);
             }
         }
-        let answer = peer.query(kind, &query(format!("startIndex={}", self.listed + 1)), Keep::Resources).await?;
-        if offers_cursor && answer.outcome() == Outcome::Succeeded {
-            peer.note_quirk(|quirk| quirk.refuses_cursors = true);
+        let response =
+            peer.query(kind, &query(format!("startIndex={}", self.listed + 1)), BodySelection::Resources).await?;
+        if offers_cursor && response.outcome() == Outcome::Succeeded {
+            peer.update_quirks(|quirks| quirks.refuses_cursors = true);
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    fn take(&mut self, body: Body, known: impl Fn(&str) -> bool) -> Result<Vec<(String, Resource)>, Unlisted> {
-        let Body { resources, total, next_cursor, has_list, has_start, has_size, .. } = body;
+    fn process_page(
+        &mut self,
+        body: ParsedBody,
+        known: impl Fn(&str) -> bool,
+    ) -> Result<Vec<(String, Resource)>, ListError> {
+        let ParsedBody { resources, total, next_cursor, has_list, has_start, has_size, .. } = body;
         if !has_list && total.is_none() && !has_size {
-            return Err(Unlisted::Malformed);
+            return Err(ListError::Malformed);
         }
         let listed = resources.len() as u64;
         let with_id = |mut resource: Resource| Some((resource.id.take()?, resource));
-        let mut new: Vec<_> = resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(Unlisted::Malformed)?;
+        let mut new: Vec<_> = resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(ListError::Malformed)?;
         new.retain(|(id, _)| !known(id));
-        new.sort_by(|one, other| one.0.cmp(&other.0));
-        new.dedup_by(|one, other| one.0 == other.0);
+        new.sort_by(|entry, other| entry.0.cmp(&other.0));
+        new.dedup_by(|entry, other| entry.0 == other.0);
 
         // Some destinations say 0 on a page that they fail to fill.
         let total = total.filter(|total| self.is_at_start() || *total > 0).or(self.total);
@@ -122,8 +131,8 @@ impl Paging {
         self.idle_pages = if new.is_empty() { self.idle_pages + 1 } else { 0 };
         (self.listed, self.distinct, self.total) = (self.listed + listed, self.distinct + new.len() as u64, total);
         let repeats = (listed > 0 && new.is_empty() && !has_grown) || (cursor.is_some() && cursor == self.cursor);
-        if repeats || self.idle_pages > MOST_IDLE_PAGES || self.listed > MOST_RESOURCES {
-            return Err(Unlisted::Repeats { read: self.distinct });
+        if repeats || self.idle_pages > MAX_IDLE_PAGES || self.listed > MAX_RESOURCES {
+            return Err(ListError::Repeats { read: self.distinct });
         }
         let is_reached = total.is_some_and(|total| self.listed >= total);
         self.is_complete = if by_cursor { cursor.is_none() } else { listed == 0 || is_reached };
@@ -132,7 +141,7 @@ impl Paging {
             Some(total)
                 if self.is_complete && self.distinct < total && !(self.has_changed && (is_reached || by_cursor)) =>
             {
-                Err(Unlisted::Short { read: self.distinct, total })
+                Err(ListError::Short { read: self.distinct, total })
             }
             _ => Ok(new),
         }
@@ -146,22 +155,22 @@ mod tests {
     use super::*;
 
     /// Reads pages that are written as `ids/total/cursor`. Returns the end that they come to.
-    fn read(pages: &[&str]) -> String {
-        let (mut paging, mut known) = (Paging::default(), HashSet::new());
+    fn read_pages(pages: &[&str]) -> String {
+        let (mut paging, mut known) = (PagingState::default(), HashSet::new());
         for page in pages {
             assert!(!paging.is_complete, "{pages:?}");
             let mut parts = page.split('/');
             let resource = |id: char| Resource { id: Some(id.to_string()), ..Resource::default() };
-            let body = Body {
+            let body = ParsedBody {
                 resources: parts.next().unwrap_or_default().chars().map(resource).collect(),
                 total: parts.next().and_then(|total| total.parse().ok()),
                 next_cursor: parts.next().map(str::to_owned),
                 has_list: true,
-                ..Body::default()
+                ..ParsedBody::default()
             };
-            match paging.take(body, |id| known.contains(id)) {
+            match paging.process_page(body, |id| known.contains(id)) {
                 Ok(new) => known.extend(new.into_iter().map(|(id, _)| id)),
-                Err(fault) => return format!("{fault:?}"),
+                Err(error) => return format!("{error:?}"),
             }
         }
         let end = if paging.is_complete { "complete" } else { "open" };
@@ -189,7 +198,7 @@ mod tests {
             (&["ab//x", "cd//x"], "Repeats { read: 4 }"),
         ];
         for (pages, end) in cases {
-            assert_eq!(read(pages), *end, "{pages:?}");
+            assert_eq!(read_pages(pages), *end, "{pages:?}");
         }
     }
 }

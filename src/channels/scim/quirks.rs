@@ -8,53 +8,53 @@ use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
 /// How long a destination that does not say whether it supports PATCH is not asked again.
-const UNDECLARED_FOR: Duration = Duration::from_secs(600);
+const PATCH_SUPPORT_RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The deviations of one destination.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Quirk {
+pub(super) struct DestinationQuirks {
     /// It cannot search by `externalId`.
     pub(super) ignores_external_ids: bool,
     /// It does not let a PATCH set all members of a group.
-    pub(super) sets_no_members: bool,
+    pub(super) refuses_member_replace: bool,
     /// It cannot search for the users of a group.
-    pub(super) searches_no_members: bool,
+    pub(super) lacks_member_search: bool,
     /// It refuses a request for a list that offers to use cursors.
     pub(super) refuses_cursors: bool,
     /// Whether it takes a PATCH of a user, if PUT is stored as its method.
     pub(super) patches_users: Option<bool>,
     /// The most members that one request adds.
-    pub(super) adds_at_once: usize,
+    pub(super) max_additions: usize,
     /// The most members that one request removes.
-    pub(super) removes_at_once: usize,
+    pub(super) max_removals: usize,
     /// When it was asked whether it supports PATCH and did not say.
     pub(super) undeclared_at: Option<Instant>,
 }
 
-impl Quirk {
+impl DestinationQuirks {
     /// Whether to assume for now that it supports PUT only.
-    pub(super) fn declares_nothing(&self) -> bool {
-        self.undeclared_at.is_some_and(|asked| asked.elapsed() < UNDECLARED_FOR)
+    pub(super) fn is_patch_undeclared(&self) -> bool {
+        self.undeclared_at.is_some_and(|asked| asked.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL)
     }
 
     /// Forgets which changes of members were refused.
-    pub(super) fn forget_limits(&mut self) {
-        let Self { sets_no_members, adds_at_once, removes_at_once, .. } = Self::default();
-        *self = Self { sets_no_members, adds_at_once, removes_at_once, ..*self };
+    pub(super) fn reset_member_limits(&mut self) {
+        let Self { refuses_member_replace, max_additions, max_removals, .. } = Self::default();
+        *self = Self { refuses_member_replace, max_additions, max_removals, ..*self };
     }
 }
 
-impl Default for Quirk {
+impl Default for DestinationQuirks {
     /// No receiver with a documented limit for all requests allows less than 100 members, except Microsoft Entra ID.
     fn default() -> Self {
         Self {
             ignores_external_ids: false,
-            sets_no_members: false,
-            searches_no_members: false,
+            refuses_member_replace: false,
+            lacks_member_search: false,
             refuses_cursors: false,
             patches_users: None,
-            adds_at_once: 100,
-            removes_at_once: 100,
+            max_additions: 100,
+            max_removals: 100,
             undeclared_at: None,
         }
     }
@@ -62,14 +62,14 @@ impl Default for Quirk {
 
 /// The quirks of all destinations.
 #[derive(Debug, Default)]
-pub(crate) struct Quirks(Mutex<HashMap<DestinationId, Quirk>>);
+pub(crate) struct QuirkCache(Mutex<HashMap<DestinationId, DestinationQuirks>>);
 
-impl Quirks {
-    pub(super) fn of(&self, destination: DestinationId) -> Quirk {
+impl QuirkCache {
+    pub(super) fn get(&self, destination: DestinationId) -> DestinationQuirks {
         self.0.locked().get(&destination).copied().unwrap_or_default()
     }
 
-    pub(super) fn note(&self, destination: DestinationId, note: impl FnOnce(&mut Quirk)) {
-        note(self.0.locked().entry(destination).or_default());
+    pub(super) fn update(&self, destination: DestinationId, update: impl FnOnce(&mut DestinationQuirks)) {
+        update(self.0.locked().entry(destination).or_default());
     }
 }

@@ -152,7 +152,7 @@ impl ReceiverKind for Destinations {
         .bind(&settings.name)
         .bind(settings.authorization.as_ref().map(SecretRef::as_str))
         .bind(settings.method.is_some())
-        .bind(settings.method.and_then(ChangeMethod::stored))
+        .bind(settings.method.and_then(ChangeMethod::to_column))
         .execute(connection)
         .await?;
         Ok(())
@@ -174,7 +174,7 @@ impl ReceiverKind for Destinations {
                 authorization: destination.secret.to_string(),
                 status: if destination.is_paused { "paused" } else { "enabled" },
                 patches: destination.patches,
-                method: change_method(connection, id).await?.stored().unwrap_or("auto"),
+                method: change_method(connection, id).await?.to_column().unwrap_or("auto"),
                 unfinished: state.unfinished,
                 failed: state.failed,
                 first: state.first,

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::content::filter_string;
+use super::content::quote_filter_value;
 
 /// Remote ids, sorted and without duplicates. A clone shares them.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -14,8 +14,8 @@ pub(super) struct RemoteIds(
 
 /// No id has a control character.
 const SEPARATOR: char = '\n';
-/// The least bytes of each part but the last.
-const PART: usize = 256 * 1024;
+/// The minimum size of each chunk but the last.
+const CHUNK_BYTES: usize = 256 * 1024;
 
 impl RemoteIds {
     pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
@@ -24,16 +24,15 @@ impl RemoteIds {
 
     /// The ids behind `last`.
     pub(super) fn after(&self, last: &str) -> impl Iterator<Item = &str> {
-        let from = position(&self.0, last);
+        let from = lower_bound(&self.0, last);
         self.0[from..].split_terminator(SEPARATOR).filter(move |id| *id != last)
     }
 
     pub(super) fn contains(&self, id: &str) -> bool {
-        starts_with(&self.0[position(&self.0, id)..], id)
+        starts_with(&self.0[lower_bound(&self.0, id)..], id)
     }
 
-    /// Whether there are more than `count`.
-    pub(super) fn is_more_than(&self, count: usize) -> bool {
+    pub(super) fn has_more_than(&self, count: usize) -> bool {
         self.iter().nth(count).is_some()
     }
 
@@ -41,14 +40,13 @@ impl RemoteIds {
         self.0.is_empty()
     }
 
-    /// These ids and the `others`.
-    pub(super) fn with(&self, others: &Self) -> Self {
+    pub(super) fn union(&self, others: &Self) -> Self {
         if self.is_empty() || others.is_empty() {
             return if self.is_empty() { others } else { self }.clone();
         }
         let (mut text, mut rest) = (String::with_capacity(self.0.len() + others.0.len()), self.0.as_str());
         for id in others.iter().filter(|id| !self.contains(id)) {
-            let (before, after) = rest.split_at(position(rest, id));
+            let (before, after) = rest.split_at(lower_bound(rest, id));
             text.extend([before, id, "\n"]);
             rest = after;
         }
@@ -63,22 +61,27 @@ impl RemoteIds {
 
     /// Adds the ids to the text of a request, as the members of a group.
     pub(super) fn write_json(&self, text: &mut String) {
-        const AROUND: usize = r#"{"value":""},"#.len();
-        text.reserve_exact(self.0.len() + self.iter().count() * AROUND + 10);
+        const JSON_OVERHEAD_BYTES: usize = r#"{"value":""},"#.len();
+        text.reserve_exact(self.0.len() + self.iter().count() * JSON_OVERHEAD_BYTES + 10);
         let mut separator = "[";
         for id in self.iter() {
-            text.extend([separator, "{\"value\":", &filter_string(id), "}"]);
+            text.extend([separator, "{\"value\":", &quote_filter_value(id), "}"]);
             separator = ",";
         }
         text.push_str(if self.is_empty() { "[]" } else { "]" });
     }
 
-    /// The [lines](Self::lines) in parts. There is at least one part.
-    pub(super) fn parts(&self) -> impl Iterator<Item = &str> {
+    /// The [lines](Self::lines) in chunks. There is at least one chunk.
+    pub(super) fn chunks(&self) -> impl Iterator<Item = &str> {
         let mut rest = Some(self.0.as_str());
         std::iter::from_fn(move || {
             let text = rest.take()?;
-            let end = text.as_bytes().iter().skip(PART).position(|byte| *byte == b'\n').map(|after| PART + after);
+            let end = text
+                .as_bytes()
+                .iter()
+                .skip(CHUNK_BYTES)
+                .position(|byte| *byte == b'\n')
+                .map(|after| CHUNK_BYTES + after);
             let (part, others) = text.split_at(end.map_or(text.len(), |end| end + 1));
             rest = (!others.is_empty()).then_some(others);
             Some(part.strip_suffix(SEPARATOR).unwrap_or_default())
@@ -86,8 +89,8 @@ impl RemoteIds {
     }
 }
 
-/// The place of `id` in sorted lines: where it is, or where it would be.
-fn position(lines: &str, id: &str) -> usize {
+/// The offset of `id` in sorted lines: where it is, or where it would be.
+fn lower_bound(lines: &str, id: &str) -> usize {
     let (mut start, mut end) = (0, lines.len());
     while start < end {
         let middle = start + (end - start) / 2;
@@ -110,7 +113,7 @@ fn starts_with(lines: &str, id: &str) -> bool {
 /// Reads ids that are each followed by a line feed.
 impl From<String> for RemoteIds {
     fn from(text: String) -> Self {
-        let is_sorted = text.split_terminator(SEPARATOR).is_sorted_by(|one, next| one < next);
+        let is_sorted = text.split_terminator(SEPARATOR).is_sorted_by(|id, next| id < next);
         if is_sorted { Self(Arc::new(text)) } else { text.split_terminator(SEPARATOR).collect() }
     }
 }
@@ -145,12 +148,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_a_sorted_set(there in "[a-cä]{1,3}( [a-cä]{1,3}){0,20}", some in "[a-cä]{1,3}( [a-cä]{1,3}){0,5}") {
+        fn remote_ids_behave_as_a_sorted_set(there in "[a-cä]{1,3}( [a-cä]{1,3}){0,20}", some in "[a-cä]{1,3}( [a-cä]{1,3}){0,5}") {
             let ids = RemoteIds::from(format!("{}\n", there.replace(' ', "\n")));
             let set: BTreeSet<&str> = there.split(' ').collect();
             prop_assert!(ids.iter().eq(set.iter().copied()));
             let both: BTreeSet<&str> = there.split(' ').chain(some.split(' ')).collect();
-            prop_assert!(ids.with(&some.split(' ').collect()).iter().eq(both));
+            prop_assert!(ids.union(&some.split(' ').collect()).iter().eq(both));
             for id in some.split(' ') {
                 prop_assert_eq!(ids.contains(id), set.contains(id));
                 prop_assert!(ids.after(id).eq(set.iter().copied().filter(|other| *other > id)));
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_written_as_members_and_for_the_database() {
+    fn remote_ids_serialize_as_json_members_and_database_lines() {
         let ids = RemoteIds::from("a\nd\"e\n".to_owned());
         let json = |ids: &RemoteIds| {
             let mut text = String::new();
@@ -170,10 +173,10 @@ mod tests {
             (json(&ids), json(&RemoteIds::default())),
             (r#"[{"value":"a"},{"value":"d\"e"}]"#.into(), "[]".into())
         );
-        assert_eq!((ids.is_more_than(1), ids.is_more_than(2)), (true, false));
-        assert!(ids.parts().eq(["a\nd\"e"]) && RemoteIds::default().parts().eq([""]));
+        assert_eq!((ids.has_more_than(1), ids.has_more_than(2)), (true, false));
+        assert!(ids.chunks().eq(["a\nd\"e"]) && RemoteIds::default().chunks().eq([""]));
         let many: RemoteIds = (0..50_000).map(|id| format!("{id:020}\n")).collect::<String>().into();
-        assert_eq!(many.parts().count(), 5);
-        assert!(many.parts().flat_map(|part| part.split('\n')).eq(many.iter()));
+        assert_eq!(many.chunks().count(), 5);
+        assert!(many.chunks().flat_map(|part| part.split('\n')).eq(many.iter()));
     }
 }

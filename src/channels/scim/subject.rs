@@ -21,7 +21,7 @@ impl Subject {
     pub(super) const ANY_GROUP: Self = Self::Group(GroupId(Uuid::nil()));
 
     /// Makes a subject of its `kind` in the table of links.
-    pub(crate) fn of(kind: &str, id: Uuid) -> Self {
+    pub(crate) fn from_kind(kind: &str, id: Uuid) -> Self {
         if kind == "group" { Self::Group(GroupId(id)) } else { Self::User(AccountId(id)) }
     }
 

@@ -1,4 +1,4 @@
-//! Records a delivery for each account and group that differs from its link, or whose link is in doubt.
+//! Records a delivery for each account and group that differs from its link, or whose link is marked dirty.
 
 use std::collections::HashSet;
 
@@ -7,10 +7,10 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
-use super::doubts::doubt_everything;
-use super::foreign::unknown_to;
-use super::links::{last_without_link, linked, subjects_of};
-use super::provision::compare;
+use super::dirty::mark_all_dirty;
+use super::links::{last_deliveries_without_link, list_linked_subjects, read_delivery_subjects};
+use super::other_directory::filter_unknown_subjects;
+use super::provision::read_subject_state;
 use super::subject::Subject;
 use crate::host::recorder::{RecordError, Recorder};
 use crate::identity::directory::ProvisioningDirectory;
@@ -20,7 +20,7 @@ use crate::model::names;
 use crate::queue::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner};
 
 /// The number of subjects that are read and recorded at a time.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// Asks to bring these subjects up to date at one destination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -60,7 +60,7 @@ pub enum SynchroniseError {
 /// keeps the last one about a subject that is gone here and was never known to be there.
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
-/// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare) does.
+/// It sends no request, so it does not see changes made at the destination. [`Scim::read_subject_state`](super::Scim::read_subject_state) does.
 ///
 /// Each page is a transaction of its own. If the synchronisation is interrupted, nothing is lost; run it again.
 ///
@@ -73,11 +73,11 @@ pub async fn synchronise(
     destination: DestinationId,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    synchronise_others(connection, recorder, directory, destination, HashSet::new(), progress).await
+    synchronise_except(connection, recorder, directory, destination, HashSet::new(), progress).await
 }
 
 /// Like [`synchronise`], but sends every account and group again, whatever was sent before. This repairs a destination
-/// that cannot be [compared](super::Scim::compare), at the cost of at least one request for each.
+/// that cannot be [compared](super::Scim::read_subject_state), at the cost of at least one request for each.
 ///
 /// # Errors
 /// See [`SynchroniseError`].
@@ -90,16 +90,16 @@ pub async fn resend(
 ) -> Result<Synchronised, SynchroniseError> {
     let mut after = Uuid::nil();
     loop {
-        let page = linked(connection, destination, after, PAGE).await?;
+        let page = list_linked_subjects(connection, destination, after, PAGE_SIZE).await?;
         let Some(last) = page.last() else { break };
         after = last.id();
-        doubt_everything(connection, destination, &page).await?;
+        mark_all_dirty(connection, destination, &page).await?;
     }
     synchronise(connection, recorder, directory, destination, progress).await
 }
 
 /// Like [`synchronise`], but does not compare the accounts again that were found `equal` a while ago.
-pub(super) async fn synchronise_others(
+pub(super) async fn synchronise_except(
     connection: &mut PgConnection,
     recorder: &Recorder,
     directory: &dyn ProvisioningDirectory,
@@ -107,31 +107,31 @@ pub(super) async fn synchronise_others(
     mut equal: HashSet<Uuid>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    super::require_visible(connection).await?;
+    super::check_row_security(connection).await?;
     let channel = names::parse_channel_name(names::SCIM);
     let mut before = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {
         // These may have changed since, and their deliveries will be cancelled.
-        for subject in subjects_of(connection, &before).await? {
+        for subject in read_delivery_subjects(connection, &before).await? {
             equal.remove(&subject);
         }
     }
     let (mut done, mut replaced) = (Synchronised::default(), HashSet::new());
-    for source in Source::ALL {
+    for source in SubjectSource::ALL {
         let mut after = Uuid::nil();
         loop {
-            let page = source.page(connection, directory, destination, after).await?;
+            let page = source.read_page(connection, directory, destination, after).await?;
             let Some(last) = page.last() else { break };
             after = last.id();
             let mut subjects = Vec::new();
             for subject in page {
                 let differs = !equal.contains(&subject.id())
-                    && differs(connection, directory, destination, subject, source).await?;
+                    && needs_sync(connection, directory, destination, subject, source).await?;
                 subjects.extend(differs.then_some(subject));
-                done.compared += u64::from(differs || source != Source::Gone);
+                done.compared += u64::from(differs || source != SubjectSource::Gone);
             }
             // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a login.
-            for subjects in subjects.chunks(if source == Source::Groups { 1 } else { usize::MAX }) {
+            for subjects in subjects.chunks(if source == SubjectSource::Groups { 1 } else { usize::MAX }) {
                 done.recorded += subjects.len() as u64;
                 replaced.extend(subjects.iter().map(|subject| subject.id()));
                 let mut transaction = Connection::begin(&mut *connection).await?;
@@ -144,29 +144,28 @@ pub(super) async fn synchronise_others(
         }
     }
     // Nothing replaces the deletion of a resource whose id was never noted.
-    let unlinked = last_without_link(connection, destination, &before).await?;
+    let unlinked = last_deliveries_without_link(connection, destination, &before).await?;
     let kept: HashSet<Uuid> =
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
-    let foreign = unknown_to(connection, directory, &before).await?;
+    let foreign = filter_unknown_subjects(connection, directory, &before).await?;
     before.retain(|id| !kept.contains(id) && !foreign.contains(id));
     done.superseded = cancel_by_ids(connection, &channel, &before, InFlightPolicy::Leave, Reason::Superseded).await?;
     Ok(done)
 }
 
-/// The source of a page of subjects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum SubjectSource {
     /// Subjects that the destination has but should not have.
     Gone,
     Accounts,
     Groups,
 }
 
-impl Source {
+impl SubjectSource {
     /// Subjects that no longer exist here come first, because they must lose their access.
     pub(super) const ALL: [Self; 3] = [Self::Gone, Self::Accounts, Self::Groups];
 
-    pub(super) async fn page(
+    pub(super) async fn read_page(
         self,
         connection: &mut PgConnection,
         directory: &dyn ProvisioningDirectory,
@@ -175,31 +174,31 @@ impl Source {
     ) -> Result<Vec<Subject>, sqlx::Error> {
         use crate::identity::directory::ids::{AccountId, GroupId};
         Ok(match self {
-            Self::Gone => linked(connection, destination, after, PAGE).await?,
+            Self::Gone => list_linked_subjects(connection, destination, after, PAGE_SIZE).await?,
             Self::Accounts => {
-                let accounts = directory.accounts(connection, Some(AccountId(after)), PAGE).await?;
+                let accounts = directory.accounts(connection, Some(AccountId(after)), PAGE_SIZE).await?;
                 accounts.into_iter().map(Subject::User).collect()
             }
             Self::Groups => {
-                let groups = directory.groups(connection, Some(GroupId(after)), PAGE).await?;
+                let groups = directory.groups(connection, Some(GroupId(after)), PAGE_SIZE).await?;
                 groups.into_iter().map(Subject::Group).collect()
             }
         })
     }
 }
 
-async fn differs(
+async fn needs_sync(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
     destination: DestinationId,
     subject: Subject,
-    source: Source,
+    source: SubjectSource,
 ) -> Result<bool, sqlx::Error> {
-    let (content, link) = compare(connection, directory, destination, subject).await?;
+    let (content, link) = read_subject_state(connection, directory, destination, subject).await?;
     Ok(match (content, link) {
         (None, link) => link.is_some(),
-        (Some(_), _) if source == Source::Gone => false,
-        (Some(content), Some(link)) => content.is_partial() || !content.is_as_sent(&link),
+        (Some(_), _) if source == SubjectSource::Gone => false,
+        (Some(content), Some(link)) => content.has_missing_members() || !content.is_in_sync(&link),
         (Some(_), None) => true,
     })
 }

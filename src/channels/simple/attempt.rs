@@ -44,19 +44,20 @@ impl Attempt {
         &self.client
     }
 
-    /// Posts `body` as JSON, once, and returns the answer, whatever its status.
+    /// Posts `body` as JSON, once, and returns the response, whatever its status.
     ///
     /// # Errors
-    /// The URL is refused, a header or the body is not valid, or there was no answer.
+    /// The URL is refused, a header or the body is not valid, or there was no response.
     pub async fn post_json(&self, url: &str, headers: &[(&str, &str)], body: &impl Serialize) -> Result<Reply, Reason> {
-        let body = serde_json::to_vec(body).map_err(|_| self.unsendable("the body cannot be written as JSON"))?;
+        let body =
+            serde_json::to_vec(body).map_err(|_| self.report_unsendable("the body cannot be written as JSON"))?;
         self.post(url, headers, "application/json", body).await
     }
 
     /// Like [`post_json`](Self::post_json), with `fields` as `application/x-www-form-urlencoded`.
     ///
     /// # Errors
-    /// The URL is refused, a header is not valid, or there was no answer.
+    /// The URL is refused, a header is not valid, or there was no response.
     pub async fn post_form(
         &self,
         url: &str,
@@ -80,16 +81,18 @@ impl Attempt {
         })?;
         let mut map = HeaderMap::new();
         for &(name, value) in headers {
-            let name = HeaderName::try_from(name).map_err(|_| self.unsendable("the name of a header is not valid"))?;
-            let value = HeaderValue::try_from(value)
-                .map_err(|_| self.unsendable(&format!("the header {name} has a line break or a control character")))?;
+            let name =
+                HeaderName::try_from(name).map_err(|_| self.report_unsendable("the name of a header is not valid"))?;
+            let value = HeaderValue::try_from(value).map_err(|_| {
+                self.report_unsendable(&format!("the header {name} has a line break or a control character"))
+            })?;
             map.append(name, value);
         }
         map.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(content_type));
         self.client.post(&destination, map, body.into()).await
     }
 
-    fn unsendable(&self, cause: &str) -> Reason {
+    fn report_unsendable(&self, cause: &str) -> Reason {
         let next = "correct the channel's function or its settings, and retry the delivery";
         tracing::warn!(delivery = %self.id, cause, next, "cannot send a request to the provider");
         Reason::declared(&UNSENDABLE_REQUEST)

@@ -11,9 +11,9 @@ use postrider_actors::{Attempted, ErrorKind, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
 use super::attempt::{Attempt, UNSENDABLE_REQUEST};
-use super::message::{SimpleMessage, channel_of};
-use super::payload::{Payload, mismatch};
-use crate::channels::{left_for_newer, until_set};
+use super::message::{SimpleMessage, parse_channel_name};
+use super::payload::{Payload, describe_json_error};
+use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::keys::seal_key::{SealKey, Unopened};
 use crate::model::boxed::BoxFuture;
@@ -24,7 +24,7 @@ use crate::model::service::SharedSetting;
 use crate::outbound::HttpsClient;
 use crate::queue::{Effect, Reads};
 
-/// With the engine's single slot, two slow answers would delay every other code.
+/// With the engine's single slot, two slow responses would delay every other code.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 const MISSING_SEAL_KEY: ErrorKind = ErrorKind::new(
@@ -37,10 +37,10 @@ const UNREADABLE_MESSAGE: ErrorKind = ErrorKind::new(
     "unreadable_message",
     "the stored message does not fit its type in the running service; deploy a type that reads it",
 );
-const ERRORS: &[ErrorKind] = &[MISSING_SEAL_KEY, BROKEN_SEAL, UNREADABLE_MESSAGE, UNSENDABLE_REQUEST];
+const ERROR_KINDS: &[ErrorKind] = &[MISSING_SEAL_KEY, BROKEN_SEAL, UNREADABLE_MESSAGE, UNSENDABLE_REQUEST];
 
 /// The host's function.
-pub(crate) type SendMessage<M> = Arc<dyn Fn(M, Attempt) -> BoxFuture<'static, Outcome> + Send + Sync>;
+pub(crate) type SendFn<M> = Arc<dyn Fn(M, Attempt) -> BoxFuture<'static, Outcome> + Send + Sync>;
 
 pub(crate) struct SimpleChannel {
     policy: ChannelPolicy,
@@ -50,13 +50,13 @@ pub(crate) struct SimpleChannel {
 impl SimpleChannel {
     /// The error says why the channel's name cannot be used.
     pub(crate) fn new<M: SimpleMessage>(
-        send: SendMessage<M>,
+        send: SendFn<M>,
         client: Arc<HttpsClient>,
         keys: Vec<SealKey>,
     ) -> Result<Self, String> {
-        let name = channel_of::<M>()?;
+        let name = parse_channel_name::<M>()?;
         let default = ChannelPolicy::new(name.clone()).with_default_slots_per_sender(SLOTS_PER_SENDER);
-        let mut policy = M::policy(default).with_name(&name).with_built_in_errors(ERRORS).with_one_provider();
+        let mut policy = M::policy(default).with_name(&name).with_built_in_errors(ERROR_KINDS).with_one_provider();
         if !keys.is_empty() {
             policy =
                 policy.with_shared_settings([SharedSetting::should_match("--seal-key", keys.iter().map(SealKey::id))]);
@@ -82,7 +82,7 @@ impl Channel for SimpleChannel {
 }
 
 struct SimpleTransport<M> {
-    send: SendMessage<M>,
+    send: SendFn<M>,
     client: Arc<HttpsClient>,
     keys: Vec<SealKey>,
     /// The ids of missing keys that the log has named. A backlog would otherwise repeat the line every second.
@@ -93,9 +93,9 @@ struct SimpleTransport<M> {
 impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
         let Some(payload) = Payload::parse(&lease.delivery.payload) else {
-            return left_for_newer().into();
+            return defer_to_newer_replica().into();
         };
-        let message = match self.read(payload, lease) {
+        let message = match self.decode_message(payload, lease) {
             Ok(message) => message,
             Err(outcome) => return outcome.into(),
         };
@@ -106,17 +106,17 @@ impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
 }
 
 impl<M: SimpleMessage> SimpleTransport<M> {
-    fn read(&self, payload: Payload, lease: &Lease) -> Result<M, Outcome> {
+    fn decode_message(&self, payload: Payload, lease: &Lease) -> Result<M, Outcome> {
         let json = payload.open(M::CHANNEL, &self.keys).map_err(|cause| match cause {
-            Unopened::MissingKey(key) => self.wait_for_key(&key, lease.age),
-            Unopened::OtherVersion => left_for_newer(),
+            Unopened::MissingKey(key) => self.defer_for_missing_key(&key, lease.age),
+            Unopened::OtherVersion => defer_to_newer_replica(),
             Unopened::Broken => Outcome::failed(Reason::declared(&BROKEN_SEAL)),
         })?;
         serde_json::from_slice(&json).map_err(|error| {
             tracing::warn!(
                 channel = M::CHANNEL,
                 delivery = %lease.delivery.id,
-                cause = mismatch(&error),
+                cause = describe_json_error(&error),
                 next = "deploy a type that reads it, for example with #[serde(default)] on a new field",
                 "cannot read a stored message as {}",
                 type_name::<M>()
@@ -126,11 +126,11 @@ impl<M: SimpleMessage> SimpleTransport<M> {
         })
     }
 
-    fn wait_for_key(&self, key: &str, age: Duration) -> Outcome {
+    fn defer_for_missing_key(&self, key: &str, age: Duration) -> Outcome {
         if self.logged_keys.locked().insert(key.to_owned()) {
             let next = format!("add the key with the id {key} to Settings.seal_keys (POSTRIDER_SEAL_KEY)");
             tracing::warn!(channel = M::CHANNEL, next, "messages wait, because this replica lacks their seal key");
         }
-        until_set(&MISSING_SEAL_KEY, age)
+        defer_for_missing_setting(&MISSING_SEAL_KEY, age)
     }
 }

@@ -71,7 +71,7 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// The channel of `M`, or a sentence that says why the name cannot be used.
-pub(super) fn channel_of<M: SimpleMessage>() -> Result<ChannelName, String> {
+pub(super) fn parse_channel_name<M: SimpleMessage>() -> Result<ChannelName, String> {
     let what = format!("cannot use {:?} as the CHANNEL of {}", M::CHANNEL, type_name::<M>());
     if names::BUILT_IN_CHANNELS.contains(&M::CHANNEL) {
         return Err(format!("{what}: a built-in channel has this name, so choose another"));

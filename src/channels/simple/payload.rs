@@ -9,7 +9,7 @@ use crate::keys::signing::CryptographyFailed;
 
 /// The member that tells a simple message from the payload of any other channel. `postrider.erase` and the trigger that
 /// erases sealed content look for it too.
-pub(crate) const MARK: &str = "postrider_simple";
+pub(crate) const MARKER_FIELD: &str = "postrider_simple";
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl Payload {
 }
 
 /// Says why JSON does not fit a type. Most of serde's own texts quote a value, which may be a secret.
-pub(super) fn mismatch(error: &serde_json::Error) -> String {
+pub(super) fn describe_json_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     if text.starts_with("missing field `") {
         return text;

@@ -4,15 +4,15 @@ use std::any::type_name;
 
 use serde::Serialize;
 
-use super::message::{SimpleMessage, channel_of};
-use super::payload::{Payload, mismatch};
+use super::message::{SimpleMessage, parse_channel_name};
+use super::payload::{Payload, describe_json_error};
 use crate::keys::seal_key::SealKey;
 use crate::queue::interval_text;
 use crate::queue::record::{Refusal, Statement};
 
 /// All messages have one owner, because the provider's Retry-After and its outages concern all of them.
 /// The trigger `deliveries_erase_sealed_body` knows that owner's name.
-const ENQUEUE: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const ENQUEUE_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.enqueue(
                channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
                subject => m.account, ordering_key => m.ordering_key, max_age => m.max_age))
@@ -20,7 +20,7 @@ const ENQUEUE: &str = "select postrider.try_call(parameters => array[$1::pg_cata
                channel text, payload jsonb, account text, ordering_key text, max_age interval)')::pg_catalog.text as result";
 
 /// Only a message with a replacement key calls this function, so a role that may only call `enqueue` can record all others.
-const ENQUEUE_REPLACING: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const ENQUEUE_REPLACING_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.enqueue_replacing(
                channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
                subject => m.account, dedup_key => m.dedup_key, max_age => m.max_age))
@@ -28,10 +28,10 @@ const ENQUEUE_REPLACING: &str = "select postrider.try_call(parameters => array[$
                channel text, payload jsonb, account text, dedup_key text, max_age interval)')::pg_catalog.text as result";
 
 /// SQLSTATE `system_error`.
-const SYSTEM_ERROR: &str = "58000";
+const SYSTEM_ERROR_SQLSTATE: &str = "58000";
 
 #[derive(Serialize)]
-struct Arguments {
+struct EnqueueArguments {
     channel: &'static str,
     payload: Payload,
     account: Option<String>,
@@ -40,12 +40,15 @@ struct Arguments {
     max_age: Option<String>,
 }
 
-pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) -> Result<Statement, Refusal> {
-    channel_of::<M>().map_err(|rule| Refusal::new(Refusal::INVALID_SQLSTATE, &rule))?;
-    let payload = Payload::new(M::CHANNEL, readable_json(message)?, key).map_err(|_| {
-        Refusal::new(SYSTEM_ERROR, "cannot seal the message, because the operating system provides no randomness")
+pub(crate) fn build_statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) -> Result<Statement, Refusal> {
+    parse_channel_name::<M>().map_err(|rule| Refusal::new(Refusal::INVALID_SQLSTATE, &rule))?;
+    let payload = Payload::new(M::CHANNEL, to_round_trip_json(message)?, key).map_err(|_| {
+        Refusal::new(
+            SYSTEM_ERROR_SQLSTATE,
+            "cannot seal the message, because the operating system provides no randomness",
+        )
     })?;
-    let arguments = Arguments {
+    let arguments = EnqueueArguments {
         channel: M::CHANNEL,
         payload,
         account: message.account(),
@@ -54,7 +57,7 @@ pub(crate) fn statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) ->
         max_age: message.max_age().map(interval_text),
     };
     Refusal::check_no_nul(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
-    Statement::new(if arguments.dedup_key.is_some() { ENQUEUE_REPLACING } else { ENQUEUE }, &arguments)
+    Statement::new(if arguments.dedup_key.is_some() { ENQUEUE_REPLACING_SQL } else { ENQUEUE_SQL }, &arguments)
 }
 
 /// Includes the account, so that one person's code never cancels another's.
@@ -69,14 +72,14 @@ fn dedup_key<M: SimpleMessage>(message: &M) -> Result<Option<String>, Refusal> {
 }
 
 /// Refuses a message that no sender could read, such as one with a NaN or a field that only `Serialize` skips.
-fn readable_json<M: SimpleMessage>(message: &M) -> Result<String, Refusal> {
-    let refusal = |fault: &str| {
-        let rule = format!("this {} {fault}: check its values and its serde attributes", type_name::<M>());
+fn to_round_trip_json<M: SimpleMessage>(message: &M) -> Result<String, Refusal> {
+    let refusal = |problem: &str| {
+        let rule = format!("this {} {problem}: check its values and its serde attributes", type_name::<M>());
         Refusal::new(Refusal::INVALID_SQLSTATE, &rule)
     };
     let json = serde_json::to_string(message).map_err(|_| refusal("cannot be written as JSON"))?;
     match serde_json::from_str::<M>(&json) {
         Ok(_) => Ok(json),
-        Err(error) => Err(refusal(&format!("cannot be read back from its JSON ({})", mismatch(&error)))),
+        Err(error) => Err(refusal(&format!("cannot be read back from its JSON ({})", describe_json_error(&error)))),
     }
 }

@@ -3,7 +3,7 @@
 
 use sqlx::PgConnection;
 
-use super::payload::{StoredEvent, StoredSet};
+use super::payload::{StoredEvent, StoredSetPayload};
 use super::subject::{Subject, User};
 use crate::identity::directory::events::{
     AccountDisabled, AccountEnabled, AccountPurged, CredentialChangeRequired, CredentialChanged,
@@ -25,12 +25,12 @@ pub(crate) struct StreamMessage {
     /// The account that the event is about, and its `sub` at this receiver; `None` if it is about the stream.
     pub(crate) account: Option<(AccountId, String)>,
     destination: String,
-    payload: StoredSet,
+    payload: StoredSetPayload,
 }
 
 impl StreamMessage {
     /// The delivery. The stream is the owner, and the subject is the account or the stream.
-    pub(crate) fn delivery(&self) -> Result<NewDelivery, RecordError> {
+    pub(crate) fn to_delivery(&self) -> Result<NewDelivery, RecordError> {
         let owner = self.stream.to_string();
         let subject = self.account.as_ref().map_or_else(|| owner.clone(), |(account, _)| account.to_string());
         Ok(NewDelivery::new(owner, self.destination.as_str(), &self.payload)?.about(subject)?)
@@ -38,53 +38,58 @@ impl StreamMessage {
 }
 
 /// An event about an account.
-struct OfAccount {
+struct AccountEvent {
     account: AccountId,
     session: Option<SessionId>,
     event: StoredEvent,
-    asked: Asked,
+    event_type: SubscribedEventType,
 }
 
 /// How a receiver names the event when it asks for it.
-enum Asked {
+enum SubscribedEventType {
     Type(EventType),
     Risc(RiscEvent),
 }
 
-impl OfAccount {
-    fn new(account: AccountId, asked: EventType, event: SecurityEvent) -> Self {
-        Self { account, session: None, event: StoredEvent::WithClaims(event), asked: Asked::Type(asked) }
+impl AccountEvent {
+    fn new(account: AccountId, event_type: EventType, event: SecurityEvent) -> Self {
+        Self {
+            account,
+            session: None,
+            event: StoredEvent::WithClaims(event),
+            event_type: SubscribedEventType::Type(event_type),
+        }
     }
 
-    fn risc(account: AccountId, event: RiscEvent) -> Self {
-        Self { account, session: None, event: StoredEvent::Risc(event), asked: Asked::Risc(event) }
+    fn from_risc(account: AccountId, event: RiscEvent) -> Self {
+        Self { account, session: None, event: StoredEvent::Risc(event), event_type: SubscribedEventType::Risc(event) }
     }
 
     /// `None` if the event is not about an account, or not for receivers.
-    fn of(event: &Occurred<'_>) -> Option<Self> {
+    fn from_event(event: &Occurred<'_>) -> Option<Self> {
         if let Some(revoked) = event.of::<SessionRevoked>() {
-            let (by, reason) = ended(revoked.by);
-            let said = SecurityEvent::SessionRevoked { by, reason: reason.to_owned() };
-            let told = Self::new(revoked.account, EventType::SessionRevoked, said);
-            Some(Self { session: Some(revoked.session), ..told })
+            let (by, reason) = describe_revocation(revoked.by);
+            let content = SecurityEvent::SessionRevoked { by, reason: reason.to_owned() };
+            let base = Self::new(revoked.account, EventType::SessionRevoked, content);
+            Some(Self { session: Some(revoked.session), ..base })
         } else if let Some(changed) = event.of::<CredentialChanged>() {
             let CredentialChanged { account, credential, change, by } = *changed;
             let reason = "a credential of the account was changed".to_owned();
-            let said = SecurityEvent::CredentialChange { credential, change, by, reason };
-            Some(Self::new(account, EventType::CredentialChange, said))
+            let content = SecurityEvent::CredentialChange { credential, change, by, reason };
+            Some(Self::new(account, EventType::CredentialChange, content))
         } else if let Some(disabled) = event.of::<AccountDisabled>() {
-            let said = SecurityEvent::AccountDisabled { reason: disabled.reason };
-            Some(Self::new(disabled.account, EventType::AccountDisabled, said))
+            let content = SecurityEvent::AccountDisabled { reason: disabled.reason };
+            Some(Self::new(disabled.account, EventType::AccountDisabled, content))
         } else if let Some(AccountEnabled { account }) = event.of() {
-            Some(Self::risc(*account, RiscEvent::AccountEnabled))
+            Some(Self::from_risc(*account, RiscEvent::AccountEnabled))
         } else if let Some(AccountPurged { account, .. }) = event.of() {
-            Some(Self::risc(*account, RiscEvent::AccountPurged))
+            Some(Self::from_risc(*account, RiscEvent::AccountPurged))
         } else if let Some(RecoveryRequested { account, .. }) = event.of() {
-            Some(Self::risc(*account, RiscEvent::RecoveryActivated))
+            Some(Self::from_risc(*account, RiscEvent::RecoveryActivated))
         } else if let Some(RecoveryInformationChanged { account }) = event.of() {
-            Some(Self::risc(*account, RiscEvent::RecoveryInformationChanged))
+            Some(Self::from_risc(*account, RiscEvent::RecoveryInformationChanged))
         } else if let Some(CredentialChangeRequired { account }) = event.of() {
-            Some(Self::risc(*account, RiscEvent::AccountCredentialChangeRequired))
+            Some(Self::from_risc(*account, RiscEvent::AccountCredentialChangeRequired))
         } else {
             None
         }
@@ -93,54 +98,59 @@ impl OfAccount {
 
 /// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it returns
 /// `None` for those of another channel. Events that are not for receivers have no tokens.
-pub(crate) async fn told(
+pub(crate) async fn build_stream_messages(
     directory: &dyn StreamDirectory,
     connection: &mut PgConnection,
     event: &Occurred<'_>,
     destination: fn(&StreamDelivery) -> Option<&str>,
 ) -> Result<Vec<StreamMessage>, RecordError> {
-    let tell = |stream: &EventStream, subject, said| {
-        let payload = StoredSet {
+    let build_message = |stream: &EventStream, subject, content| {
+        let payload = StoredSetPayload {
             audience: stream.audience.clone(),
             issued_at: event.at(),
             transaction: event.id(),
             subject,
-            event: said,
+            event: content,
             algorithm: stream.algorithm,
             subject_claim: SubjectClaim::default(),
         };
         let destination = destination(&stream.delivery)?.to_owned();
         Some(StreamMessage { stream: stream.id, account: None, destination, payload })
     };
-    if let Some(happened) = OfAccount::of(event) {
-        let recipients = match happened.asked {
-            Asked::Type(asked) => directory.streams_for(connection, asked, happened.account).await?,
-            Asked::Risc(asked) => directory.streams_for_risc(connection, asked, happened.account).await?,
+    if let Some(account_event) = AccountEvent::from_event(event) {
+        let recipients = match account_event.event_type {
+            SubscribedEventType::Type(event_type) => {
+                directory.streams_for(connection, event_type, account_event.account).await?
+            }
+            SubscribedEventType::Risc(event_type) => {
+                directory.streams_for_risc(connection, event_type, account_event.account).await?
+            }
         };
-        let mut told = Vec::new();
+        let mut messages = Vec::new();
         for StreamRecipient { stream, sub, email } in recipients {
-            let subject = subject(stream.subject_format, sub.clone(), email, happened.session);
-            if let Some(mut one) = tell(&stream, subject, happened.event.clone()) {
-                one.account = Some((happened.account, sub));
-                one.payload.subject_claim = directory.subject_claim(connection, stream.id).await?;
-                told.push(one);
+            let subject = build_subject(stream.subject_format, sub.clone(), email, account_event.session);
+            if let Some(mut message) = build_message(&stream, subject, account_event.event.clone()) {
+                message.account = Some((account_event.account, sub));
+                message.payload.subject_claim = directory.subject_claim(connection, stream.id).await?;
+                messages.push(message);
             }
         }
-        return Ok(told);
+        return Ok(messages);
     }
-    let (stream, said) = if let Some(asked) = event.of::<StreamVerificationRequested>() {
-        (asked.stream, SecurityEvent::Verification { state: asked.state.clone() })
+    let (stream, content) = if let Some(request) = event.of::<StreamVerificationRequested>() {
+        (request.stream, SecurityEvent::Verification { state: request.state.clone() })
     } else if let Some(updated) = event.of::<StreamUpdated>() {
         (updated.stream, SecurityEvent::StreamUpdated { status: updated.status, reason: updated.reason.clone() })
     } else {
         return Ok(Vec::new());
     };
     let found = directory.stream(connection, stream).await?;
-    let told = found.and_then(|found| tell(&found, Subject::Stream(stream), StoredEvent::WithClaims(said)));
-    Ok(told.into_iter().collect())
+    let message =
+        found.and_then(|found| build_message(&found, Subject::Stream(stream), StoredEvent::WithClaims(content)));
+    Ok(message.into_iter().collect())
 }
 
-fn subject(format: SubjectFormat, sub: String, email: Option<String>, session: Option<SessionId>) -> Subject {
+fn build_subject(format: SubjectFormat, sub: String, email: Option<String>, session: Option<SessionId>) -> Subject {
     match (format, email, session) {
         (SubjectFormat::Email, Some(email), _) => Subject::User(User::Email(email)),
         (SubjectFormat::Complex, _, Some(session)) => {
@@ -151,7 +161,7 @@ fn subject(format: SubjectFormat, sub: String, email: Option<String>, session: O
 }
 
 /// The initiator and the reason for the end of a session, to be read by a receiver's administrators.
-const fn ended(by: RevokedBy) -> (Initiator, &'static str) {
+const fn describe_revocation(by: RevokedBy) -> (Initiator, &'static str) {
     match by {
         RevokedBy::SignOut => (Initiator::User, "the person signed out"),
         RevokedBy::Administrator => (Initiator::Admin, "an administrator ended the session"),

@@ -10,7 +10,6 @@
 //! Streams belong to the host: see [`StreamDirectory`](crate::identity::directory::StreamDirectory), and
 //! [`add_stream`](crate::identity::add_stream) of the reference domain.
 
-mod answer;
 mod fan_out;
 #[cfg(feature = "http")]
 pub mod management;
@@ -21,6 +20,7 @@ mod poll;
 mod poll_channel;
 mod push_channel;
 mod receivers;
+mod response;
 mod stream_events;
 mod stream_key;
 mod subject;
@@ -38,7 +38,9 @@ pub use crate::identity::directory::signals::{
     SubjectClaim, SubjectFormat, UnknownEventType, UnknownFormat, UnknownRiscEvent, UnknownStatus, UnknownSubjectClaim,
 };
 
-pub(crate) use self::answer::judge_push;
-pub(crate) use self::fan_out::told;
-pub(crate) use self::order::{EARLIER_EVENT, in_order, sent, unsent};
-pub(crate) use self::payload::StoredSet;
+pub(crate) use self::fan_out::build_stream_messages;
+pub(crate) use self::order::{
+    EARLIER_EVENT, build_ordered_deliveries, defer_or_cancel_if_blocked, with_ordering_effect,
+};
+pub(crate) use self::payload::StoredSetPayload;
+pub(crate) use self::response::classify_push_response;

@@ -37,7 +37,7 @@ impl SetPayload {
     /// # Errors
     /// [`Reason::SigningKey`] if no key has the algorithm, or if signing fails.
     pub fn sign(&self, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
-        StoredSet::from(self.clone()).sign_at(self.issued_at, issuer, delivery, keys)
+        StoredSetPayload::from(self.clone()).sign_at(self.issued_at, issuer, delivery, keys)
     }
 }
 
@@ -46,7 +46,7 @@ impl SetPayload {
 /// release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct StoredSet {
+pub(crate) struct StoredSetPayload {
     pub(crate) audience: String,
     pub(crate) issued_at: i64,
     pub(crate) transaction: Uuid,
@@ -57,7 +57,7 @@ pub(crate) struct StoredSet {
     pub(crate) subject_claim: SubjectClaim,
 }
 
-/// The event of a [`StoredSet`]: an object with its claims, or the word for an event without any.
+/// The event of a [`StoredSetPayload`]: an object with its claims, or the word for an event without any.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum StoredEvent {
@@ -69,7 +69,7 @@ fn is_default(claim: &SubjectClaim) -> bool {
     *claim == SubjectClaim::default()
 }
 
-impl From<SetPayload> for StoredSet {
+impl From<SetPayload> for StoredSetPayload {
     fn from(set: SetPayload) -> Self {
         let SetPayload { audience, issued_at, transaction, subject, event, algorithm } = set;
         let event = StoredEvent::WithClaims(event);
@@ -92,13 +92,13 @@ impl StoredEvent {
         }
     }
 
-    /// See [`SecurityEvent::tells_of_status`].
-    pub(crate) const fn tells_of_status(&self) -> bool {
+    /// See [`SecurityEvent::is_status_event`].
+    pub(crate) const fn is_status_event(&self) -> bool {
         matches!(self, Self::WithClaims(event) if event.tells_of_status())
     }
 }
 
-impl StoredSet {
+impl StoredSetPayload {
     /// Like [`SetPayload::sign`], with a margin in `iat`. The event keeps its exact time.
     pub(crate) fn sign(&self, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
         self.sign_at(self.issued_at.saturating_sub(FOR_SLOW_CLOCKS.num_seconds()), issuer, delivery, keys)
@@ -121,7 +121,7 @@ impl StoredSet {
         match claim {
             SubjectClaim::SubId => {}
             SubjectClaim::Subject | SubjectClaim::Both => event["subject"] = self.subject.to_json(issuer),
-            SubjectClaim::SubjectUser => event["subject"] = self.subject.by_member(issuer),
+            SubjectClaim::SubjectUser => event["subject"] = self.subject.to_legacy_json(issuer),
         }
         let mut claims = json!({
             "iss": issuer,

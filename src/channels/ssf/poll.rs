@@ -36,10 +36,10 @@ use sqlx::PgPool;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::answer::refusal;
-use super::management::{AccessTokens, Refusal, admit_poll};
-use super::payload::StoredSet;
-use crate::channels::body_limit::name_limit;
+use super::management::{AccessTokens, StreamRequestError, authorize_poll};
+use super::payload::StoredSetPayload;
+use super::response::parse_error_code;
+use crate::channels::body_limit::add_limit_message;
 use crate::channels::offload::SigningThreads;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::signals::StreamStatus;
@@ -52,36 +52,36 @@ use crate::queue::describe_sqlx_error;
 use crate::queue::fetch::{self, Which};
 use crate::telemetry::failures::StandaloneFailureLog;
 
-/// The most tokens in one answer, even if `maxEvents` asks for more.
-const MOST: u32 = 100;
-/// The most bytes of a request's body: enough to acknowledge several thousand tokens.
-const LARGEST_BODY: usize = 256 * 1024;
+/// The most tokens in one response, even if `maxEvents` asks for more.
+const MAX_EVENTS: u32 = 100;
+/// The maximum size of a request's body: enough to acknowledge several thousand tokens.
+const MAX_BODY_BYTES: usize = 256 * 1024;
 /// The time limit for each query of the database.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a long-polling request waits for a first token. Proxies allow more.
-const LONG_POLL: Duration = Duration::from_secs(25);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(25);
 /// How often a waiting request looks for a first token.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most requests of one stream that wait at a time. Further ones are answered at once.
-const WAITING: usize = 4;
+const MAX_LONG_POLLS_PER_STREAM: usize = 4;
 
 /// Stands for the secret of a stream whose receiver polls with its access token. No store resolves it, so an older release
 /// hands nothing out.
-pub(super) const BY_ACCESS_TOKEN: &str = "receiver:token";
+pub(super) const ACCESS_TOKEN_SENTINEL: &str = "receiver:token";
 
 /// The settings and state of the endpoint. Needs the feature `http`.
 #[derive(Clone)]
-pub struct Poll(pub(super) Arc<Parts>, pub(super) Option<Arc<dyn AccessTokens>>);
+pub struct Poll(pub(super) Arc<PollState>, pub(super) Option<Arc<dyn AccessTokens>>);
 
-pub(super) struct Parts {
+pub(super) struct PollState {
     directory: Arc<dyn StreamDirectory>,
     pub(super) issuer: String,
     pub(super) keys: SigningKeys,
     secrets: Arc<dyn Secrets>,
     pub(super) pool: PgPool,
     /// The number of waiting requests of each stream.
-    kept_waiting: Mutex<HashMap<StreamId, usize>>,
+    long_polls: Mutex<HashMap<StreamId, usize>>,
     failures: StandaloneFailureLog,
     threads: SigningThreads,
 }
@@ -96,15 +96,15 @@ impl Poll {
         secrets: Arc<dyn Secrets>,
         pool: PgPool,
     ) -> Self {
-        let (kept_waiting, failures) = Default::default();
+        let (long_polls, failures) = Default::default();
         Self(
-            Arc::new(Parts {
+            Arc::new(PollState {
                 directory,
                 issuer,
                 keys,
                 secrets,
                 pool,
-                kept_waiting,
+                long_polls,
                 failures,
                 threads: SigningThreads::default(),
             }),
@@ -123,15 +123,15 @@ impl std::fmt::Debug for Poll {
 /// endpoint. Needs the feature `http`.
 pub fn router(poll: Poll) -> Router {
     Router::new()
-        .route("/{stream}", post(answer))
-        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
+        .route("/{stream}", post(handle_poll))
+        .layer((DefaultBodyLimit::max(MAX_BODY_BYTES), map_response_with_state(MAX_BODY_BYTES, add_limit_message)))
         .with_state(poll)
 }
 
 /// The request (RFC 8936 2.2). Unknown members are ignored.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Asked {
+struct PollRequest {
     max_events: Option<u64>,
     #[serde(default)]
     return_immediately: bool,
@@ -148,27 +148,27 @@ struct SetError {
     err: String,
 }
 
-/// The answer (RFC 8936 2.3).
+/// The response (RFC 8936 2.3).
 #[derive(Serialize, Default)]
 #[serde(rename_all = "camelCase")]
-struct Handed {
+struct PollResponse {
     sets: BTreeMap<String, String>,
     more_available: bool,
 }
 
-/// An answer without tokens.
-enum Refused {
+/// A response without tokens.
+enum PollError {
     NoAuthorization,
-    /// The stream does not exist or the authorization is wrong. One answer for both, so that no caller learns which
+    /// The stream does not exist or the authorization is wrong. One response for both, so that no caller learns which
     /// streams exist.
     Unauthorized,
     /// The access token is not valid, or lacks the scope.
-    Token(Refusal),
+    Token(StreamRequestError),
     Malformed,
     TryAgain,
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for PollError {
     fn into_response(self) -> Response {
         match self {
             // RFC 6750 3.1: only a request with credentials gets an error code.
@@ -176,151 +176,165 @@ impl IntoResponse for Refused {
             Self::Unauthorized => {
                 (StatusCode::UNAUTHORIZED, [(WWW_AUTHENTICATE, r#"Bearer error="invalid_token""#)]).into_response()
             }
-            Self::Token(refusal) => refusal.into_response(),
+            Self::Token(error) => error.into_response(),
             Self::Malformed => StatusCode::BAD_REQUEST.into_response(),
             Self::TryAgain => StatusCode::SERVICE_UNAVAILABLE.into_response(),
         }
     }
 }
 
-async fn answer(State(poll): State<Poll>, Path(stream): Path<String>, headers: HeaderMap, body: Bytes) -> Response {
-    match poll.0.answer(poll.1.as_deref(), &stream, &headers, &body).await {
-        Ok(handed) => ([(CACHE_CONTROL, "no-store")], Json(handed)).into_response(),
-        Err(refused) => refused.into_response(),
+async fn handle_poll(
+    State(poll): State<Poll>,
+    Path(stream): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    match poll.0.handle_request(poll.1.as_deref(), &stream, &headers, &body).await {
+        Ok(response) => ([(CACHE_CONTROL, "no-store")], Json(response)).into_response(),
+        Err(error) => error.into_response(),
     }
 }
 
-impl Parts {
-    async fn answer(
+impl PollState {
+    async fn handle_request(
         &self,
         tokens: Option<&dyn AccessTokens>,
         stream: &str,
         headers: &HeaderMap,
         body: &[u8],
-    ) -> Result<Handed, Refused> {
-        let stream = self.admit(tokens, stream, headers).await?;
+    ) -> Result<PollResponse, PollError> {
+        let stream = self.authorize(tokens, stream, headers).await?;
         let id = stream.id;
-        let asked: Asked = serde_json::from_slice(body).map_err(|_| Refused::Malformed)?;
-        self.settle(id, &asked).await?;
-        let most = asked.max_events.map_or(MOST, |most| u32::try_from(most).unwrap_or(MOST).min(MOST));
-        let handed = self.hand_out(&stream, most).await?;
-        if !handed.sets.is_empty() || most == 0 || asked.return_immediately {
-            return Ok(handed);
+        let request: PollRequest = serde_json::from_slice(body).map_err(|_| PollError::Malformed)?;
+        self.apply_acks(id, &request).await?;
+        let max_events = request
+            .max_events
+            .map_or(MAX_EVENTS, |max_events| u32::try_from(max_events).unwrap_or(MAX_EVENTS).min(MAX_EVENTS));
+        let response = self.fetch_tokens(&stream, max_events).await?;
+        if !response.sets.is_empty() || max_events == 0 || request.return_immediately {
+            return Ok(response);
         }
-        match KeptWaiting::begin(&self.kept_waiting, id) {
-            Some(_waiting) => self.wait(id, most).await,
-            None => Ok(handed),
+        match LongPollPermit::try_acquire(&self.long_polls, id) {
+            Some(_waiting) => self.long_poll(id, max_events).await,
+            None => Ok(response),
         }
     }
 
     /// Returns the stream if the request has its authorization.
-    async fn admit(
+    async fn authorize(
         &self,
         tokens: Option<&dyn AccessTokens>,
         id: &str,
         headers: &HeaderMap,
-    ) -> Result<EventStream, Refused> {
-        let shown = headers.get(AUTHORIZATION).ok_or(Refused::NoAuthorization)?;
+    ) -> Result<EventStream, PollError> {
+        let authorization = headers.get(AUTHORIZATION).ok_or(PollError::NoAuthorization)?;
         let stream = match Uuid::try_parse(id) {
-            Ok(id) => self.stream(StreamId(id)).await?.filter(|stream| stream.delivery == StreamDelivery::Poll),
+            Ok(id) => self.read_stream(StreamId(id)).await?.filter(|stream| stream.delivery == StreamDelivery::Poll),
             Err(_) => None,
         };
         let reference = stream.as_ref().and_then(|stream| stream.authorization.as_ref());
-        if let Some(reference) = reference.filter(|reference| reference.as_str() != BY_ACCESS_TOKEN) {
+        if let Some(reference) = reference.filter(|reference| reference.as_str() != ACCESS_TOKEN_SENTINEL) {
             let secret = self.secrets.resolve(reference).map_err(|error| {
                 tracing::warn!(stream = %id, secret = %reference, error = %error, "the stream's secret is not available; its receiver is told to try again");
-                Refused::TryAgain
+                PollError::TryAgain
             })?;
-            if secret.is(shown.as_bytes()) {
-                return stream.ok_or(Refused::Unauthorized);
+            if secret.is(authorization.as_bytes()) {
+                return stream.ok_or(PollError::Unauthorized);
             }
         }
-        // A wrong secret takes this way too, so that it gets the same answer as a stream that does not exist.
-        admit_poll(tokens.ok_or(Refused::Unauthorized)?, &self.pool, id, headers).await.map_err(Refused::Token)?;
-        let takes_token = reference.is_some_and(|reference| reference.as_str() == BY_ACCESS_TOKEN);
-        stream.filter(|_| takes_token).ok_or(Refused::Unauthorized)
+        // A wrong secret takes this way too, so that it gets the same response as a stream that does not exist.
+        authorize_poll(tokens.ok_or(PollError::Unauthorized)?, &self.pool, id, headers)
+            .await
+            .map_err(PollError::Token)?;
+        let takes_token = reference.is_some_and(|reference| reference.as_str() == ACCESS_TOKEN_SENTINEL);
+        stream.filter(|_| takes_token).ok_or(PollError::Unauthorized)
     }
 
     /// Ends the deliveries that the receiver acknowledged or refused. An unknown error code is recorded as 400, as for
     /// a push.
-    async fn settle(&self, stream: StreamId, asked: &Asked) -> Result<(), Refused> {
-        const OTHER: Reason = Reason::Code(const { postrider_actors::ReplyCode::new(400).unwrap() });
-        let refused = asked.set_errs.iter().map(|(jti, error)| (jti, Some(refusal(&error.err).unwrap_or(OTHER))));
-        let taken = asked.ack.iter().filter(|jti| !asked.set_errs.contains_key(*jti)).map(|jti| (jti, None));
-        let said: Vec<(DeliveryId, Option<Reason>)> =
-            refused.chain(taken).filter_map(|(jti, reason)| Some((jti.parse().ok()?, reason))).collect();
-        if said.is_empty() {
+    async fn apply_acks(&self, stream: StreamId, request: &PollRequest) -> Result<(), PollError> {
+        const FALLBACK_REASON: Reason = Reason::Code(const { postrider_actors::ReplyCode::new(400).unwrap() });
+        let refused = request
+            .set_errs
+            .iter()
+            .map(|(jti, error)| (jti, Some(parse_error_code(&error.err).unwrap_or(FALLBACK_REASON))));
+        let acknowledged = request.ack.iter().filter(|jti| !request.set_errs.contains_key(*jti)).map(|jti| (jti, None));
+        let results: Vec<(DeliveryId, Option<Reason>)> =
+            refused.chain(acknowledged).filter_map(|(jti, reason)| Some((jti.parse().ok()?, reason))).collect();
+        if results.is_empty() {
             return Ok(());
         }
         let (channel, owner) = (names::parse_channel_name(names::SSF_POLL), stream.to_string());
         let settling = async {
             let mut connection = self.pool.acquire().await?;
-            fetch::settle_and_list_failed(&mut connection, &channel, &owner, &said).await
+            fetch::settle_and_list_failed(&mut connection, &channel, &owner, &results).await
         };
-        self.failures.note_failed(&channel, &in_time(settling).await?);
+        self.failures.note_failed(&channel, &with_database_timeout(settling).await?);
         Ok(())
     }
 
     /// Looks for a first token until the time is up or the stream is removed.
-    async fn wait(&self, id: StreamId, most: u32) -> Result<Handed, Refused> {
-        let until = Instant::now() + LONG_POLL;
+    async fn long_poll(&self, id: StreamId, max_events: u32) -> Result<PollResponse, PollError> {
+        let until = Instant::now() + LONG_POLL_TIMEOUT;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
-            let Some(stream) = self.stream(id).await? else { return Ok(Handed::default()) };
-            let handed = self.hand_out(&stream, most).await?;
-            if !handed.sets.is_empty() || Instant::now() >= until {
-                return Ok(handed);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let Some(stream) = self.read_stream(id).await? else { return Ok(PollResponse::default()) };
+            let response = self.fetch_tokens(&stream, max_events).await?;
+            if !response.sets.is_empty() || Instant::now() >= until {
+                return Ok(response);
             }
         }
     }
 
-    async fn stream(&self, id: StreamId) -> Result<Option<EventStream>, Refused> {
-        in_time(async { self.directory.stream(&mut *self.pool.acquire().await?, id).await }).await
+    async fn read_stream(&self, id: StreamId) -> Result<Option<EventStream>, PollError> {
+        with_database_timeout(async { self.directory.stream(&mut *self.pool.acquire().await?, id).await }).await
     }
 
     /// The oldest pending tokens. A stream that is not enabled gets only those that tell of its status.
-    async fn hand_out(&self, stream: &EventStream, most: u32) -> Result<Handed, Refused> {
+    async fn fetch_tokens(&self, stream: &EventStream, max_events: u32) -> Result<PollResponse, PollError> {
         let enabled = stream.status == StreamStatus::Enabled;
         let which = if enabled { Which::All } else { Which::AboutOwner };
         let owner = stream.id.to_string();
         let reading = async {
             let mut connection = self.pool.acquire().await?;
-            fetch::waiting(&mut connection, &names::parse_channel_name(names::SSF_POLL), &owner, which, most + 1).await
+            fetch::waiting(&mut connection, &names::parse_channel_name(names::SSF_POLL), &owner, which, max_events + 1)
+                .await
         };
-        let mut waiting = in_time(reading).await?;
-        let mut handed = Handed { more_available: waiting.len() > most as usize, ..Handed::default() };
-        waiting.truncate(most as usize);
-        for one in waiting {
-            let Ok(payload) = serde_json::from_str::<StoredSet>(&one.payload) else {
-                tracing::warn!(delivery = %one.id, "a newer release wrote this event, so this one does not send it; finish the upgrade");
+        let mut waiting = with_database_timeout(reading).await?;
+        let mut response =
+            PollResponse { more_available: waiting.len() > max_events as usize, ..PollResponse::default() };
+        waiting.truncate(max_events as usize);
+        for delivery in waiting {
+            let Ok(payload) = serde_json::from_str::<StoredSetPayload>(&delivery.payload) else {
+                tracing::warn!(delivery = %delivery.id, "a newer release wrote this event, so this one does not send it; finish the upgrade");
                 continue;
             };
-            if !enabled && !payload.event.tells_of_status() {
+            if !enabled && !payload.event.is_status_event() {
                 continue;
             }
             let issuer = self.issuer.clone();
             let keys = self.keys.clone();
             let signing =
-                self.threads.sign_token(None, payload.algorithm, move || payload.sign(&issuer, one.id, &keys));
+                self.threads.sign_token(None, payload.algorithm, move || payload.sign(&issuer, delivery.id, &keys));
             let signed = signing.await.map_err(|_| {
                 tracing::warn!(stream = %stream.id, "no thread was free to sign a security event token; the receiver is told to try again");
-                Refused::TryAgain
+                PollError::TryAgain
             })?;
             let token = signed.map_err(|reason| {
                 tracing::warn!(stream = %stream.id, %reason, "cannot sign a security event token; the receiver is told to try again");
-                Refused::TryAgain
+                PollError::TryAgain
             })?;
-            handed.sets.insert(one.id.to_string(), token);
+            response.sets.insert(delivery.id.to_string(), token);
             // Even quick signatures add up.
             tokio::task::yield_now().await;
         }
         // If no token could be handed out, asking again at once would not help either.
-        handed.more_available &= most == 0 || !handed.sets.is_empty();
-        Ok(handed)
+        response.more_available &= max_events == 0 || !response.sets.is_empty();
+        Ok(response)
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, Refused> {
+async fn with_database_timeout<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, PollError> {
     match tokio::time::timeout(DATABASE_TIMEOUT, work).await {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(error)) => {
@@ -329,18 +343,18 @@ async fn in_time<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Resul
         }
         Err(_) => tracing::warn!("the database did not answer in time; the receiver is told to try again"),
     }
-    Err(Refused::TryAgain)
+    Err(PollError::TryAgain)
 }
 
 /// Counts a waiting request until this is dropped.
-struct KeptWaiting<'a>(&'a Mutex<HashMap<StreamId, usize>>, StreamId);
+struct LongPollPermit<'a>(&'a Mutex<HashMap<StreamId, usize>>, StreamId);
 
-impl<'a> KeptWaiting<'a> {
-    /// Adds a waiting request. `None` if the stream already has [`WAITING`] of them.
-    fn begin(waiting: &'a Mutex<HashMap<StreamId, usize>>, stream: StreamId) -> Option<Self> {
+impl<'a> LongPollPermit<'a> {
+    /// Adds a waiting request. `None` if the stream already has [`MAX_LONG_POLLS_PER_STREAM`] of them.
+    fn try_acquire(waiting: &'a Mutex<HashMap<StreamId, usize>>, stream: StreamId) -> Option<Self> {
         let mut streams = waiting.locked();
         let requests = streams.entry(stream).or_default();
-        if *requests >= WAITING {
+        if *requests >= MAX_LONG_POLLS_PER_STREAM {
             return None;
         }
         *requests += 1;
@@ -348,7 +362,7 @@ impl<'a> KeptWaiting<'a> {
     }
 }
 
-impl Drop for KeptWaiting<'_> {
+impl Drop for LongPollPermit<'_> {
     fn drop(&mut self) {
         let mut streams = self.0.locked();
         if let Entry::Occupied(mut requests) = streams.entry(self.1) {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
-use crate::channels::ssf::told;
+use crate::channels::ssf::build_stream_messages;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::{StreamDelivery, StreamDirectory};
 use crate::model::delivery::NewDelivery;
@@ -17,10 +17,10 @@ use crate::model::names;
 use crate::queue::{Effect, Reads};
 
 /// Where its deliveries go: the delivery method of OpenID SSF 1.0.
-const FETCHED: &str = "urn:ietf:rfc:8936";
+const POLL_METHOD_URI: &str = "urn:ietf:rfc:8936";
 
 /// Longer than any maximum age: a delivery is due, or due again, at the maximum age that its channel has here.
-const UNTIL_MAX_AGE: Duration = Duration::from_secs(3650 * 86_400);
+const DELAY_UNTIL_EXPIRY: Duration = Duration::from_secs(3650 * 86_400);
 
 /// The channel: handed out in the order of recording, MAX_AGE 24 h.
 ///
@@ -63,25 +63,25 @@ impl Channel for SsfPoll {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        let told = told(&*self.directory, connection, event, fetched).await?;
-        told.iter().map(|told| Ok(told.delivery()?.after(UNTIL_MAX_AGE))).collect()
+        let messages = build_stream_messages(&*self.directory, connection, event, poll_destination).await?;
+        messages.iter().map(|message| Ok(message.to_delivery()?.after(DELAY_UNTIL_EXPIRY))).collect()
     }
 
     fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {
-        Arc::new(FetchedAgain)
+        Arc::new(DeferringTransport)
     }
 }
 
-fn fetched(delivery: &StreamDelivery) -> Option<&str> {
-    (*delivery == StreamDelivery::Poll).then_some(FETCHED)
+fn poll_destination(delivery: &StreamDelivery) -> Option<&str> {
+    (*delivery == StreamDelivery::Poll).then_some(POLL_METHOD_URI)
 }
 
 /// Defers a delivery that an operator retried, so that its receiver can fetch it again.
-struct FetchedAgain;
+struct DeferringTransport;
 
 #[async_trait]
-impl Transport<Effect> for FetchedAgain {
+impl Transport<Effect> for DeferringTransport {
     async fn attempt(&self, _: &Lease) -> Attempted<Effect> {
-        Outcome::Deferred { reason: Reason::Unfetched, wait: UNTIL_MAX_AGE }.into()
+        Outcome::Deferred { reason: Reason::Unfetched, wait: DELAY_UNTIL_EXPIRY }.into()
     }
 }

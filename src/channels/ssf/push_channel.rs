@@ -10,10 +10,13 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::channels::offload::{SigningThreads, WAITING_TO_SIGN};
-use crate::channels::origin::{is_foreign, leave_to_others, marked};
-use crate::channels::ssf::stream_key::{SEALED_HEADER, StreamKey, sealed_header};
-use crate::channels::ssf::{EARLIER_EVENT, StoredSet, in_order, judge_push, sent, told, unsent};
-use crate::channels::{left_for_newer, signing_settings};
+use crate::channels::origin::{defer_to_other_directory, needs_other_directory, with_directory_mark};
+use crate::channels::ssf::stream_key::{SEALED_HEADER_SENTINEL, StreamKey, read_sealed_header};
+use crate::channels::ssf::{
+    EARLIER_EVENT, StoredSetPayload, build_ordered_deliveries, build_stream_messages, classify_push_response,
+    defer_or_cancel_if_blocked, with_ordering_effect,
+};
+use crate::channels::{defer_to_newer_replica, shared_signing_settings};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ids::StreamId;
@@ -41,7 +44,7 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 /// same account until an operator retries or cancels it. An event about the stream itself follows all earlier events, and later ones follow it.
 pub struct SsfPush {
     directory: Arc<dyn StreamDirectory>,
-    sending: Option<Arc<Sending>>,
+    sender: Option<Arc<PushSender>>,
     limits: Limits,
     stream_key: Option<StreamKey>,
 }
@@ -52,7 +55,7 @@ impl std::fmt::Debug for SsfPush {
     }
 }
 
-struct Sending {
+struct PushSender {
     client: HttpsClient,
     issuer: String,
     keys: SigningKeys,
@@ -74,7 +77,7 @@ impl SsfPush {
         secrets: Arc<dyn Secrets>,
     ) -> Self {
         Self {
-            sending: Some(Arc::new(Sending {
+            sender: Some(Arc::new(PushSender {
                 client,
                 issuer,
                 keys,
@@ -88,7 +91,7 @@ impl SsfPush {
 
     /// For a process that records events and sends none. If it claims a delivery anyway, it defers it for another replica.
     pub fn recording(directory: Arc<dyn StreamDirectory>) -> Self {
-        Self { directory, sending: None, limits: Limits::default(), stream_key: None }
+        Self { directory, sender: None, limits: Limits::default(), stream_key: None }
     }
 
     /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
@@ -116,7 +119,7 @@ impl Channel for SsfPush {
             .with_adaptive_limits(true)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
-            .with_directory_tables(self.sending.is_some().then(|| self.directory.tables()))
+            .with_directory_tables(self.sender.is_some().then(|| self.directory.tables()))
             .with_errors(&[
                 EARLIER_EVENT,
                 LEFT_TO_HOST_ERROR,
@@ -125,7 +128,7 @@ impl Channel for SsfPush {
                 WAITING_TO_SIGN,
             ])
             .with_shared_settings(
-                self.sending.iter().flat_map(|sending| signing_settings(&sending.issuer, &sending.keys)),
+                self.sender.iter().flat_map(|sender| shared_signing_settings(&sender.issuer, &sender.keys)),
             )
     }
 
@@ -135,18 +138,18 @@ impl Channel for SsfPush {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        let told = told(&*self.directory, connection, event, pushed).await?;
-        let deliveries = in_order(connection, &told).await?;
-        deliveries.into_iter().map(|delivery| Ok(marked(delivery, self.directory.tables())?)).collect()
+        let messages = build_stream_messages(&*self.directory, connection, event, push_destination).await?;
+        let deliveries = build_ordered_deliveries(connection, &messages).await?;
+        deliveries.into_iter().map(|delivery| Ok(with_directory_mark(delivery, self.directory.tables())?)).collect()
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let (directory, sending) = (Arc::clone(&self.directory), self.sending.clone());
-        Arc::new(PushTransport { directory, sending, stream_key: self.stream_key.clone(), reads: reads.clone() })
+        let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
+        Arc::new(PushTransport { directory, sender, stream_key: self.stream_key.clone(), reads: reads.clone() })
     }
 }
 
-fn pushed(delivery: &StreamDelivery) -> Option<&str> {
+fn push_destination(delivery: &StreamDelivery) -> Option<&str> {
     match delivery {
         StreamDelivery::Push { endpoint } => Some(endpoint),
         StreamDelivery::Poll => None,
@@ -155,13 +158,15 @@ fn pushed(delivery: &StreamDelivery) -> Option<&str> {
 
 /// Whether `destination` may get the stream's secret. A delivery keeps its URL when the stream moves, but the secret may be
 /// the new server's.
-fn is_registered(stream: &EventStream, destination: &Destination) -> bool {
-    pushed(&stream.delivery).and_then(origin_of).is_some_and(|origin| Some(origin) == origin_of(destination.as_str()))
+fn is_registered_origin(stream: &EventStream, destination: &Destination) -> bool {
+    push_destination(&stream.delivery)
+        .and_then(origin_of)
+        .is_some_and(|origin| Some(origin) == origin_of(destination.as_str()))
 }
 
 struct PushTransport {
     directory: Arc<dyn StreamDirectory>,
-    sending: Option<Arc<Sending>>,
+    sender: Option<Arc<PushSender>>,
     stream_key: Option<StreamKey>,
     reads: Reads,
 }
@@ -178,73 +183,76 @@ impl Transport<Effect> for PushTransport {
 }
 
 /// Tells whether a delivery is sent now.
-enum Turn {
+enum PushDecision {
     /// With the header that the stream's receiver gave.
-    Now(EventStream, Option<SecretText>),
-    Not(Attempted<Effect>),
+    Send(EventStream, Option<SecretText>),
+    Skip(Attempted<Effect>),
 }
 
 impl PushTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        let (Some(sending), Ok(payload)) = (&self.sending, serde_json::from_str::<StoredSet>(&lease.delivery.payload))
+        let (Some(sender), Ok(payload)) =
+            (&self.sender, serde_json::from_str::<StoredSetPayload>(&lease.delivery.payload))
         else {
-            return left_for_newer().into();
+            return defer_to_newer_replica().into();
         };
-        match watched(self.turn(lease, &payload)).await {
-            Ok(Turn::Now(stream, header)) => {
-                sent(lease, &payload, sending.push(lease, running, &payload, &stream, header).await)
+        match watched(self.decide_push(lease, &payload)).await {
+            Ok(PushDecision::Send(stream, header)) => {
+                with_ordering_effect(lease, &payload, sender.push(lease, running, &payload, &stream, header).await)
             }
-            Ok(Turn::Not(attempted)) => attempted,
+            Ok(PushDecision::Skip(attempted)) => attempted,
             Err(error) => defer_after_read_error("the event stream", Some(lease), &error).into(),
         }
     }
 
-    /// Reads the stream and the delivery's place in it, and gives the connection back before anything is sent. An owner that
+    /// Reads the stream and the delivery's position in it, and releases the connection before anything is sent. An owner that
     /// is not an id has no stream.
-    async fn turn(&self, lease: &Lease, payload: &StoredSet) -> Result<Turn, QueueError> {
-        let removed = || Turn::Not(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
+    async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, QueueError> {
+        let removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
-        let turn = self.reads.with_connection(async |connection| {
+        let decision = self.reads.with_connection(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
                 let own = self.directory.tables();
-                let needs_other_tables = is_foreign(connection, lease, own, move |connection| {
+                let needs_other_tables = needs_other_directory(connection, lease, own, move |connection| {
                     ReferenceDirectory.stream(connection, StreamId(id))
                 });
                 if needs_other_tables.await? {
-                    return Ok(Turn::Not(leave_to_others(&self.reads, lease, own).into()));
+                    return Ok(PushDecision::Skip(defer_to_other_directory(&self.reads, lease, own).into()));
                 }
                 return Ok(removed());
             };
-            if let Some(unsent) = unsent(&mut *connection, lease, payload, stream.status).await? {
-                return Ok(Turn::Not(unsent));
+            if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await? {
+                return Ok(PushDecision::Skip(attempted));
             }
             let url = &lease.delivery.destination;
-            let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER) {
-                Some(_) => sealed_header(connection, stream.id, url).await?,
+            let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER_SENTINEL) {
+                Some(_) => read_sealed_header(connection, stream.id, url).await?,
                 None => None,
             };
-            let Some(sealed) = sealed else { return Ok(Turn::Now(stream, None)) };
+            let Some(sealed) = sealed else { return Ok(PushDecision::Send(stream, None)) };
             let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream.id, url, &sealed)) else {
                 tracing::warn!(stream = %stream.id, "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are retried");
-                return Ok(Turn::Not(Outcome::retry(Reason::Secret).into()));
+                return Ok(PushDecision::Skip(Outcome::retry(Reason::Secret).into()));
             };
-            Ok(Turn::Now(stream, Some(header)))
+            Ok(PushDecision::Send(stream, Some(header)))
         });
-        let turn = turn.await?;
-        if matches!(turn, Turn::Not(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. }))
-        {
+        let decision = decision.await?;
+        if matches!(
+            decision,
+            PushDecision::Skip(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. })
+        ) {
             self.reads.require_visible(&["event_streams"]).await?;
         }
-        Ok(turn)
+        Ok(decision)
     }
 }
 
-impl Sending {
+impl PushSender {
     async fn push(
         self: &Arc<Self>,
         lease: &Lease,
         running: Option<&RunningAttempt>,
-        payload: &StoredSet,
+        payload: &StoredSetPayload,
         stream: &EventStream,
         header: Option<SecretText>,
     ) -> Outcome {
@@ -258,7 +266,7 @@ impl Sending {
         headers.extend(header.map(|header| (AUTHORIZATION, header.header_value())));
         pass_on_trace(&mut headers, &lease.delivery);
         // An operator can fix keys and secrets, so the delivery waits for them.
-        let authorization = stream.authorization.as_ref().filter(|_| is_registered(stream, &destination));
+        let authorization = stream.authorization.as_ref().filter(|_| is_registered_origin(stream, &destination));
         if let Some(reference) = authorization {
             match self.secrets.resolve(reference) {
                 Ok(secret) => headers.insert(AUTHORIZATION, secret.header_value()),
@@ -269,18 +277,18 @@ impl Sending {
             };
         }
         let sign = {
-            let sending = Arc::clone(self);
+            let sender = Arc::clone(self);
             let payload = payload.clone();
             let delivery = lease.delivery.id;
-            move || payload.sign(&sending.issuer, delivery, &sending.keys)
+            move || payload.sign(&sender.issuer, delivery, &sender.keys)
         };
         let token = match self.threads.sign_token(running, payload.algorithm, sign).await {
             Ok(Ok(token)) => token,
             Ok(Err(reason)) => return Outcome::retry(reason),
             Err(deferral) => return deferral,
         };
-        let answer = self.client.post(&destination, headers, token.into()).await;
-        let outcome = judge_push(&self.client, answer, lease).await;
+        let response = self.client.post(&destination, headers, token.into()).await;
+        let outcome = classify_push_response(&self.client, response, lease).await;
         if let Some(secret) = authorization {
             self.refused.note(stream.id.0, secret, &outcome);
         }

@@ -8,7 +8,7 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::stream_key::SEALED_HEADER;
+use super::stream_key::SEALED_HEADER_SENTINEL;
 use super::{EventType, RiscEvent, SsfPoll, SsfPush, SubjectClaim, SubjectFormat};
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
@@ -78,7 +78,7 @@ impl Streams {
 
 impl StreamSettings {
     /// Checks the settings, and returns the events by their kind.
-    fn checked(&self) -> Result<(Vec<EventType>, Vec<RiscEvent>), ReceiverError> {
+    fn validate(&self) -> Result<(Vec<EventType>, Vec<RiscEvent>), ReceiverError> {
         if [&self.name, &self.audience].into_iter().flatten().any(String::is_empty) {
             return Err(ReceiverError::refused("the name and the audience must not be empty"));
         }
@@ -91,7 +91,7 @@ impl StreamSettings {
                 _ => {
                     let all: Vec<&str> = event_types().map(|(word, _)| word).collect();
                     let next = format!("use one of: {}", all.join(", "));
-                    return Err(ReceiverError::advised(format!("no such event: {word:?}"), &next));
+                    return Err(ReceiverError::refused_with_hint(format!("no such event: {word:?}"), &next));
                 }
             }
         }
@@ -142,7 +142,7 @@ impl ReceiverKind for Streams {
         settings: &StreamSettings,
         policy: &AddressPolicy,
     ) -> Result<String, ReceiverError> {
-        let (events, risc_events) = settings.checked()?;
+        let (events, risc_events) = settings.validate()?;
         let stream = NewStream {
             receiver: settings.name.as_deref().ok_or(ReceiverError::Missing("name"))?,
             audience: settings.audience.as_deref().ok_or(ReceiverError::Missing("audience"))?,
@@ -173,9 +173,12 @@ impl ReceiverKind for Streams {
         url: Option<&str>,
         settings: &StreamSettings,
     ) -> Result<(), ReceiverError> {
-        settings.checked()?;
+        settings.validate()?;
         if if receiver.url.is_some() { settings.poll } else { url.is_some() } {
-            return Err(ReceiverError::advised("a stream cannot change between push and poll", "add another stream"));
+            return Err(ReceiverError::refused_with_hint(
+                "a stream cannot change between push and poll",
+                "add another stream",
+            ));
         }
         // A receiver's own header is sealed for its URL, and would open for no other.
         sqlx::query(
@@ -184,7 +187,7 @@ impl ReceiverKind for Streams {
         )
         .bind(&receiver.id)
         .bind(url)
-        .bind(SEALED_HEADER)
+        .bind(SEALED_HEADER_SENTINEL)
         .execute(&mut *connection)
         .await?;
         sqlx::query(

@@ -17,27 +17,27 @@ use crate::model::names;
 use crate::queue::{Effect, interval, make_deferred_due};
 
 /// The most deliveries that one call wakes. The others look at the stream again by themselves.
-const ROWS: i64 = 2000;
+const MAX_DELIVERIES_PER_WAKE: i64 = 2000;
 
 /// How long a status event holds up later events, counted from its recording. It waits half as long for earlier events. It
 /// should be in its place even if the receiver was away for some minutes.
-pub(super) const STATUS_HOLDS_UP: Duration = Duration::from_secs(600);
+pub(super) const STATUS_EVENT_BLOCKING_WINDOW: Duration = Duration::from_secs(600);
 /// How long any other event about the stream holds up later events. A verification only shows that the stream works.
-pub(super) const OTHERS_HOLD_UP: Duration = Duration::from_secs(10);
+pub(super) const OTHER_EVENT_BLOCKING_WINDOW: Duration = Duration::from_secs(10);
 
 /// The earlier deliveries that a stream event waits for. It waits for earlier news of the stream's status in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Earlier {
+pub(crate) enum PredecessorFilter {
     /// All that can be sent. Those behind a failure of their ordering key cannot.
     Sendable,
-    /// Those under way. The stream holds all others back.
-    UnderWay,
+    /// Those in flight. The stream holds all others back.
+    InFlight,
     /// No others.
-    Status,
+    StatusOnly,
 }
 
 /// Whether an earlier event about the stream `owner` is pending, so that `delivery` must wait.
-pub(crate) async fn follows_stream_event(
+pub(crate) async fn has_earlier_stream_event(
     connection: &mut PgConnection,
     owner: &str,
     delivery: DeliveryId,
@@ -52,18 +52,18 @@ pub(crate) async fn follows_stream_event(
     )
     .bind(owner)
     .bind(delivery.as_uuid())
-    .bind(interval(STATUS_HOLDS_UP))
-    .bind(interval(OTHERS_HOLD_UP))
+    .bind(interval(STATUS_EVENT_BLOCKING_WINDOW))
+    .bind(interval(OTHER_EVENT_BLOCKING_WINDOW))
     .fetch_one(connection)
     .await
 }
 
 /// Whether a delivery of the stream `owner` that is earlier than the stream event `delivery` must go first.
-pub(crate) async fn is_preceded(
+pub(crate) async fn has_pending_predecessor(
     connection: &mut PgConnection,
     owner: &str,
     delivery: DeliveryId,
-    earlier: Earlier,
+    earlier: PredecessorFilter,
 ) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar(
         "with earlier as materialized ( -- read only as far as the answer needs
@@ -86,22 +86,27 @@ pub(crate) async fn is_preceded(
     )
     .bind(owner)
     .bind(delivery.as_uuid())
-    .bind(earlier == Earlier::Sendable)
-    .bind(earlier == Earlier::UnderWay)
+    .bind(earlier == PredecessorFilter::Sendable)
+    .bind(earlier == PredecessorFilter::InFlight)
     .fetch_one(connection)
     .await
 }
 
 /// Makes deliveries of the stream `owner` due that were deferred for one of `reasons`.
-pub(crate) async fn wake(connection: &mut PgConnection, owner: &str, reasons: &[Reason]) -> Result<(), sqlx::Error> {
-    make_deferred_due(connection, &names::parse_channel_name(names::SSF_PUSH), owner, reasons, ROWS).await
+pub(crate) async fn wake_deferred(
+    connection: &mut PgConnection,
+    owner: &str,
+    reasons: &[Reason],
+) -> Result<(), sqlx::Error> {
+    make_deferred_due(connection, &names::parse_channel_name(names::SSF_PUSH), owner, reasons, MAX_DELIVERIES_PER_WAKE)
+        .await
 }
 
-/// Wakes them when the outcome is recorded.
-pub(crate) fn waking(owner: &str, reasons: &'static [Reason]) -> Effect {
+/// Wakes the deferred deliveries when the outcome is stored.
+pub(crate) fn wake_effect(owner: &str, reasons: &'static [Reason]) -> Effect {
     let owner = owner.to_owned();
     Effect::built_in(move |connection| {
         let owner = owner.clone();
-        Box::pin(async move { Ok(wake(connection, &owner, reasons).await?) })
+        Box::pin(async move { Ok(wake_deferred(connection, &owner, reasons).await?) })
     })
 }

@@ -11,9 +11,9 @@ use crate::keys::sealing;
 use crate::keys::secrets::SecretText;
 
 /// Stands for the stream's secret if its header is sealed. No store resolves it, so an older release sends nothing.
-pub(super) const SEALED_HEADER: &str = "receiver:header";
+pub(super) const SEALED_HEADER_SENTINEL: &str = "receiver:header";
 
-const PURPOSE: &[u8] = b"postrider stream sealing key";
+const HKDF_INFO: &[u8] = b"postrider stream sealing key";
 
 /// The key that seals the headers which receivers give for their pushes. `Debug` does not show it.
 #[derive(Clone)]
@@ -34,13 +34,20 @@ impl StreamKey {
 
     #[cfg(feature = "http")]
     pub(super) fn seal(&self, stream: StreamId, url: &str, header: &SecretText) -> Option<Vec<u8>> {
-        sealing::seal(self.0.first()?, PURPOSE, &binding(stream, url), header.header_value().as_bytes().to_vec())
+        sealing::seal(
+            self.0.first()?,
+            HKDF_INFO,
+            &associated_data(stream, url),
+            header.header_value().as_bytes().to_vec(),
+        )
     }
 
     /// `None` unless one of the keys sealed it for this stream and URL.
     pub(super) fn open(&self, stream: StreamId, url: &str, sealed: &[u8]) -> Option<SecretText> {
-        let header =
-            self.0.iter().find_map(|key| sealing::open(key, PURPOSE, &binding(stream, url), sealed.to_vec()))?;
+        let header = self
+            .0
+            .iter()
+            .find_map(|key| sealing::open(key, HKDF_INFO, &associated_data(stream, url), sealed.to_vec()))?;
         SecretText::new(std::str::from_utf8(&header).ok()?).ok()
     }
 }
@@ -51,12 +58,12 @@ impl fmt::Debug for StreamKey {
     }
 }
 
-fn binding(stream: StreamId, url: &str) -> Vec<u8> {
+fn associated_data(stream: StreamId, url: &str) -> Vec<u8> {
     [stream.0.as_bytes().as_slice(), url.as_bytes()].concat()
 }
 
 /// The sealed header for a push to `url`. `None` if the stream has moved to another URL.
-pub(super) async fn sealed_header(
+pub(super) async fn read_sealed_header(
     connection: &mut PgConnection,
     stream: StreamId,
     url: &str,

@@ -56,7 +56,7 @@ impl Subject {
     }
 
     /// The subject as the first drafts of Shared Signals had it: an object without `format`, and a member for each part.
-    pub(crate) fn by_member(&self, issuer: &str) -> Value {
+    pub(crate) fn to_legacy_json(&self, issuer: &str) -> Value {
         match self {
             Self::User(user) => json!({ "user": user.to_json(issuer) }),
             Self::Session { .. } | Self::Stream(_) => {

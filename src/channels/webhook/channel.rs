@@ -10,8 +10,8 @@ use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAt
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
-use super::credentials::Unopened;
-use crate::channels::webhook::{Failures, Target, Targets, WebhookKey};
+use super::credentials::UnsealError;
+use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::model::delivery::NewDelivery;
 use crate::model::event::{Occurred, RecordError};
@@ -25,17 +25,17 @@ use crate::queue::{Effect, Reads, defer_after_read_error};
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
 
-const ID: HeaderName = HeaderName::from_static("webhook-id");
-const TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
-const SIGNATURE: HeaderName = HeaderName::from_static("webhook-signature");
+const ID_HEADER: HeaderName = HeaderName::from_static("webhook-id");
+const TIMESTAMP_HEADER: HeaderName = HeaderName::from_static("webhook-timestamp");
+const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("webhook-signature");
 
 /// The status of an endpoint that wants no more messages.
-pub(super) const GONE: u16 = 410;
+pub(super) const HTTP_GONE: u16 = 410;
 
 /// The channel. Hosts record its deliveries with [`webhooks::send`](crate::channels::webhook::send) or in SQL. They fail after
 /// a day.
 pub struct Webhook {
-    sending: Sending,
+    sender: WebhookSender,
     limits: Limits,
 }
 
@@ -46,7 +46,7 @@ impl std::fmt::Debug for Webhook {
 }
 
 #[derive(Clone)]
-struct Sending {
+struct WebhookSender {
     client: Arc<HttpsClient>,
     key: WebhookKey,
     hold_after: Option<Duration>,
@@ -61,8 +61,8 @@ impl Webhook {
 
     /// Sends with `client`. The secrets of endpoints come from `key`.
     pub fn new(client: HttpsClient, key: WebhookKey) -> Self {
-        let sending = Sending { client: Arc::new(client), key, hold_after: Some(Self::HOLD_AFTER) };
-        Self { sending, limits: Limits::default() }
+        let sender = WebhookSender { client: Arc::new(client), key, hold_after: Some(Self::HOLD_AFTER) };
+        Self { sender, limits: Limits::default() }
     }
 
     /// Adds fixed limits over all replicas to the [adaptive](ChannelPolicy::with_adaptive_limits) ones.
@@ -74,7 +74,7 @@ impl Webhook {
     /// its oldest message has no attempt left. `None` holds no endpoint. The endpoints of the customer `postrider` get an
     /// event `endpoint.held`.
     pub fn with_hold_after(mut self, hold_after: Option<Duration>) -> Self {
-        self.sending.hold_after = hold_after;
+        self.sender.hold_after = hold_after;
         self
     }
 
@@ -93,7 +93,7 @@ impl Channel for Webhook {
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(&[WEBHOOK_KEY_ERROR])
-            .with_shared_settings([self.sending.key.setting()])
+            .with_shared_settings([self.sender.key.shared_setting()])
     }
 
     /// None: an event of another channel is no webhook.
@@ -103,20 +103,20 @@ impl Channel for Webhook {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         Arc::new(WebhookTransport {
-            sending: self.sending.clone(),
-            targets: Targets::new(reads.clone()),
-            failures: Failures::default(),
+            sender: self.sender.clone(),
+            targets: EndpointCache::new(reads.clone()),
+            failures: FailureTracker::default(),
         })
     }
 }
 
 /// A request ends this long before its sender would end it.
-const BEFORE_THE_SENDER: Duration = Duration::from_millis(5);
+const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 struct WebhookTransport {
-    sending: Sending,
-    targets: Targets,
-    failures: Failures,
+    sender: WebhookSender,
+    targets: EndpointCache,
+    failures: FailureTracker,
 }
 
 #[async_trait]
@@ -131,25 +131,25 @@ impl Transport<Effect> for WebhookTransport {
 }
 
 impl WebhookTransport {
-    async fn send(&self, lease: &Lease, longest_backoff: Duration, time: Duration) -> Attempted<Effect> {
+    async fn send(&self, lease: &Lease, max_backoff: Duration, time: Duration) -> Attempted<Effect> {
         let began = Instant::now();
-        match self.targets.of(lease).await {
+        match self.targets.get_for_lease(lease).await {
             Ok(Some(target)) => {
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
-                let Ok(headers) = self.sending.headers(lease, &target) else {
+                let Ok(headers) = self.sender.build_headers(lease, &target) else {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
                 };
                 // The sender's limit began before the read. If it ended the attempt, a silent endpoint would never be held.
-                let time = time.saturating_sub(began.elapsed() + BEFORE_THE_SENDER);
-                let outcome = timeout(time, self.sending.post(lease, &target, headers)).await;
+                let time = time.saturating_sub(began.elapsed() + TIMEOUT_MARGIN);
+                let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
                 let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
-                let effect = self.failures.change(
+                let effect = self.failures.effect_for_outcome(
                     &self.targets,
                     &target,
                     lease,
                     &outcome,
-                    self.sending.hold_after,
-                    longest_backoff,
+                    self.sender.hold_after,
+                    max_backoff,
                 );
                 Attempted { outcome, effect }
             }
@@ -159,8 +159,12 @@ impl WebhookTransport {
     }
 }
 
-impl Sending {
-    fn headers(&self, lease: &Lease, Target { credentials, now, .. }: &Target) -> Result<HeaderMap, Unopened> {
+impl WebhookSender {
+    fn build_headers(
+        &self,
+        lease: &Lease,
+        TargetEndpoint { credentials, now, .. }: &TargetEndpoint,
+    ) -> Result<HeaderMap, UnsealError> {
         let mut headers = HeaderMap::new();
         // `HeaderChanges` has checked these, and the signature's are printable ASCII.
         for (name, value) in credentials.headers(&self.key, &lease.delivery.destination)? {
@@ -171,30 +175,32 @@ impl Sending {
         }
         let (id, body) = (lease.delivery.id.to_string(), &lease.delivery.payload);
         let signatures: Vec<String> =
-            credentials.signers(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
-        let texts = [(ID, id), (TIMESTAMP, now.to_string()), (SIGNATURE, signatures.join(" "))];
+            credentials.signing_secrets(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
+        let texts = [(ID_HEADER, id), (TIMESTAMP_HEADER, now.to_string()), (SIGNATURE_HEADER, signatures.join(" "))];
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
         pass_on_trace(&mut headers, &lease.delivery);
         Ok(headers)
     }
 
-    async fn post(&self, lease: &Lease, target: &Target, headers: HeaderMap) -> Outcome {
+    async fn post(&self, lease: &Lease, target: &TargetEndpoint, headers: HeaderMap) -> Outcome {
         let Ok(mut destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
-        if !target.is_operators(&lease.delivery.destination) {
-            destination.close_private_networks();
+        if !target.is_operator_url(&lease.delivery.destination) {
+            destination.deny_private_networks();
         }
-        judge_webhook(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)
+        classify_response(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)
     }
 }
 
 /// Standard Webhooks: everything but 2xx is tried again, because endpoints answer 404 or 401 during a deployment. 410
 /// means that the endpoint wants no more.
-fn judge_webhook(answer: &Result<Reply, Reason>) -> Outcome {
-    match judge(answer) {
-        Outcome::Failed { reason: reason @ Reason::Code(status) } if status.get() != GONE => Outcome::retry(reason),
+fn classify_response(response: &Result<Reply, Reason>) -> Outcome {
+    match judge(response) {
+        Outcome::Failed { reason: reason @ Reason::Code(status) } if status.get() != HTTP_GONE => {
+            Outcome::retry(reason)
+        }
         outcome => outcome,
     }
 }

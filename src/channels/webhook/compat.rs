@@ -2,7 +2,7 @@
 
 use sqlx::{Connection, PgConnection};
 
-use super::sealing::{lock, rotate};
+use super::sealing::{lock_credentials, rotate};
 use super::{EndpointId, Endpoints};
 use crate::queue::Operator;
 use crate::receivers::{self, ReceiverError};
@@ -24,7 +24,7 @@ pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> R
 #[doc(hidden)]
 pub async fn rotate_secret(connection: &mut PgConnection, id: EndpointId) -> Result<Option<i32>, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
+    let Some(mut credentials) = lock_credentials(&mut transaction, id).await? else { return Ok(None) };
     rotate(&mut transaction, &mut credentials).await.map_err(|error| match error {
         ReceiverError::Database(error) => error,
         refused => sqlx::Error::InvalidArgument(refused.to_string()),

@@ -35,11 +35,11 @@ pub(super) struct Credentials {
 
 /// None of the keys opens a sealed value.
 #[derive(Debug)]
-pub(super) struct Unopened;
+pub(super) struct UnsealError;
 
-impl From<Unopened> for ReceiverError {
-    fn from(_: Unopened) -> Self {
-        Self::advised(
+impl From<UnsealError> for ReceiverError {
+    fn from(_: UnsealError) -> Self {
+        Self::refused_with_hint(
             "no webhook key opens the endpoint's sealed secret or headers",
             "add the --webhook-key that sealed them (in Rust, the WebhookKey); if it is lost, rotate the secret and set all headers again",
         )
@@ -48,42 +48,43 @@ impl From<Unopened> for ReceiverError {
 
 impl Credentials {
     /// The generations that sign messages now.
-    pub(super) fn generations(&self) -> RangeInclusive<i32> {
+    pub(super) fn active_generations(&self) -> RangeInclusive<i32> {
         (self.generation - self.rotations).max(1)..=self.generation
     }
 
     /// The secrets of a generation: the stored ones, or else one for each key. Receivers are shown the first.
-    pub(super) fn secrets(&self, key: &WebhookKey, generation: i32) -> Result<Vec<EndpointSecret>, Unopened> {
-        let Some(texts) = self.open::<Vec<String>>(key, &secrets_label(generation))? else {
-            return Ok(key.secrets(self.id, generation));
+    pub(super) fn secrets(&self, key: &WebhookKey, generation: i32) -> Result<Vec<EndpointSecret>, UnsealError> {
+        let Some(texts) = self.unseal::<Vec<String>>(key, &secrets_label(generation))? else {
+            return Ok(key.derive_secrets(self.id, generation));
         };
-        texts.iter().map(|text| text.parse().map_err(|_| Unopened)).collect()
+        texts.iter().map(|text| text.parse().map_err(|_| UnsealError)).collect()
     }
 
     /// The secret that the receiver is shown.
-    pub(super) fn secret(&self, key: &WebhookKey) -> Result<EndpointSecret, Unopened> {
-        self.secrets(key, self.generation)?.into_iter().next().ok_or(Unopened)
+    pub(super) fn current_secret(&self, key: &WebhookKey) -> Result<EndpointSecret, UnsealError> {
+        self.secrets(key, self.generation)?.into_iter().next().ok_or(UnsealError)
     }
 
     /// The secrets that sign a message, the newest first. An earlier one that does not open is left out, so that a rotation
     /// repairs an endpoint whose key is lost.
-    pub(super) fn signers(&self, key: &WebhookKey) -> Result<Vec<EndpointSecret>, Unopened> {
+    pub(super) fn signing_secrets(&self, key: &WebhookKey) -> Result<Vec<EndpointSecret>, UnsealError> {
         let mut signers = self.secrets(key, self.generation)?;
-        let earlier = self.generations().rev().skip(1).filter_map(|generation| self.secrets(key, generation).ok());
+        let earlier =
+            self.active_generations().rev().skip(1).filter_map(|generation| self.secrets(key, generation).ok());
         signers.extend(earlier.flatten());
         Ok(signers)
     }
 
     /// The headers that were registered with the origin of `url`. Any other origin gets none.
-    pub(super) fn headers(&self, key: &WebhookKey, url: &str) -> Result<Headers, Unopened> {
+    pub(super) fn headers(&self, key: &WebhookKey, url: &str) -> Result<Headers, UnsealError> {
         if self.sealed.is_empty() {
             return Ok(Headers::new());
         }
-        Ok(self.open(key, &headers_label(url))?.unwrap_or_default())
+        Ok(self.unseal(key, &headers_label(url))?.unwrap_or_default())
     }
 
     /// The number of origins that have headers.
-    pub(super) fn origins(&self) -> usize {
+    pub(super) fn origin_count(&self) -> usize {
         self.sealed.keys().filter(|label| label.starts_with("headers ")).count()
     }
 
@@ -94,20 +95,20 @@ impl Credentials {
         secrets: &[EndpointSecret],
     ) -> Result<(), ReceiverError> {
         let texts: Vec<String> = secrets.iter().map(EndpointSecret::to_text).collect();
-        self.store(key, secrets_label(generation), &texts)
+        self.store_sealed(key, secrets_label(generation), &texts)
     }
 
-    pub(super) fn open<T: serde::de::DeserializeOwned>(
+    pub(super) fn unseal<T: serde::de::DeserializeOwned>(
         &self,
         key: &WebhookKey,
         label: &str,
-    ) -> Result<Option<T>, Unopened> {
+    ) -> Result<Option<T>, UnsealError> {
         let Some(sealed) = self.sealed.get(label) else { return Ok(None) };
-        let content = key.open(self.id, label, sealed).ok_or(Unopened)?;
-        serde_json::from_slice(&content).map(Some).map_err(|_| Unopened)
+        let content = key.open(self.id, label, sealed).ok_or(UnsealError)?;
+        serde_json::from_slice(&content).map(Some).map_err(|_| UnsealError)
     }
 
-    pub(super) fn store(
+    pub(super) fn store_sealed(
         &mut self,
         key: &WebhookKey,
         label: String,

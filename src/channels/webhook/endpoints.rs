@@ -97,7 +97,7 @@ pub async fn add_endpoint(
     policy: &AddressPolicy,
 ) -> Result<EndpointId, EndpointRefused> {
     let url = Destination::parse_with(endpoint.url, policy)?;
-    check(Some(endpoint.owner), Some(endpoint.event_types))?;
+    validate_settings(Some(endpoint.owner), Some(endpoint.event_types))?;
     let id = EndpointId::generate();
     sqlx::query(
         "with added as (
@@ -112,14 +112,14 @@ pub async fn add_endpoint(
     .bind(endpoint.event_types)
     .bind(endpoint.description)
     .bind(endpoint.is_ordered)
-    .bind(endpoint.per_second.map(|most| i32::try_from(most.get()).unwrap_or(i32::MAX)))
+    .bind(endpoint.per_second.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX)))
     .execute(connection)
     .await?;
     Ok(id)
 }
 
 /// Checks those settings that are given.
-pub(crate) fn check(customer: Option<&str>, event_types: Option<&[String]>) -> Result<(), EndpointRefused> {
+pub(crate) fn validate_settings(customer: Option<&str>, event_types: Option<&[String]>) -> Result<(), EndpointRefused> {
     let fits = customer.is_none_or(|customer| (1..=500).contains(&customer.len()));
     if !fits || event_types.is_some_and(|types| !(1..=100).contains(&types.len())) {
         return Err(EndpointRefused::Unfit);
@@ -135,7 +135,7 @@ fn is_event_type(wanted: &str) -> bool {
 }
 
 /// Selects endpoints as an [`Endpoint`] reads them.
-macro_rules! endpoints_with_state {
+macro_rules! select_endpoints_sql {
     () => {
         "select e.id, e.owner, e.url, e.event_types, e.description, e.is_ordered, r.per_second, e.generation, e.created_at,
                 e.failing_since, e.header_names, h.held_since, h.held_by
@@ -150,7 +150,7 @@ macro_rules! endpoints_with_state {
 /// # Errors
 /// The database failed.
 pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Result<Vec<Endpoint>, sqlx::Error> {
-    let of_owner = concat!(endpoints_with_state!(), " where $1::text is null or e.owner = $1 order by e.id");
+    let of_owner = concat!(select_endpoints_sql!(), " where $1::text is null or e.owner = $1 order by e.id");
     sqlx::query_as(of_owner).bind(owner).fetch_all(connection).await
 }
 
@@ -163,7 +163,7 @@ pub(crate) async fn endpoint_page(
     limit: u32,
 ) -> Result<Vec<EndpointDetails>, sqlx::Error> {
     let page = concat!(
-        endpoints_with_state!(),
+        select_endpoints_sql!(),
         " where ($1::text is null or e.owner = $1) and ($2::uuid is null or e.id = $2::uuid)
             and ($3::uuid is null or e.id > $3::uuid)
           order by e.id
@@ -181,7 +181,7 @@ pub(crate) async fn endpoint_page(
 /// # Errors
 /// The database failed.
 pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Endpoint>, sqlx::Error> {
-    sqlx::query_as(concat!(endpoints_with_state!(), " where e.id = $1")).bind(id).fetch_optional(connection).await
+    sqlx::query_as(concat!(select_endpoints_sql!(), " where e.id = $1")).bind(id).fetch_optional(connection).await
 }
 
 #[cfg(test)]

@@ -6,32 +6,32 @@ use std::time::{Duration, Instant};
 use postrider_actors::{DeliveryId, Lease, Outcome, Reason};
 use sqlx::PgConnection;
 
-use super::channel::GONE;
-use super::shared_effect::SharedEffect;
-use super::{EndpointId, Target, Targets};
+use super::channel::HTTP_GONE;
+use super::effect_batcher::EffectBatcher;
+use super::{EndpointCache, EndpointId, TargetEndpoint};
 use crate::model::names;
 use crate::model::receiver_signal::ReceiverSignal;
 use crate::queue::{Effect, HoldKind, Operator, hold_owners};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
-const TRIED_FOR: Duration = Duration::from_secs(3600);
+const MIN_DELIVERY_AGE_FOR_HOLD: Duration = Duration::from_secs(3600);
 /// The name that a hold shows, and the customer of the endpoints that are told of it.
-pub(crate) const POSTRIDER: &str = "postrider";
+pub(crate) const SYSTEM_CUSTOMER: &str = "postrider";
 
 /// One statement records a message for each new hold, and has 2 s for all of them. If another session locks one of these
 /// endpoints or deliveries, all of the holds wait for it.
-const HOLDS_AT_ONCE: usize = 100;
+const HOLD_BATCH_SIZE: usize = 100;
 
 /// The effects of outcomes on their endpoints.
-pub(crate) struct Failures {
-    changes: SharedEffect<Change>,
+pub(crate) struct FailureTracker {
+    changes: EffectBatcher<HealthChange>,
     /// Apart from the changes, because a hold needs more locks and may have to wait for them.
-    holds: SharedEffect<HoldRequest>,
+    holds: EffectBatcher<HoldRequest>,
 }
 
 /// An endpoint begins to fail, or recovers.
 #[derive(Clone)]
-struct Change {
+struct HealthChange {
     endpoint: EndpointId,
     is_failing: bool,
 }
@@ -45,87 +45,92 @@ struct HoldRequest {
     only_if_blocked: bool,
 }
 
-impl Default for Failures {
+impl Default for FailureTracker {
     fn default() -> Self {
         Self {
-            changes: SharedEffect::new(usize::MAX, |connection, changes| Box::pin(note_changes(connection, changes))),
-            holds: SharedEffect::new(HOLDS_AT_ONCE, |connection, requests| {
+            changes: EffectBatcher::new(usize::MAX, |connection, changes| {
+                Box::pin(store_health_changes(connection, changes))
+            }),
+            holds: EffectBatcher::new(HOLD_BATCH_SIZE, |connection, requests| {
                 Box::pin(hold_failing(connection, requests))
             }),
         }
     }
 }
 
-impl Failures {
+impl FailureTracker {
     /// The change that an outcome makes to the endpoint. There is none as long as its state stays the same.
-    pub(crate) fn change(
+    pub(crate) fn effect_for_outcome(
         &self,
-        targets: &Targets,
-        target: &Target,
+        targets: &EndpointCache,
+        target: &TargetEndpoint,
         lease: &Lease,
         outcome: &Outcome,
         hold_after: Option<Duration>,
-        longest_backoff: Duration,
+        max_backoff: Duration,
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
         match ReceiverSignal::from_outcome(outcome, true) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             ReceiverSignal::Accepted if failing_for.is_some() => {
-                targets.forget(id);
-                return Some(self.changes.add(Change { endpoint: id, is_failing: false }));
+                targets.invalidate(id);
+                return Some(self.changes.add(HealthChange { endpoint: id, is_failing: false }));
             }
             ReceiverSignal::Accepted | ReceiverSignal::NotContacted => return None,
             _ => {}
         }
-        let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == GONE);
+        let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == HTTP_GONE);
         if failing_for.is_none() {
-            targets.forget(id);
+            targets.invalidate(id);
         }
-        let is_dead = |longest| failing_for >= Some(longest) && lease.age >= TRIED_FOR.min(longest / 2);
+        let is_dead =
+            |threshold| failing_for >= Some(threshold) && lease.age >= MIN_DELIVERY_AGE_FOR_HOLD.min(threshold / 2);
         let delivery = lease.delivery.id;
         match hold_after {
-            Some(longest) if is_gone || is_dead(longest) => {
+            Some(threshold) if is_gone || is_dead(threshold) => {
                 Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: false }))
             }
             Some(_)
-                if lease.delivery.ordering_key.is_some() && may_be_last(targets, lease, outcome, longest_backoff) =>
+                if lease.delivery.ordering_key.is_some()
+                    && may_be_last_attempt(targets, lease, outcome, max_backoff) =>
             {
                 Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: true }))
             }
-            _ if failing_for.is_none() => Some(self.changes.add(Change { endpoint: id, is_failing: true })),
+            _ if failing_for.is_none() => Some(self.changes.add(HealthChange { endpoint: id, is_failing: true })),
             _ => None,
         }
     }
 }
 
 /// Whether a failed attempt may be the last of its delivery. [`endpoints_to_hold`] finds out.
-fn may_be_last(targets: &Targets, lease: &Lease, outcome: &Outcome, longest_backoff: Duration) -> bool {
+fn may_be_last_attempt(targets: &EndpointCache, lease: &Lease, outcome: &Outcome, max_backoff: Duration) -> bool {
     let (Outcome::Retry { not_before, .. }, (Some(expires), _)) =
         (outcome, targets.reads.expiry_and_facts(lease, None))
     else {
         return true;
     };
     (expires - Instant::now()).saturating_sub(Duration::from_secs(120))
-        <= longest_backoff.max(not_before.unwrap_or_default())
+        <= max_backoff.max(not_before.unwrap_or_default())
 }
 
 /// The last change of each endpoint counts.
-async fn note_changes(connection: &mut PgConnection, changes: Vec<Change>) -> Result<(), sqlx::Error> {
-    let is_failing: HashMap<uuid::Uuid, bool> = changes.iter().map(|one| (one.endpoint.0, one.is_failing)).collect();
+async fn store_health_changes(connection: &mut PgConnection, changes: Vec<HealthChange>) -> Result<(), sqlx::Error> {
+    let is_failing: HashMap<uuid::Uuid, bool> =
+        changes.iter().map(|change| (change.endpoint.0, change.is_failing)).collect();
     let (failing, recovered) = is_failing.keys().partition(|id| is_failing[id]);
-    note_recoveries(connection, recovered).await?;
-    note_failures(connection, failing).await
+    mark_recovered(connection, recovered).await?;
+    mark_failing(connection, failing).await
 }
 
-async fn note_recoveries(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
+async fn mark_recovered(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
     let note =
         "update postrider.webhook_endpoints set failing_since = null where id = any ($1) and failing_since is not null";
     sqlx::query(note).bind(ids).execute(connection).await.map(drop)
 }
 
 /// Skips locked endpoints, so that two replicas cannot deadlock.
-async fn note_failures(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
+async fn mark_failing(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Result<(), sqlx::Error> {
     sqlx::query(
         "update postrider.webhook_endpoints e
             set failing_since = coalesce(e.failing_since, pg_catalog.statement_timestamp())
@@ -140,18 +145,18 @@ async fn note_failures(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> R
 
 /// The requests whose outcomes this transaction has written. The others belong to another recording, or have lost their lease, for
 /// example because an operator has moved the delivery to a new URL.
-async fn written_here(
+async fn retain_written_in_transaction(
     transaction: &mut PgConnection,
     mut requests: Vec<HoldRequest>,
 ) -> Result<Vec<HoldRequest>, sqlx::Error> {
-    let deliveries: Vec<uuid::Uuid> = requests.iter().map(|one| one.delivery.as_uuid()).collect();
+    let deliveries: Vec<uuid::Uuid> = requests.iter().map(|request| request.delivery.as_uuid()).collect();
     let written: Vec<uuid::Uuid> = sqlx::query_scalar(
         "select d.id from postrider.deliveries d where d.id = any ($1) and d.xmin = pg_catalog.pg_current_xact_id()::xid",
     )
     .bind(deliveries)
     .fetch_all(transaction)
     .await?;
-    requests.retain(|one| written.contains(&one.delivery.as_uuid()));
+    requests.retain(|request| written.contains(&request.delivery.as_uuid()));
     Ok(requests)
 }
 
@@ -163,9 +168,9 @@ async fn endpoints_to_hold(
     transaction: &mut PgConnection,
     requests: &[HoldRequest],
 ) -> Result<Vec<String>, sqlx::Error> {
-    let endpoints: Vec<uuid::Uuid> = requests.iter().map(|one| one.endpoint.0).collect();
-    let deliveries: Vec<uuid::Uuid> = requests.iter().map(|one| one.delivery.as_uuid()).collect();
-    let only_if_blocked: Vec<bool> = requests.iter().map(|one| one.only_if_blocked).collect();
+    let endpoints: Vec<uuid::Uuid> = requests.iter().map(|request| request.endpoint.0).collect();
+    let deliveries: Vec<uuid::Uuid> = requests.iter().map(|request| request.delivery.as_uuid()).collect();
+    let only_if_blocked: Vec<bool> = requests.iter().map(|request| request.only_if_blocked).collect();
     sqlx::query_scalar(
         "select e.id::text
            from postrider.webhook_endpoints e
@@ -188,16 +193,17 @@ async fn endpoints_to_hold(
 
 /// Holds endpoints, and tells the host's own endpoints. They get each URL without its query, which can be a secret.
 async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>) -> Result<(), sqlx::Error> {
-    let requests = written_here(connection, requests).await?;
-    let failing = requests.iter().map(|one| one.endpoint.0).collect();
-    note_failures(connection, failing).await?;
+    let requests = retain_written_in_transaction(connection, requests).await?;
+    let failing = requests.iter().map(|request| request.endpoint.0).collect();
+    mark_failing(connection, failing).await?;
     let endpoints = endpoints_to_hold(connection, &requests).await?;
     if endpoints.is_empty() {
         return Ok(());
     }
     let channel = names::parse_channel_name(names::WEBHOOK);
     let held =
-        hold_owners(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::from_static(POSTRIDER)).await?;
+        hold_owners(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::from_static(SYSTEM_CUSTOMER))
+            .await?;
     if held.is_empty() {
         return Ok(());
     }
@@ -211,7 +217,7 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
            from postrider.webhook_endpoints e where e.id = any ($1::uuid[])",
     )
     .bind(held)
-    .bind(POSTRIDER)
+    .bind(SYSTEM_CUSTOMER)
     .execute(connection)
     .await
     .map(drop)

@@ -16,7 +16,7 @@ const MAX_TOTAL_BYTES: usize = 12 * 1024;
 const MAX_HEADERS: usize = 20;
 
 /// These frame the request, steer the connection, or belong to the message.
-const RESERVED: [&str; 15] = [
+const RESERVED_NAMES: [&str; 15] = [
     "accept-encoding",
     "connection",
     "expect",
@@ -51,10 +51,10 @@ impl HeaderChanges {
     /// # Errors
     /// The name is not valid or is reserved, or the value is not 1 to 8,000 characters of printable ASCII.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ReceiverError> {
-        let (name, value) = (lower_case(name)?, value.trim());
-        if RESERVED.contains(&name.as_str()) || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        let (name, value) = (normalize_name(name)?, value.trim());
+        if RESERVED_NAMES.contains(&name.as_str()) || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             let why = format!("the header {name} would change the framing or the signature of requests");
-            return Err(ReceiverError::advised(why, "leave it out"));
+            return Err(ReceiverError::refused_with_hint(why, "leave it out"));
         }
         if !(1..=MAX_VALUE_BYTES).contains(&value.len()) || !value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             let why = format!("the header {name} needs 1 to {MAX_VALUE_BYTES} characters of printable ASCII");
@@ -69,7 +69,7 @@ impl HeaderChanges {
     /// # Errors
     /// The name is not valid.
     pub fn remove(&mut self, name: &str) -> Result<(), ReceiverError> {
-        self.0.insert(lower_case(name)?, None);
+        self.0.insert(normalize_name(name)?, None);
         Ok(())
     }
 
@@ -132,13 +132,13 @@ impl HeaderChanges {
         self.0.contains_key(&name.trim().to_ascii_lowercase())
     }
 
-    pub(super) fn applied_to(&self, mut headers: Headers) -> Result<Headers, ReceiverError> {
+    pub(super) fn apply_to(&self, mut headers: Headers) -> Result<Headers, ReceiverError> {
         headers.retain(|name, _| !self.names(name));
         headers.extend(self.0.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
         let bytes: usize = headers.iter().map(|(name, value)| name.len() + value.len()).sum();
         if headers.len() > MAX_HEADERS || bytes > MAX_TOTAL_BYTES {
             let why = format!("an endpoint has at most {MAX_HEADERS} headers, of {MAX_TOTAL_BYTES} bytes together");
-            return Err(ReceiverError::advised(why, "remove some"));
+            return Err(ReceiverError::refused_with_hint(why, "remove some"));
         }
         Ok(headers)
     }
@@ -150,7 +150,7 @@ impl fmt::Debug for HeaderChanges {
     }
 }
 
-fn lower_case(name: &str) -> Result<String, ReceiverError> {
+fn normalize_name(name: &str) -> Result<String, ReceiverError> {
     let name = HeaderName::try_from(name.trim()).ok().filter(|name| name.as_str().len() <= MAX_NAME_BYTES);
     name.map(|name| name.as_str().to_owned()).ok_or_else(|| {
         let why = format!("a header needs a name such as X-Api-Key, of at most {MAX_NAME_BYTES} characters");

@@ -6,32 +6,32 @@
 mod channel;
 mod compat;
 mod credentials;
+mod effect_batcher;
 mod endpoints;
 mod failing;
 mod headers;
 mod key;
 #[cfg(feature = "embed")]
-pub(crate) mod key_fit;
+pub(crate) mod key_check;
 mod receivers;
 mod replay;
 mod sealing;
 mod secret;
 mod send;
-mod shared_effect;
 mod targets;
 
 pub use self::channel::Webhook;
 pub use self::compat::{remove_endpoint, rotate_secret};
 pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints};
 #[cfg(feature = "http")]
-pub(crate) use self::endpoints::{check as check_endpoint, endpoint_page};
-pub(crate) use self::failing::Failures;
+pub(crate) use self::endpoints::{endpoint_page, validate_settings as check_endpoint};
+pub(crate) use self::failing::FailureTracker;
 #[cfg(feature = "http")]
-pub(crate) use self::failing::POSTRIDER;
+pub(crate) use self::failing::SYSTEM_CUSTOMER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
 #[cfg(feature = "http")]
-pub(crate) use self::receivers::has_former_customer;
+pub(crate) use self::receivers::has_former_customer_backlog;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret};
@@ -39,5 +39,5 @@ pub use self::secret::EndpointSecret;
 #[doc(no_inline)]
 pub use self::send::WebhookEvent;
 pub use self::send::{send, send_test};
-pub(crate) use self::targets::{Target, Targets};
+pub(crate) use self::targets::{EndpointCache, TargetEndpoint};
 pub use crate::identity::directory::ids::EndpointId;

@@ -7,8 +7,8 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::endpoints::{check, endpoint_page};
-use super::sealing::{store_changes, store_first};
+use super::endpoints::{endpoint_page, validate_settings};
+use super::sealing::{store_initial_credentials, update_credentials};
 use super::{
     Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey,
     add_endpoint, endpoint, send_test,
@@ -143,7 +143,7 @@ impl ReceiverKind for Endpoints {
             per_second: settings.per_second.and_then(NonZeroU32::new),
         };
         let id = add_endpoint(connection, &endpoint, policy).await?;
-        store_first(connection, id, settings).await?;
+        store_initial_credentials(connection, id, settings).await?;
         Ok(id.to_string())
     }
 
@@ -154,8 +154,8 @@ impl ReceiverKind for Endpoints {
         url: Option<&str>,
         settings: &EndpointSettings,
     ) -> Result<(), ReceiverError> {
-        check(settings.customer.as_deref(), settings.event_types.as_deref())?;
-        store_changes(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
+        validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())?;
+        update_credentials(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
         // Failures at the old URL say nothing about the new one.
         sqlx::query(
             "update postrider.webhook_endpoints
@@ -196,7 +196,7 @@ impl ReceiverKind for Endpoints {
 /// Whether `receiver` is an endpoint with unfinished deliveries that were recorded while it had another customer. A redirect would
 /// send them to the current one.
 #[cfg(feature = "http")]
-pub(crate) async fn has_former_customer(
+pub(crate) async fn has_former_customer_backlog(
     connection: &mut PgConnection,
     receiver: &Receiver,
 ) -> Result<bool, sqlx::Error> {

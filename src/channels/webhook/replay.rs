@@ -12,7 +12,7 @@ use crate::queue::{
 };
 
 /// How many messages one statement sends again.
-const BATCH: i64 = 1_000;
+const BATCH_SIZE: i64 = 1_000;
 
 /// The messages of a period to send again. The failed ones always are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Replay {
         Self { period, accepted: false, cancelled: false }
     }
 
-    /// Sends the messages again, records the act, and returns how many there are. They go to the endpoint's current URL, and
+    /// Sends the messages again, records the action, and returns how many there are. They go to the endpoint's current URL, and
     /// so do the messages of the period that are still pending.
     ///
     /// # Errors
@@ -43,25 +43,25 @@ impl Replay {
         endpoint: EndpointId,
         by: &Operator,
     ) -> Result<usize, sqlx::Error> {
-        self.send_for(connection, endpoint, None, by).await
+        self.send_for_customer(connection, endpoint, None, by).await
     }
 
     /// Like [`send`](Self::send). If a `customer` asks, the messages of the endpoint's former customers stay as they are.
-    pub(crate) async fn send_for(
+    pub(crate) async fn send_for_customer(
         self,
         connection: &mut PgConnection,
         endpoint: EndpointId,
         customer: Option<&str>,
         by: &Operator,
     ) -> Result<usize, sqlx::Error> {
-        let by = &by.with_action(act(self.period));
+        let by = &by.with_action(audit_action(self.period));
         let mut sent = 0;
         // The copies come first, so that no retried message overtakes them.
         if self.accepted {
             let mut transaction = connection.begin().await?;
             sent += replay_accepted(&mut transaction, endpoint, self.period).await?;
-            let act = json!({ "receiver": "endpoint", "owner": endpoint, "count": sent, "by": by.name() });
-            log_action(&mut transaction, "receiver_replayed", &act).await?;
+            let action = json!({ "receiver": "endpoint", "owner": endpoint, "count": sent, "by": by.name() });
+            log_action(&mut transaction, "receiver_replayed", &action).await?;
             transaction.commit().await?;
         }
         sent += retry(connection, endpoint, customer, self.period, Status::Failed, by).await?;
@@ -73,7 +73,7 @@ impl Replay {
     }
 }
 
-fn act(period: Period) -> BatchedAction {
+fn audit_action(period: Period) -> BatchedAction {
     BatchedAction::new()
         .with_fields(json!({ "filter": { "recorded_since": period.since, "recorded_until": period.until } }))
 }
@@ -99,7 +99,7 @@ async fn redirect_pending(
     .bind(period.until)
     .fetch_all(&mut *connection)
     .await?;
-    for batch in ids.chunks(BATCH as usize) {
+    for batch in ids.chunks(BATCH_SIZE as usize) {
         let mut transaction = connection.begin().await?;
         refresh_destinations(&mut transaction, batch, by).await?;
         transaction.commit().await?;
@@ -142,7 +142,7 @@ async fn retry(
     status: Status,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
-    let by = &by.with_action(act(period));
+    let by = &by.with_action(audit_action(period));
     let (mut after, mut sent) = (Uuid::nil(), 0);
     loop {
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
@@ -158,7 +158,7 @@ async fn retry(
         .bind(after)
         .bind(period.since)
         .bind(period.until)
-        .bind(BATCH)
+        .bind(BATCH_SIZE)
         .bind(status.as_str())
         .bind(customer)
         .fetch_all(&mut *connection)

@@ -13,10 +13,10 @@ use crate::queue::{Operator, log_action, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
 
 /// Each rotation adds a signature to every message for a day, and servers limit the length of a header.
-const ROTATIONS_PER_DAY: i32 = 10;
+const MAX_ROTATIONS_PER_DAY: i32 = 10;
 /// The most origins with headers that a customer's changes leave behind. Senders read them all, in the statement that also
 /// reads other customers' endpoints.
-const MOST_ORIGINS: usize = 10;
+const MAX_HEADER_ORIGINS: usize = 10;
 
 /// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
 ///
@@ -29,10 +29,10 @@ pub async fn endpoint_secret(
 ) -> Result<Option<EndpointSecret>, ReceiverError> {
     let read = concat!("select ", credential_columns!(), " from postrider.webhook_endpoints e where e.id = $1");
     let found: Option<Credentials> = sqlx::query_as(read).bind(id).fetch_optional(connection).await?;
-    Ok(found.map(|credentials| credentials.secret(key)).transpose()?)
+    Ok(found.map(|credentials| credentials.current_secret(key)).transpose()?)
 }
 
-/// Gives an endpoint a new secret, records the act and returns the secret. `None` if there is no such endpoint.
+/// Gives an endpoint a new secret, records the action and returns the secret. `None` if there is no such endpoint.
 ///
 /// Each earlier secret signs for a day after it was replaced, so the receiver can change over without losing a message.
 ///
@@ -45,10 +45,10 @@ pub async fn rotate_endpoint_secret(
     by: &Operator,
 ) -> Result<Option<EndpointSecret>, ReceiverError> {
     let mut transaction = connection.begin().await?;
-    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(None) };
+    let Some(mut credentials) = lock_credentials(&mut transaction, id).await? else { return Ok(None) };
     rotate(&mut transaction, &mut credentials).await?;
-    let act = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
-    log_action(&mut transaction, "receiver_changed", &act).await?;
+    let action = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
+    log_action(&mut transaction, "receiver_changed", &action).await?;
     transaction.commit().await?;
     Ok(Some(key.secret(id, credentials.generation)))
 }
@@ -60,11 +60,11 @@ pub async fn rotate_endpoint_secret(
 /// A running replica lacks the first key, no key opens a value, or the database failed. Each endpoint is changed in a
 /// transaction of its own, and the call can be repeated.
 pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operator) -> Result<usize, ReceiverError> {
-    sealing_key(connection, Some(key)).await?;
+    check_sealing_key(connection, Some(key)).await?;
     let all = sqlx::query_scalar("select e.id from postrider.webhook_endpoints e order by e.id");
     let ids: Vec<EndpointId> = all.fetch_all(&mut *connection).await?;
     for id in &ids {
-        reseal_one(connection, key, *id).await.map_err(|error| match error {
+        reseal_endpoint(connection, key, *id).await.map_err(|error| match error {
             ReceiverError::Refused { why, next } => ReceiverError::Refused { why: format!("{id}: {why}"), next },
             error => error,
         })?;
@@ -73,28 +73,28 @@ pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operat
     Ok(ids.len())
 }
 
-async fn reseal_one(connection: &mut PgConnection, key: &WebhookKey, id: EndpointId) -> Result<(), ReceiverError> {
+async fn reseal_endpoint(connection: &mut PgConnection, key: &WebhookKey, id: EndpointId) -> Result<(), ReceiverError> {
     let mut transaction = connection.begin().await?;
-    let Some(mut credentials) = lock(&mut transaction, id).await? else { return Ok(()) };
-    forget_unused(&mut transaction, &mut credentials, None).await?;
+    let Some(mut credentials) = lock_credentials(&mut transaction, id).await? else { return Ok(()) };
+    prune_credentials(&mut transaction, &mut credentials, None).await?;
     for label in credentials.sealed.keys().cloned().collect::<Vec<_>>() {
-        let content: Option<Value> = credentials.open(key, &label)?;
-        credentials.store(key, label, &content)?;
+        let content: Option<Value> = credentials.unseal(key, &label)?;
+        credentials.store_sealed(key, label, &content)?;
     }
-    for generation in credentials.generations() {
+    for generation in credentials.active_generations() {
         // A receiver may have been shown the secret of any key. Most have that of the last, so it is shown from now on.
-        let mut derived = key.secrets(id, generation);
+        let mut derived = key.derive_secrets(id, generation);
         derived.reverse();
         if derived.len() > 1 && !credentials.sealed.contains_key(&secrets_label(generation)) {
             credentials.store_secrets(key, generation, &derived)?;
         }
     }
-    write(&mut transaction, &credentials).await?;
+    write_credentials(&mut transaction, &credentials).await?;
     Ok(transaction.commit().await?)
 }
 
 /// Stores the secret and the headers of a new endpoint.
-pub(super) async fn store_first(
+pub(super) async fn store_initial_credentials(
     connection: &mut PgConnection,
     id: EndpointId,
     settings: &EndpointSettings,
@@ -102,18 +102,18 @@ pub(super) async fn store_first(
     if settings.secret.is_none() && settings.headers.is_empty() {
         return Ok(());
     }
-    let Some(mut credentials) = lock(connection, id).await? else { return Ok(()) };
+    let Some(mut credentials) = lock_credentials(connection, id).await? else { return Ok(()) };
     if let Some(secret) = &settings.secret {
-        let key = sealing_key(connection, settings.key.as_ref()).await?;
+        let key = check_sealing_key(connection, settings.key.as_ref()).await?;
         credentials.store_secrets(key, credentials.generation, std::slice::from_ref(secret))?;
     }
     let url = credentials.url.clone();
     change_headers(connection, &mut credentials, &url, settings).await?;
-    Ok(write(connection, &credentials).await?)
+    Ok(write_credentials(connection, &credentials).await?)
 }
 
 /// Changes the secret and the headers of an endpoint, before its row gets the new `url`.
-pub(super) async fn store_changes(
+pub(super) async fn update_credentials(
     connection: &mut PgConnection,
     id: EndpointId,
     url: Option<&str>,
@@ -122,23 +122,23 @@ pub(super) async fn store_changes(
     if url.is_none() && settings.secret.is_none() && settings.headers.is_empty() {
         return Ok(());
     }
-    let Some(mut credentials) = lock(connection, id).await? else { return Ok(()) };
+    let Some(mut credentials) = lock_credentials(connection, id).await? else { return Ok(()) };
     if let Some(secret) = &settings.secret {
-        let key = sealing_key(connection, settings.key.as_ref()).await?;
-        if credentials.secret(key).ok().as_ref() != Some(secret) {
+        let key = check_sealing_key(connection, settings.key.as_ref()).await?;
+        if credentials.current_secret(key).ok().as_ref() != Some(secret) {
             rotate(connection, &mut credentials).await?;
             credentials.store_secrets(key, credentials.generation, std::slice::from_ref(secret))?;
         }
     }
     let url = url.map_or_else(|| credentials.url.clone(), str::to_owned);
-    let before = credentials.origins();
+    let before = credentials.origin_count();
     change_headers(connection, &mut credentials, &url, settings).await?;
-    forget_unused(connection, &mut credentials, Some(&url)).await?;
-    if settings.pins_headers && credentials.origins() > before.max(MOST_ORIGINS) {
-        let why = format!("unfinished deliveries keep the endpoint's headers for {MOST_ORIGINS} servers already");
-        return Err(ReceiverError::advised(why, "pass redirect_waiting=true, or cancel them"));
+    prune_credentials(connection, &mut credentials, Some(&url)).await?;
+    if settings.pins_headers && credentials.origin_count() > before.max(MAX_HEADER_ORIGINS) {
+        let why = format!("unfinished deliveries keep the endpoint's headers for {MAX_HEADER_ORIGINS} servers already");
+        return Err(ReceiverError::refused_with_hint(why, "pass redirect_waiting=true, or cancel them"));
     }
-    Ok(write(connection, &credentials).await?)
+    Ok(write_credentials(connection, &credentials).await?)
 }
 
 /// Registers the changed headers with the origin of `url`. An origin that the endpoint leaves keeps those that it had, for
@@ -159,26 +159,29 @@ async fn change_headers(
         true => Headers::new(),
         false if moves && settings.pins_headers => {
             let why = "the endpoint's stored headers do not follow it to another server";
-            return Err(ReceiverError::advised(why, "set or remove each of its `header_names` with the new URL"));
+            return Err(ReceiverError::refused_with_hint(
+                why,
+                "set or remove each of its `header_names` with the new URL",
+            ));
         }
-        false => credentials.headers(key.ok_or_else(no_key)?, &credentials.url)?,
+        false => credentials.headers(key.ok_or_else(missing_key_error)?, &credentials.url)?,
     };
-    let headers = changes.applied_to(kept)?;
+    let headers = changes.apply_to(kept)?;
     credentials.header_names = headers.keys().cloned().collect();
     if headers.is_empty() {
         credentials.sealed.remove(&label);
         return Ok(());
     }
-    credentials.store(sealing_key(connection, key).await?, label, &headers)
+    credentials.store_sealed(check_sealing_key(connection, key).await?, label, &headers)
 }
 
 /// Drops the secrets whose day is over, and the headers of origins that no delivery goes to any more.
-async fn forget_unused(
+async fn prune_credentials(
     connection: &mut PgConnection,
     credentials: &mut Credentials,
     new_url: Option<&str>,
 ) -> Result<(), sqlx::Error> {
-    let mut used: HashSet<String> = credentials.generations().map(secrets_label).collect();
+    let mut used: HashSet<String> = credentials.active_generations().map(secrets_label).collect();
     used.extend(new_url.into_iter().chain([credentials.url.as_str()]).map(headers_label));
     if credentials.sealed.keys().any(|label| !used.contains(label)) {
         let unfinished = sqlx::query_scalar(
@@ -195,11 +198,14 @@ async fn forget_unused(
 }
 
 pub(super) async fn rotate(connection: &mut PgConnection, credentials: &mut Credentials) -> Result<(), ReceiverError> {
-    if credentials.rotations >= ROTATIONS_PER_DAY {
+    if credentials.rotations >= MAX_ROTATIONS_PER_DAY {
         let why = format!(
-            "the secret was rotated {ROTATIONS_PER_DAY} times within a day, and each earlier one still signs every message"
+            "the secret was rotated {MAX_ROTATIONS_PER_DAY} times within a day, and each earlier one still signs every message"
         );
-        return Err(ReceiverError::advised(why, "rotate again when the first of these rotations is a day old"));
+        return Err(ReceiverError::refused_with_hint(
+            why,
+            "rotate again when the first of these rotations is a day old",
+        ));
     }
     sqlx::query(
         "update postrider.webhook_endpoints e
@@ -217,14 +223,14 @@ pub(super) async fn rotate(connection: &mut PgConnection, credentials: &mut Cred
 }
 
 /// Returns `key` unless the processes that send are known to be unable to open what it seals.
-async fn sealing_key<'a>(
+async fn check_sealing_key<'a>(
     connection: &mut PgConnection,
     key: Option<&'a WebhookKey>,
 ) -> Result<&'a WebhookKey, ReceiverError> {
-    let key = key.ok_or_else(no_key)?;
+    let key = key.ok_or_else(missing_key_error)?;
     if key.is_used_by(&replicas(connection).await?) == Some(false) {
         let why = "a running replica lacks this webhook key, so it could not open what the key seals";
-        return Err(ReceiverError::advised(
+        return Err(ReceiverError::refused_with_hint(
             why,
             "name first a --webhook-key that every `serve` has; in Rust, such a WebhookKey",
         ));
@@ -232,12 +238,15 @@ async fn sealing_key<'a>(
     Ok(key)
 }
 
-fn no_key() -> ReceiverError {
+fn missing_key_error() -> ReceiverError {
     let why = "an endpoint's own secret and headers are sealed, so this change needs the webhook key";
-    ReceiverError::advised(why, "pass the --webhook-key that `serve` has; in Rust, the replicas' WebhookKey")
+    ReceiverError::refused_with_hint(why, "pass the --webhook-key that `serve` has; in Rust, the replicas' WebhookKey")
 }
 
-pub(super) async fn lock(connection: &mut PgConnection, id: EndpointId) -> Result<Option<Credentials>, sqlx::Error> {
+pub(super) async fn lock_credentials(
+    connection: &mut PgConnection,
+    id: EndpointId,
+) -> Result<Option<Credentials>, sqlx::Error> {
     let lock = concat!(
         "select ",
         credential_columns!(),
@@ -246,7 +255,7 @@ pub(super) async fn lock(connection: &mut PgConnection, id: EndpointId) -> Resul
     sqlx::query_as(lock).bind(id).fetch_optional(connection).await
 }
 
-async fn write(connection: &mut PgConnection, credentials: &Credentials) -> Result<(), sqlx::Error> {
+async fn write_credentials(connection: &mut PgConnection, credentials: &Credentials) -> Result<(), sqlx::Error> {
     sqlx::query("update postrider.webhook_endpoints set header_names = $2, sealed = $3 where id = $1")
         .bind(credentials.id)
         .bind(&credentials.header_names)

@@ -40,7 +40,7 @@ impl FromStr for EndpointSecret {
         // Standard Webhooks ends at 64 bytes, but some senders accept longer secrets.
         secret.filter(|secret| (24..=128).contains(&secret.len())).map(Self).ok_or_else(|| {
             let why = "the secret is not whsec_ and 24 to 128 bytes in base64";
-            ReceiverError::advised(why, "copy all of it from the other sender")
+            ReceiverError::refused_with_hint(why, "copy all of it from the other sender")
         })
     }
 }

@@ -14,9 +14,9 @@ use crate::queue::record::{Refusal, Statement, run_or_raise};
 use crate::queue::{database_now, interval_text};
 
 /// The type of test messages.
-const TEST: &str = "postrider.test";
+const TEST_EVENT_TYPE: &str = "postrider.test";
 
-const SEND: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const SEND_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select case when postrider.send_webhook(
                          owner => m.owner, type => m.type, data => m.data::jsonb, delay => m.delay,
                          traceparent => m.traceparent, reference => m.reference) >= 0
@@ -112,7 +112,7 @@ impl<'a> WebhookEvent<'a> {
             "traceparent": self.traceparent.map(|parent| parent.to_string()),
             "reference": self.reference,
         });
-        Statement::new(SEND, &arguments)
+        Statement::new(SEND_SQL, &arguments)
     }
 }
 
@@ -122,7 +122,7 @@ impl<'a> WebhookEvent<'a> {
 /// The database failed.
 pub async fn send_test(connection: &mut PgConnection, endpoint: &Endpoint) -> Result<DeliveryId, sqlx::Error> {
     let at = database_now(connection).await?.to_rfc3339_opts(SecondsFormat::Millis, true);
-    let message = json!({ "type": TEST, "timestamp": at, "data": {} });
+    let message = json!({ "type": TEST_EVENT_TYPE, "timestamp": at, "data": {} });
     let id: Uuid = sqlx::query_scalar(
         "select postrider.enqueue(channel => $1, owner => $2, destination => $3, payload => $4, subject => $5)",
     )

@@ -17,11 +17,11 @@ use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
 /// A change of an endpoint reaches attempts after this time at the latest.
-const KEPT_FOR: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The part of an endpoint that a send needs.
 #[derive(Debug, sqlx::FromRow)]
-pub(crate) struct Target {
+pub(crate) struct TargetEndpoint {
     #[sqlx(flatten)]
     pub(super) credentials: Credentials,
     /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
@@ -32,39 +32,41 @@ pub(crate) struct Target {
     customer_url: Option<String>,
 }
 
-impl Target {
+impl TargetEndpoint {
     /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later one.
-    pub(super) fn is_operators(&self, url: &str) -> bool {
+    pub(super) fn is_operator_url(&self, url: &str) -> bool {
         self.customer_url.as_ref().is_none_or(|customers| url == self.credentials.url && url != customers)
     }
 }
 
-pub(crate) struct Targets {
+pub(crate) struct EndpointCache {
     pub(super) reads: Reads,
-    known: Mutex<Known>,
+    state: Mutex<CacheState>,
     /// One attempt reads at a time, for all that wait.
-    reading: tokio::sync::Mutex<()>,
+    read_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
-struct Known {
-    kept: HashMap<EndpointId, (Arc<Target>, Instant)>,
+struct CacheState {
+    entries: HashMap<EndpointId, (Arc<TargetEndpoint>, Instant)>,
     /// The next read includes these: endpoints that an attempt waits for, and those in use that expire soon.
-    wanted: HashSet<EndpointId>,
+    to_refresh: HashSet<EndpointId>,
 }
 
-impl Targets {
+impl EndpointCache {
     pub(crate) fn new(reads: Reads) -> Self {
-        Self { reads, known: Mutex::default(), reading: tokio::sync::Mutex::default() }
+        Self { reads, state: Mutex::default(), read_lock: tokio::sync::Mutex::default() }
     }
 
     /// The endpoint of a delivery, or `None` if it was removed.
-    pub(super) async fn of(&self, lease: &Lease) -> Result<Option<Arc<Target>>, QueueError> {
+    pub(super) async fn get_for_lease(&self, lease: &Lease) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
         let target = match self.get(id, lease.age).await? {
             // The delivery may have just been redirected, and then needs the headers of the new URL.
-            Some(kept) if kept.credentials.url != lease.delivery.destination => self.get(id, Duration::ZERO).await?,
+            Some(cached) if cached.credentials.url != lease.delivery.destination => {
+                self.get(id, Duration::ZERO).await?
+            }
             target => target,
         };
         if target.is_none() {
@@ -73,48 +75,49 @@ impl Targets {
         Ok(target)
     }
 
-    /// The endpoint for a message of this `age`. The answer `None` is never kept, because it cancels a delivery.
-    async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Arc<Target>>, QueueError> {
+    /// The endpoint for a message of this `age`. The result `None` is never cached, because it cancels a delivery.
+    async fn get(&self, id: EndpointId, age: Duration) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
         let asked_at = Instant::now();
-        if let Some(target) = self.kept(id, asked_at, age) {
+        if let Some(target) = self.get_cached(id, asked_at, age) {
             return Ok(Some(target));
         }
-        let _reading = self.reading.lock().await;
-        if let Some(target) = self.kept(id, asked_at, age) {
+        let _reading = self.read_lock.lock().await;
+        if let Some(target) = self.get_cached(id, asked_at, age) {
             return Ok(Some(target));
         }
         // The other attempts of the same claim are about to start, and can share this read.
         tokio::task::yield_now().await;
         let mut reading = self.reads.acquire_for_one_statement().await?;
-        let (wanted, now): (Vec<_>, _) = (self.known.locked().wanted.drain().map(|id| id.0).collect(), Instant::now());
-        let targets = read(reading.get()?, &wanted).await;
-        let targets: Vec<Arc<Target>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
-        let mut known = self.known.locked();
-        known.kept.retain(|_, (_, read_at)| now - *read_at < KEPT_FOR);
-        known.kept.extend(targets.iter().map(|target| (target.credentials.id, (Arc::clone(target), now))));
+        let (wanted, now): (Vec<_>, _) =
+            (self.state.locked().to_refresh.drain().map(|id| id.0).collect(), Instant::now());
+        let targets = read_endpoints(reading.get()?, &wanted).await;
+        let targets: Vec<Arc<TargetEndpoint>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
+        let mut state = self.state.locked();
+        state.entries.retain(|_, (_, read_at)| now - *read_at < CACHE_TTL);
+        state.entries.extend(targets.iter().map(|target| (target.credentials.id, (Arc::clone(target), now))));
         Ok(targets.into_iter().find(|target| target.credentials.id == id))
     }
 
     /// Makes the next attempt read the endpoint, because an outcome changes it.
-    pub(super) fn forget(&self, id: EndpointId) {
-        self.known.locked().kept.remove(&id);
+    pub(super) fn invalidate(&self, id: EndpointId) {
+        self.state.locked().entries.remove(&id);
     }
 
-    fn kept(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Arc<Target>> {
-        let mut known = self.known.locked();
-        let kept = known
-            .kept
+    fn get_cached(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Arc<TargetEndpoint>> {
+        let mut state = self.state.locked();
+        let cached = state
+            .entries
             .get(&id)
             .map(|(target, read_at)| (Arc::clone(target), asked_at.saturating_duration_since(*read_at)));
-        let kept = kept.filter(|(_, kept_for)| *kept_for <= age.min(KEPT_FOR));
-        if kept.as_ref().is_none_or(|(_, kept_for)| *kept_for > KEPT_FOR / 2) {
-            known.wanted.insert(id);
+        let cached = cached.filter(|(_, cached_for)| *cached_for <= age.min(CACHE_TTL));
+        if cached.as_ref().is_none_or(|(_, cached_for)| *cached_for > CACHE_TTL / 2) {
+            state.to_refresh.insert(id);
         }
-        kept.map(|(target, _)| target)
+        cached.map(|(target, _)| target)
     }
 }
 
-async fn read(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Target>, sqlx::Error> {
+async fn read_endpoints(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<TargetEndpoint>, sqlx::Error> {
     sqlx::query_as(concat!(
         "select ",
         credential_columns!(),
@@ -138,8 +141,9 @@ mod tests {
         let trusted = |customer_url: Option<&str>, current: &str| {
             let (id, url, sealed) = (EndpointId(uuid::Uuid::nil()), current.to_owned(), Default::default());
             let credentials = Credentials { id, url, generation: 1, rotations: 0, header_names: Vec::new(), sealed };
-            let target = Target { credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
-            ["first", "second", "third"].map(|url| target.is_operators(url))
+            let target =
+                TargetEndpoint { credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
+            ["first", "second", "third"].map(|url| target.is_operator_url(url))
         };
         assert_eq!(trusted(None, "third"), [true, true, true]);
         assert_eq!(trusted(Some("second"), "second"), [false, false, false]);

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
 
 use super::pauses::{Moment, Pauses};
-use crate::outbound::{refusal_log, with_last_code};
+use crate::outbound::{refusal_log, track_last_request};
 use crate::queue::{Effect, Reads};
 
 /// A transport that adds the code of the receiver's answer to each outcome, and makes the pauses that tests request.
@@ -49,7 +49,7 @@ impl Drop for LeastWait<'_> {
 }
 
 async fn keep_code(lease: &Lease, attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
-    let attempt = refusal_log::for_delivery(lease.delivery.id, attempt);
-    let (Attempted { outcome, effect }, last) = with_last_code(attempt).await;
+    let attempt = refusal_log::with_delivery_id(lease.delivery.id, attempt);
+    let (Attempted { outcome, effect }, last) = track_last_request(attempt).await;
     Attempted { outcome, effect: Some(effect.unwrap_or_else(Effect::none).with_last_request(last)) }
 }

@@ -8,14 +8,14 @@ use std::time::SystemTime;
 
 use hickory_resolver::proto::rr::Name;
 
-use super::servers::Servers;
+use super::servers::NameServers;
 use crate::model::mutex::IgnorePoison;
 
 const PORT: u16 = 53;
 /// The C library uses no more of them either.
-const MOST_SERVERS: usize = 3;
+const MAX_NAME_SERVERS: usize = 3;
 /// The C library's limit for `ndots`.
-const MOST_DOTS: usize = 15;
+const MAX_NDOTS: usize = 15;
 
 /// The files that say how this machine finds names. The defaults are those of the C library.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,58 +33,58 @@ impl Default for NameFiles {
     }
 }
 
-pub(crate) struct Machine {
-    resolv_conf: Watched<ResolvConf>,
-    hosts: Watched<String>,
+pub(crate) struct SystemDnsConfig {
+    resolv_conf: WatchedFile<ResolvConf>,
+    hosts: WatchedFile<String>,
 }
 
-impl Machine {
+impl SystemDnsConfig {
     pub(super) fn new(files: NameFiles) -> Self {
         let machine = Self {
-            resolv_conf: Watched::new(files.resolv_conf, ResolvConf::parse),
-            hosts: Watched::new(files.hosts, |text| text.to_owned()),
+            resolv_conf: WatchedFile::new(files.resolv_conf, ResolvConf::parse),
+            hosts: WatchedFile::new(files.hosts, |text| text.to_owned()),
         };
-        machine.resolv_conf.now(); // warns at the start of what it cannot use
+        machine.resolv_conf.current(); // warns at the start of what it cannot use
         machine
     }
 
-    pub(super) fn servers(&self) -> Arc<Servers> {
-        Arc::clone(&self.resolv_conf.now().servers)
+    pub(super) fn servers(&self) -> Arc<NameServers> {
+        Arc::clone(&self.resolv_conf.current().servers)
     }
 
-    pub(super) fn in_hosts_file(&self, name: &str) -> Vec<IpAddr> {
-        in_hosts_file(&self.hosts.now(), name)
+    pub(super) fn lookup_in_hosts(&self, name: &str) -> Vec<IpAddr> {
+        lookup_in_hosts(&self.hosts.current(), name)
     }
 
     /// The absolute names that `name` may stand for, in the order to ask for them.
-    pub(super) fn candidates(&self, name: &str) -> Vec<Name> {
-        self.resolv_conf.now().candidates(name)
+    pub(super) fn search_candidates(&self, name: &str) -> Vec<Name> {
+        self.resolv_conf.current().search_candidates(name)
     }
 }
 
 /// A file's parsed content, read again when its size or modification time changes.
-struct Watched<T> {
+struct WatchedFile<T> {
     path: PathBuf,
     parse: fn(&str) -> T,
-    seen: Mutex<Option<(Stamp, Arc<T>)>>,
+    cached: Mutex<Option<(FileStamp, Arc<T>)>>,
 }
 
 /// `None` if there is no such file.
-type Stamp = Option<(SystemTime, u64)>;
+type FileStamp = Option<(SystemTime, u64)>;
 
-impl<T> Watched<T> {
+impl<T> WatchedFile<T> {
     fn new(path: PathBuf, parse: fn(&str) -> T) -> Self {
-        Self { path, parse, seen: Mutex::new(None) }
+        Self { path, parse, cached: Mutex::new(None) }
     }
 
-    fn now(&self) -> Arc<T> {
+    fn current(&self) -> Arc<T> {
         let stamp = std::fs::metadata(&self.path).ok().and_then(|file| Some((file.modified().ok()?, file.len())));
-        let mut seen = self.seen.locked();
-        match &*seen {
+        let mut cached = self.cached.locked();
+        match &*cached {
             Some((known, content)) if *known == stamp => Arc::clone(content),
             _ => {
-                let content = Arc::new((self.parse)(&read(&self.path)));
-                *seen = Some((stamp, Arc::clone(&content)));
+                let content = Arc::new((self.parse)(&read_or_empty(&self.path)));
+                *cached = Some((stamp, Arc::clone(&content)));
                 content
             }
         }
@@ -92,7 +92,7 @@ impl<T> Watched<T> {
 }
 
 /// Reads a file. One that is missing or unreadable counts as empty, as for the C library.
-fn read(path: &Path) -> String {
+fn read_or_empty(path: &Path) -> String {
     match std::fs::read(path) {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         Err(error) => {
@@ -105,7 +105,7 @@ fn read(path: &Path) -> String {
 }
 
 struct ResolvConf {
-    servers: Arc<Servers>,
+    servers: Arc<NameServers>,
     search: Vec<Name>,
     ndots: usize,
 }
@@ -113,26 +113,26 @@ struct ResolvConf {
 impl ResolvConf {
     /// Takes every line that it can use. Options other than `ndots` have no effect.
     fn parse(text: &str) -> Self {
-        let mut servers = name_servers(text);
+        let mut servers = parse_name_servers(text);
         if servers.is_empty() {
             tracing::warn!("no usable name server is configured; asking 127.0.0.1");
             servers.push((Ipv4Addr::LOCALHOST, PORT).into());
         }
-        let search = match lines(text).rfind(|(keyword, _)| matches!(*keyword, "search" | "domain")) {
+        let search = match tokenize_lines(text).rfind(|(keyword, _)| matches!(*keyword, "search" | "domain")) {
             Some((_, suffixes)) => suffixes,
-            None => own_domain(),
+            None => default_search_domain(),
         };
         let dots = |option: &str| option.strip_prefix("ndots:")?.parse::<usize>().ok();
-        let options = lines(text).filter(|(keyword, _)| *keyword == "options");
+        let options = tokenize_lines(text).filter(|(keyword, _)| *keyword == "options");
         let ndots = options.flat_map(|(_, options)| options).filter_map(|option| dots(&option)).next_back();
         Self {
-            servers: Arc::new(Servers::new(servers)),
+            servers: Arc::new(NameServers::new(servers)),
             search: search.iter().filter_map(|suffix| Name::from_str_relaxed(suffix).ok()).collect(),
-            ndots: ndots.unwrap_or(1).min(MOST_DOTS),
+            ndots: ndots.unwrap_or(1).min(MAX_NDOTS),
         }
     }
 
-    fn candidates(&self, name: &str) -> Vec<Name> {
+    fn search_candidates(&self, name: &str) -> Vec<Name> {
         let Ok(given) = Name::from_ascii(name) else { return Vec::new() };
         let mut itself = given.clone();
         itself.set_fqdn(true);
@@ -142,35 +142,35 @@ impl ResolvConf {
         let mut candidates: Vec<Name> =
             self.search.iter().filter_map(|suffix| given.clone().append_domain(suffix).ok()).collect();
         let dots = name.bytes().filter(|byte| *byte == b'.').count();
-        let place = if dots >= self.ndots { 0 } else { candidates.len() };
-        candidates.insert(place, itself);
+        let index = if dots >= self.ndots { 0 } else { candidates.len() };
+        candidates.insert(index, itself);
         candidates
     }
 }
 
 /// Each line's keyword and words, without comments.
-fn lines(text: &str) -> impl DoubleEndedIterator<Item = (&str, Vec<String>)> {
+fn tokenize_lines(text: &str) -> impl DoubleEndedIterator<Item = (&str, Vec<String>)> {
     text.lines().filter_map(|line| {
         let mut words = line.split(['#', ';']).next()?.split_whitespace();
         Some((words.next()?, words.map(str::to_owned).collect()))
     })
 }
 
-fn name_servers(text: &str) -> Vec<SocketAddr> {
-    let named = lines(text).filter(|(keyword, _)| *keyword == "nameserver");
+fn parse_name_servers(text: &str) -> Vec<SocketAddr> {
+    let named = tokenize_lines(text).filter(|(keyword, _)| *keyword == "nameserver");
     let usable = named.filter_map(|(_, words)| {
         let address = words.first().map(String::as_str).unwrap_or_default();
-        let server = server(address);
+        let server = parse_server_address(address);
         if server.is_none() {
             tracing::warn!(address, "ignoring a name server: expected an IP address without a zone");
         }
         server
     });
-    usable.take(MOST_SERVERS).collect()
+    usable.take(MAX_NAME_SERVERS).collect()
 }
 
 /// `ADDRESS` or `[ADDRESS]:PORT`. The resolver cannot ask an address with a zone (`fe80::1%eth0`).
-fn server(text: &str) -> Option<SocketAddr> {
+fn parse_server_address(text: &str) -> Option<SocketAddr> {
     if let Some((address, port)) = text.strip_prefix('[').and_then(|rest| rest.split_once("]:")) {
         return Some(SocketAddr::new(address.parse().ok()?, port.parse().ok()?));
     }
@@ -178,14 +178,15 @@ fn server(text: &str) -> Option<SocketAddr> {
 }
 
 /// The default search suffix if resolv.conf has none: the part of the machine's own name after its first dot.
-fn own_domain() -> Vec<String> {
+fn default_search_domain() -> Vec<String> {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     host.trim().split_once('.').map(|(_, domain)| domain.to_owned()).into_iter().collect()
 }
 
-fn in_hosts_file(text: &str, name: &str) -> Vec<IpAddr> {
+fn lookup_in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
     let name = name.trim_end_matches('.');
-    let addresses = lines(text).filter(|(_, names)| names.iter().any(|known| known.eq_ignore_ascii_case(name)));
+    let addresses =
+        tokenize_lines(text).filter(|(_, names)| names.iter().any(|known| known.eq_ignore_ascii_case(name)));
     addresses.filter_map(|(address, _)| address.parse().ok()).collect()
 }
 
@@ -196,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_line_that_people_have_is_survived_and_the_usable_servers_are_taken() {
+    fn resolv_conf_parsing_skips_bad_lines_and_keeps_usable_servers() {
         for (text, expected) in [
             ("nameserver 192.0.2.1\nnameserver 2001:db8::1\n", &["192.0.2.1:53", "[2001:db8::1]:53"][..]),
             ("nameserver 192.0.2.1\r\nnameserver\t192.0.2.2\r\n", &["192.0.2.1:53", "192.0.2.2:53"]),
@@ -219,7 +220,7 @@ mod tests {
             ("", &[]),
         ] {
             let expected: Vec<SocketAddr> = expected.iter().map(|server| server.parse().unwrap()).collect();
-            assert_eq!(name_servers(text), expected, "{text:?}");
+            assert_eq!(parse_name_servers(text), expected, "{text:?}");
             ResolvConf::parse(text);
         }
     }
@@ -227,7 +228,7 @@ mod tests {
     #[test]
     fn a_short_name_is_looked_for_below_the_search_suffixes_first() {
         let candidates = |conf: &str, name: &str| -> Vec<String> {
-            ResolvConf::parse(conf).candidates(name).iter().map(ToString::to_string).collect()
+            ResolvConf::parse(conf).search_candidates(name).iter().map(ToString::to_string).collect()
         };
         let conf = "domain old.example\nsearch a.example b_c.example.\noptions ndots:2\r\n";
         assert_eq!(candidates(conf, "mail"), ["mail.a.example.", "mail.b_c.example.", "mail."]);
@@ -241,8 +242,8 @@ mod tests {
     fn the_hosts_file_gives_all_addresses_of_a_name_or_an_alias() {
         let text = "192.0.2.1 mail.example Mail # relay\r\n::1\tmail\nbad mail\n#192.0.2.9 mail\n192.0.2.2 other";
         let ips: Vec<IpAddr> = vec!["192.0.2.1".parse().unwrap(), "::1".parse().unwrap()];
-        assert_eq!(in_hosts_file(text, "MAIL"), ips);
-        assert_eq!(in_hosts_file(text, "mail.example."), ips[..1]);
-        assert_eq!(in_hosts_file(text, "relay"), Vec::<IpAddr>::new());
+        assert_eq!(lookup_in_hosts(text, "MAIL"), ips);
+        assert_eq!(lookup_in_hosts(text, "mail.example."), ips[..1]);
+        assert_eq!(lookup_in_hosts(text, "relay"), Vec::<IpAddr>::new());
     }
 }

@@ -1,15 +1,15 @@
 //! Resolves names to addresses, for HTTPS destinations and mail relays alike.
 //!
-//! `question` puts one question to one name server. `servers` asks one server after the other until one answers,
+//! `query` sends one query to one name server. `servers` asks one server after the other until one answers,
 //! unless `cache` has the answer.
-//! `machine` reads /etc/resolv.conf and /etc/hosts. [`Names`] joins the answers for both address families.
+//! `machine` reads /etc/resolv.conf and /etc/hosts. [`DnsResolver`] joins the answers for both address families.
 //!
 //! The files that are read and the answers that count are those of the C library. The time limits are shorter, because
 //! a look-up has to fit in the time that an attempt has for its connection. Nothing that a name server says is logged.
 
 mod cache;
 mod machine;
-mod question;
+mod query;
 mod servers;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -19,21 +19,20 @@ use std::time::Duration;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::timeout;
 
-use self::machine::Machine;
 pub use self::machine::NameFiles;
-use self::question::Fault;
-use self::servers::Servers;
+use self::machine::SystemDnsConfig;
+use self::query::DnsQueryError;
+use self::servers::NameServers;
 
 /// How long to wait for the second address family once the first has an address. Some name servers never answer
 /// questions for IPv6 addresses.
-const GRACE: Duration = Duration::from_millis(300);
+const SECOND_FAMILY_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Looks names up.
-pub(crate) enum Names {
+pub(crate) enum DnsResolver {
     /// By this server alone.
-    Server(Servers),
+    Server(NameServers),
     /// As this machine is configured.
-    Machine(Machine),
+    System(SystemDnsConfig),
 }
 
 /// A name without an address to connect to.
@@ -44,54 +43,54 @@ pub(crate) enum LookupError {
     NoAddress,
     /// No name server gave an answer that counts.
     #[error(transparent)]
-    NoAnswer(#[from] Fault),
+    NoAnswer(#[from] DnsQueryError),
 }
 
-impl Names {
+impl DnsResolver {
     /// Asks `name_server` if there is one, and otherwise follows `files`.
     pub(crate) fn new(name_server: Option<SocketAddr>, files: NameFiles) -> Self {
         match name_server {
-            Some(address) => Self::Server(Servers::new(vec![address])),
-            None => Self::Machine(Machine::new(files)),
+            Some(address) => Self::Server(NameServers::new(vec![address])),
+            None => Self::System(SystemDnsConfig::new(files)),
         }
     }
 
     /// The addresses of a name that a third party gave. The name is absolute: neither a search suffix nor the hosts
     /// file may turn it into a name of the operator's own network.
-    pub(crate) async fn of_third_party(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
-        let name = absolute(name)?;
+    pub(crate) async fn resolve_absolute(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
+        let name = parse_fqdn(name)?;
         match self {
-            Self::Server(servers) => addresses(servers, &name).await,
-            Self::Machine(machine) => addresses(&machine.servers(), &name).await,
+            Self::Server(servers) => lookup_addresses(servers, &name).await,
+            Self::System(system) => lookup_addresses(&system.servers(), &name).await,
         }
     }
 
     /// The name servers that give no answer for `name`, though another one may.
-    pub(crate) async fn failing_servers(&self, name: &str) -> Vec<(SocketAddr, Fault)> {
-        match (self, absolute(name)) {
+    pub(crate) async fn failing_servers(&self, name: &str) -> Vec<(SocketAddr, DnsQueryError)> {
+        match (self, parse_fqdn(name)) {
             (_, Err(_)) => Vec::new(),
-            (Self::Server(servers), Ok(name)) => servers.failing(&name).await,
-            (Self::Machine(machine), Ok(name)) => machine.servers().failing(&name).await,
+            (Self::Server(servers), Ok(name)) => servers.find_failing(&name).await,
+            (Self::System(system), Ok(name)) => system.servers().find_failing(&name).await,
         }
     }
 
     /// The addresses of a name that the operator gave. Like other programs of this machine, it looks in the hosts file
     /// first and then uses the search suffixes.
-    pub(crate) async fn of_operator(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
-        let machine = match self {
-            Self::Server(servers) => return addresses(servers, &absolute(name)?).await,
-            Self::Machine(machine) => machine,
+    pub(crate) async fn resolve_with_hosts_and_search(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
+        let system = match self {
+            Self::Server(servers) => return lookup_addresses(servers, &parse_fqdn(name)?).await,
+            Self::System(system) => system,
         };
-        let in_hosts_file = machine.in_hosts_file(name);
+        let in_hosts_file = system.lookup_in_hosts(name);
         if !in_hosts_file.is_empty() {
             return Ok(in_hosts_file);
         }
-        let servers = machine.servers();
+        let servers = system.servers();
         let mut last = LookupError::NoAddress;
-        for candidate in machine.candidates(name) {
-            match addresses(&servers, &candidate).await {
+        for candidate in system.search_candidates(name) {
+            match lookup_addresses(&servers, &candidate).await {
                 // A server may know nothing of one suffix and answer for the next. A silent server stays silent.
-                Err(error) if error != LookupError::NoAnswer(Fault::Silent) => last = error,
+                Err(error) if error != LookupError::NoAnswer(DnsQueryError::Timeout) => last = error,
                 ended => return ended,
             }
         }
@@ -99,43 +98,43 @@ impl Names {
     }
 }
 
-fn absolute(name: &str) -> Result<Name, LookupError> {
+fn parse_fqdn(name: &str) -> Result<Name, LookupError> {
     let mut name = Name::from_ascii(name).map_err(|_| LookupError::NoAddress)?;
     name.set_fqdn(true);
     Ok(name)
 }
 
 /// Looks up both families. The addresses alternate, so that the second one tried is of the other family.
-async fn addresses(servers: &Servers, name: &Name) -> Result<Vec<IpAddr>, LookupError> {
-    if let Some(known) = without_asking(name) {
+async fn lookup_addresses(servers: &NameServers, name: &Name) -> Result<Vec<IpAddr>, LookupError> {
+    if let Some(known) = resolve_special_use_name(name) {
         return known;
     }
-    let (mut v4, mut v6) = (pin!(servers.ask(name, RecordType::A)), pin!(servers.ask(name, RecordType::AAAA)));
+    let (mut v4, mut v6) = (pin!(servers.query(name, RecordType::A)), pin!(servers.query(name, RecordType::AAAA)));
     let (v4, v6) = tokio::select! {
-        v4 = &mut v4 => { let v6 = other_family(&v4, v6).await; (v4, v6) }
-        v6 = &mut v6 => { let v4 = other_family(&v6, v4).await; (v4, v6) }
+        v4 = &mut v4 => { let v6 = await_second_family(&v4, v6).await; (v4, v6) }
+        v6 = &mut v6 => { let v4 = await_second_family(&v6, v4).await; (v4, v6) }
     };
-    let fault = v4.as_ref().err().or(v6.as_ref().err()).copied();
-    let found = in_turns(v4.unwrap_or_default(), v6.unwrap_or_default());
-    match fault {
+    let error = v4.as_ref().err().or(v6.as_ref().err()).copied();
+    let found = interleave(v4.unwrap_or_default(), v6.unwrap_or_default());
+    match error {
         _ if !found.is_empty() => Ok(found),
-        Some(fault) => Err(fault.into()),
+        Some(error) => Err(error.into()),
         None => Err(LookupError::NoAddress),
     }
 }
 
-type Answer = Result<Vec<IpAddr>, Fault>;
+type QueryResult = Result<Vec<IpAddr>, DnsQueryError>;
 
-/// Waits for the second family, but only for [`GRACE`] if the first already has an address.
-async fn other_family(first: &Answer, second: impl Future<Output = Answer>) -> Answer {
+/// Waits for the second family, but only for [`SECOND_FAMILY_TIMEOUT`] if the first already has an address.
+async fn await_second_family(first: &QueryResult, second: impl Future<Output = QueryResult>) -> QueryResult {
     if first.as_ref().is_ok_and(|found| !found.is_empty()) {
-        timeout(GRACE, second).await.unwrap_or(Err(Fault::Silent))
+        timeout(SECOND_FAMILY_TIMEOUT, second).await.unwrap_or(Err(DnsQueryError::Timeout))
     } else {
         second.await
     }
 }
 
-fn in_turns(v4: Vec<IpAddr>, v6: Vec<IpAddr>) -> Vec<IpAddr> {
+fn interleave(v4: Vec<IpAddr>, v6: Vec<IpAddr>) -> Vec<IpAddr> {
     let (mut v4, mut v6) = (v4.into_iter(), v6.into_iter());
     let mut all = Vec::with_capacity(v4.len() + v6.len());
     while v4.len() + v6.len() > 0 {
@@ -145,7 +144,7 @@ fn in_turns(v4: Vec<IpAddr>, v6: Vec<IpAddr>) -> Vec<IpAddr> {
 }
 
 /// Answers special names without a name server (RFC 6761 6.3 and 6.4, RFC 7686 2).
-fn without_asking(name: &Name) -> Option<Result<Vec<IpAddr>, LookupError>> {
+fn resolve_special_use_name(name: &Name) -> Option<Result<Vec<IpAddr>, LookupError>> {
     let last = name.iter().next_back()?.to_ascii_lowercase();
     match last.as_slice() {
         b"localhost" => Some(Ok(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])),
@@ -161,16 +160,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_families_take_turns() {
+    fn ipv4_and_ipv6_addresses_are_interleaved() {
         let ips = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<IpAddr>>();
         let (v4, v6) = (ips(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]), ips(&["2001:db8::1"]));
-        assert_eq!(in_turns(v4.clone(), v6.clone()), ips(&["192.0.2.1", "2001:db8::1", "192.0.2.2", "192.0.2.3"]));
-        assert_eq!(in_turns(vec![], v6.clone()), v6);
+        assert_eq!(interleave(v4.clone(), v6.clone()), ips(&["192.0.2.1", "2001:db8::1", "192.0.2.2", "192.0.2.3"]));
+        assert_eq!(interleave(vec![], v6.clone()), v6);
     }
 
     #[test]
-    fn names_that_mean_the_same_everywhere_are_not_asked_for() {
-        let known = |name: &str| without_asking(&absolute(name).unwrap()).map(|known| known.map(|ips| ips.len()));
+    fn special_use_names_need_no_query() {
+        let known =
+            |name: &str| resolve_special_use_name(&parse_fqdn(name).unwrap()).map(|known| known.map(|ips| ips.len()));
         assert_eq!(known("localhost"), Some(Ok(2)));
         assert_eq!(known("a.LocalHost"), Some(Ok(2)));
         assert_eq!(known("a.invalid"), Some(Err(LookupError::NoAddress)));

@@ -9,7 +9,7 @@ use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::{Instant, timeout};
 
 use super::cache::Cache;
-use super::question::{Fault, Found, Server};
+use super::query::{AddressRecords, DnsQueryError, NameServer};
 use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 
@@ -17,99 +17,99 @@ use crate::model::mutex::IgnorePoison;
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(4500);
 /// The next server is asked too after this time without an answer; a single server is asked again. An earlier one may
 /// still answer.
-const NEXT_SERVER_AFTER: Duration = Duration::from_millis(500);
-/// How often each server is asked at most for one question.
-const ROUNDS: usize = 3;
+const NEXT_SERVER_DELAY: Duration = Duration::from_millis(500);
+const MAX_QUERIES_PER_SERVER: usize = 3;
 /// How long another server is asked first after the first one was silent. It is short because on a machine with two
 /// networks the first server may be the only one that knows the internal names.
-const ASKED_LATER_FOR: Duration = Duration::from_secs(30);
+const FALLBACK_PREFERENCE_WINDOW: Duration = Duration::from_secs(30);
 
 /// The limit for a server that is asked alone, to find out whether it works.
-const ALONE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The name servers, the most important one first.
-pub(crate) struct Servers {
-    servers: Vec<Server>,
+pub(crate) struct NameServers {
+    servers: Vec<NameServer>,
     /// The server to begin with if an earlier one was silent, and the time when it was chosen.
-    stand_in: Mutex<Option<(usize, Instant)>>,
+    fallback: Mutex<Option<(usize, Instant)>>,
     cache: Cache,
 }
 
-type Asked<'a> = BoxFuture<'a, (usize, Result<Found, Fault>)>;
+type QueryFuture<'a> = BoxFuture<'a, (usize, Result<AddressRecords, DnsQueryError>)>;
 
-impl Servers {
+impl NameServers {
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
         Self {
-            servers: addresses.into_iter().map(Server::new).collect(),
-            stand_in: Mutex::new(None),
+            servers: addresses.into_iter().map(NameServer::new).collect(),
+            fallback: Mutex::new(None),
             cache: Cache::default(),
         }
     }
 
     /// The first answer that counts. "This name does not exist" counts. After SERVFAIL, REFUSED or silence, the next
     /// server is asked.
-    pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, Fault> {
+    pub(super) async fn query(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, DnsQueryError> {
         let question = (name.clone(), kind);
         if let Some(addresses) = self.cache.get(&question) {
             return Ok(addresses);
         }
         let asked_at = Instant::now();
-        let found =
-            timeout(TOTAL_TIMEOUT, Box::pin(self.ask_in_turn(name, kind))).await.unwrap_or(Err(Fault::Silent))?;
-        self.cache.insert(question, &found, asked_at);
-        Ok(found.addresses)
+        let records = timeout(TOTAL_TIMEOUT, Box::pin(self.query_staggered(name, kind)))
+            .await
+            .unwrap_or(Err(DnsQueryError::Timeout))?;
+        self.cache.insert(question, &records, asked_at);
+        Ok(records.addresses)
     }
 
-    async fn ask_in_turn(&self, name: &Name, kind: RecordType) -> Result<Found, Fault> {
-        let (first, count) = (self.first(), self.servers.len());
-        let mut turns = (0..count * ROUNDS).map(|turn| (first + turn) % count);
-        let mut running: Vec<Asked<'_>> = Vec::new();
-        let (mut fault, mut was_silent) = (Fault::Silent, false);
+    async fn query_staggered(&self, name: &Name, kind: RecordType) -> Result<AddressRecords, DnsQueryError> {
+        let (first, count) = (self.preferred_index(), self.servers.len());
+        let mut turns = (0..count * MAX_QUERIES_PER_SERVER).map(|turn| (first + turn) % count);
+        let mut running: Vec<QueryFuture<'_>> = Vec::new();
+        let (mut error, mut was_silent) = (DnsQueryError::Timeout, false);
         loop {
             let turn = turns.next();
             if let Some(server) = turn {
-                running.push(Box::pin(async move { (server, self.servers[server].ask(name, kind).await) }));
+                running.push(Box::pin(async move { (server, self.servers[server].query(name, kind).await) }));
             } else if running.is_empty() {
-                return Err(fault);
+                return Err(error);
             }
-            let patience = if turn.is_some() { NEXT_SERVER_AFTER } else { TOTAL_TIMEOUT };
-            match timeout(patience, first_to_end(&mut running)).await {
-                Ok((server, Ok(found))) => {
+            let wait = if turn.is_some() { NEXT_SERVER_DELAY } else { TOTAL_TIMEOUT };
+            match timeout(wait, next_completed(&mut running)).await {
+                Ok((server, Ok(records))) => {
                     if was_silent && server != first {
-                        self.begin_with(server);
+                        self.set_preferred(server);
                     }
-                    return Ok(found);
+                    return Ok(records);
                 }
-                Ok((_, Err(new))) => fault = new,
+                Ok((_, Err(new))) => error = new,
                 Err(_) => was_silent = true,
             }
         }
     }
 
     /// The servers that give no answer that counts, each asked alone.
-    pub(super) async fn failing(&self, name: &Name) -> Vec<(SocketAddr, Fault)> {
+    pub(super) async fn find_failing(&self, name: &Name) -> Vec<(SocketAddr, DnsQueryError)> {
         let mut failing = Vec::new();
         for server in &self.servers {
-            let answer = timeout(ALONE_TIMEOUT, server.ask(name, RecordType::A)).await;
-            if let Err(fault) = answer.unwrap_or(Err(Fault::Silent)) {
-                failing.push((server.address, fault));
+            let result = timeout(PROBE_TIMEOUT, server.query(name, RecordType::A)).await;
+            if let Err(error) = result.unwrap_or(Err(DnsQueryError::Timeout)) {
+                failing.push((server.address, error));
             }
         }
         failing
     }
 
-    fn first(&self) -> usize {
-        let stand_in = *self.stand_in.locked();
-        stand_in.filter(|(_, since)| since.elapsed() < ASKED_LATER_FOR).map_or(0, |(server, _)| server)
+    fn preferred_index(&self) -> usize {
+        let fallback = *self.fallback.locked();
+        fallback.filter(|(_, since)| since.elapsed() < FALLBACK_PREFERENCE_WINDOW).map_or(0, |(server, _)| server)
     }
 
-    fn begin_with(&self, server: usize) {
-        *self.stand_in.locked() = Some((server, Instant::now()));
+    fn set_preferred(&self, server: usize) {
+        *self.fallback.locked() = Some((server, Instant::now()));
     }
 }
 
 /// Polls all futures and removes the first that ends.
-async fn first_to_end<T>(running: &mut Vec<BoxFuture<'_, T>>) -> T {
+async fn next_completed<T>(running: &mut Vec<BoxFuture<'_, T>>) -> T {
     std::future::poll_fn(|context| {
         for index in 0..running.len() {
             if let Poll::Ready(ended) = running[index].as_mut().poll(context) {

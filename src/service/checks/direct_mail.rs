@@ -9,7 +9,7 @@ use crate::channels::mail::{EmailAddress, Letter, Mailer, test_content};
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::AttemptError;
 use crate::model::names;
-use crate::outbound::{refusal_log, with_last_code};
+use crate::outbound::{refusal_log, track_last_request};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 
@@ -51,7 +51,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
 /// Returns the code of the acceptance, or else the relay's refusals. If there was no reply, it returns the fault and the next step.
 async fn attempt(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
     let sending = mailer.send(DeliveryId::from_uuid(Uuid::now_v7()), letter);
-    let ((outcome, last), refusals) = refusal_log::capture(with_last_code(sending)).await;
+    let ((outcome, last), refusals) = refusal_log::capture(track_last_request(sending)).await;
     match outcome {
         Outcome::Succeeded => Ok(last.code.map_or(0, |code| code.get())),
         _ if !refusals.is_empty() => Err(refusals),

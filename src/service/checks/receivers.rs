@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 use super::check::Check;
 use crate::channels::scim::destinations;
 use crate::channels::webhook::WebhookKey;
-use crate::channels::webhook::key_fit::KeyFit;
+use crate::channels::webhook::key_check::WebhookKeyCheck;
 use crate::identity::{clients, streams};
 use crate::keys::secrets::{SecretError, SecretRef, Secrets};
 use crate::keys::signing::SigningKeys;
@@ -60,7 +60,12 @@ pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Res
     const NAME: &str = "webhook key";
     const NEXT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
-    let KeyFit { unopened, derived, lacks_a_last_key, has_a_last_key } = KeyFit::read(connection, key).await?;
+    let WebhookKeyCheck {
+        undecryptable: unopened,
+        derived,
+        lacks_previous_key: lacks_a_last_key,
+        has_previous_key: has_a_last_key,
+    } = WebhookKeyCheck::read(connection, key).await?;
     let is_another = lacks_a_last_key && !has_a_last_key;
     let check = if unopened > 0 {
         Check::fail(

@@ -31,7 +31,7 @@ use crate::identity::directory::Directory;
 use crate::keys::secrets::LocalSecrets;
 use crate::keys::signing::SigningKeys;
 use crate::keys::text_file::shown;
-use crate::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError, is_this_machine};
+use crate::outbound::{AddressPolicy, Destination, HttpsClient, HttpsConfig, HttpsSetupError, is_loopback_host};
 use crate::primary::Primary;
 use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
@@ -263,7 +263,7 @@ fn bare_url(text: &str) -> Option<Url> {
 }
 
 fn is_on_this_machine(issuer: &str) -> bool {
-    bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_this_machine(&host.to_owned())))
+    bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_loopback_host(&host.to_owned())))
 }
 
 pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::channels::simple::SimpleMessage;
-use crate::channels::simple::channel::{SendMessage, SimpleChannel};
+use crate::channels::simple::channel::{SendFn, SimpleChannel};
 use crate::host::channel::Channel;
 use crate::outbound::HttpsClient;
 use crate::service::failure::{Exit, Failure};
@@ -11,7 +11,7 @@ use crate::service::settings::Settings;
 
 pub(crate) type MakeChannel = Box<dyn Fn(&Settings, &HostClient) -> Result<Arc<dyn Channel>, Failure> + Send + Sync>;
 
-pub(crate) fn simple<M: SimpleMessage>(send: SendMessage<M>) -> MakeChannel {
+pub(crate) fn simple<M: SimpleMessage>(send: SendFn<M>) -> MakeChannel {
     Box::new(move |settings, client| {
         let keys = settings.read_seal_keys()?;
         if keys.is_empty() {

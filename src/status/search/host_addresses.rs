@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::{Criteria, Criterion};
-use crate::channels::origin::mark;
+use crate::channels::origin::host_directory_mark;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::replicas;
 
@@ -46,7 +46,7 @@ async fn host_has_addresses(connection: &mut PgConnection) -> Result<bool, sqlx:
     )
     .bind(MAIL_CHANNELS)
     .bind(Status::ALL.map(Status::as_str))
-    .bind(mark())
+    .bind(host_directory_mark())
     .persistent(false)
     .fetch_one(connection)
     .await

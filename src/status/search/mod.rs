@@ -20,7 +20,7 @@ use uuid::Uuid;
 pub(crate) use self::meaning::is_stored;
 pub use self::reading::{Reading, readings};
 pub use self::selection::{Doubtful, Planning};
-use crate::channels::about::event_type;
+use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
 use crate::identity::Recipient;
 use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
@@ -196,7 +196,7 @@ const IS_MAIL: &str = "d.channel in ('email', 'announcement')";
 const TEXT: &str = concat!(
     "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key),
          pg_catalog.lower(d.owner), pg_catalog.lower(pg_catalog.split_part(d.destination, '?', 1)), pg_catalog.lower(",
-    event_type!(),
+    event_type_sql!(),
     "))
      or ($0[1] ~* '^[0-9a-f-]{6,36}$'
          and pg_catalog.lower($0[1]) in (d.event_id::text, pg_catalog.right(d.id::text, pg_catalog.length($0[1]))))"
@@ -208,7 +208,7 @@ const TWO_TEXTS: &str = concat!(
          -- Planner hint: with `offset 0`, the array is built once, not for each use.
          select from (select array[d.subject, d.ordering_key, d.dedup_key, d.owner, d.event_id::text,
                                    pg_catalog.split_part(d.destination, '?', 1), ",
-    event_type!(),
+    event_type_sql!(),
     "] offset 0) as f (fields), pg_catalog.unnest(f.fields) as a (field)
           where pg_catalog.starts_with(pg_catalog.lower($0[1]), pg_catalog.lower(a.field) || ' ')
             and exists (select from pg_catalog.unnest(f.fields) as b (field)
@@ -224,10 +224,11 @@ fn of_text(text: &str) -> SearchTerm {
 
 fn of_event_type(name: &str) -> SearchTerm {
     let (condition, name) = match name.strip_suffix('*') {
-        Some(start) => {
-            (concat!("pg_catalog.starts_with(pg_catalog.lower(", event_type!(), "), pg_catalog.lower($0[1]))"), start)
-        }
-        None => (concat!("pg_catalog.lower(", event_type!(), ") = pg_catalog.lower($0[1])"), name),
+        Some(start) => (
+            concat!("pg_catalog.starts_with(pg_catalog.lower(", event_type_sql!(), "), pg_catalog.lower($0[1]))"),
+            start,
+        ),
+        None => (concat!("pg_catalog.lower(", event_type_sql!(), ") = pg_catalog.lower($0[1])"), name),
     };
     SearchTerm::without_index(condition, vec![name.to_owned()])
 }
@@ -264,7 +265,7 @@ fn as_owner(text: &str) -> Vec<String> {
 async fn registered(connection: &mut PgConnection, texts: &[String]) -> Result<Vec<Receiver>, sqlx::Error> {
     let kinds: [&dyn receivers::Receivers; 4] =
         [&logout::Clients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
-    receivers::known_by(&kinds, connection, texts).await
+    receivers::find_by_id_name_or_url(&kinds, connection, texts).await
 }
 
 fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {

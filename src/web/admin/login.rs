@@ -23,7 +23,7 @@ use super::guesses::{Guess, Guesses, Refusal, Standing, Verify};
 use super::view::render;
 use super::visit::{cookie, is_from_here};
 use super::{Admin, LARGEST_BODY, Visitor, guard};
-use crate::channels::body_limit::name_limit;
+use crate::channels::body_limit::add_limit_message;
 use crate::model::mutex::IgnorePoison;
 
 const COOKIE: &str = "postrider_admin_session";
@@ -63,7 +63,7 @@ pub(super) fn before(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
     let forms = Router::new().route("/login", get(form).post(log_in)).route("/logout", post(log_out));
     let forms = forms
         .layer(from_fn(guard::headers))
-        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
+        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, add_limit_message)))
         .with_state(door.clone());
     pages.layer(from_fn_with_state(door, only_known)).merge(forms)
 }

@@ -71,7 +71,7 @@ use sqlx::postgres::PgConnectOptions;
 
 use self::login::{Login, PasswordHashes};
 use self::operations::Operations;
-use crate::channels::body_limit::name_limit;
+use crate::channels::body_limit::add_limit_message;
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
 use crate::outbound::AddressPolicy;
@@ -284,6 +284,6 @@ fn pages(admin: Admin) -> Router {
         .fallback(problem::no_such_page)
         .layer(from_fn_with_state(admin.clone(), guard::in_time))
         .layer(from_fn(guard::headers))
-        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
+        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, add_limit_message)))
         .with_state(admin)
 }

@@ -11,7 +11,7 @@ use super::view::render;
 use super::visit::Visit;
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::{LockRetries, gave_way};
+use crate::receivers::third_party::{LockRetries, is_lock_or_idle_timeout};
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub(super) async fn despite_locks<T, F: Future<Output = Result<T, Problem>>>(
 
 impl From<sqlx::Error> for Problem {
     fn from(error: sqlx::Error) -> Self {
-        if gave_way(&error) {
+        if is_lock_or_idle_timeout(&error) {
             return Self::Locked;
         }
         let Some(refused) = error.as_database_error() else { return Self::Database(error) };

@@ -14,7 +14,7 @@ use crate::channels::logout::Clients;
 use crate::channels::receivers_of;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
-use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page, has_former_customer};
+use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page, has_former_customer_backlog};
 use crate::model::names;
 use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::{self, Backlog};
@@ -115,7 +115,7 @@ pub(super) async fn parts(
                 "edit": edit,
                 "generation": generation,
                 "at_old_url": at_old_url,
-                "has_former_customer": at_old_url > 0 && has_former_customer(connection, receiver).await?,
+                "has_former_customer": at_old_url > 0 && has_former_customer_backlog(connection, receiver).await?,
             });
         }
     }

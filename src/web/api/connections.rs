@@ -12,7 +12,7 @@ use super::limits::{CONNECTIONS, STATEMENT_TIMEOUT};
 use crate::model::boxed::BoxFuture;
 use crate::primary::Primary;
 use crate::queue;
-use crate::receivers::third_party::{self, OneAtATime};
+use crate::receivers::third_party::{self, KeyedMutex};
 
 /// Unlike the actors' commits, this one waits for standbys if the database says so.
 const BEGIN: &str = "begin; set local synchronous_commit to default";
@@ -20,7 +20,7 @@ const BEGIN: &str = "begin; set local synchronous_commit to default";
 #[derive(Debug)]
 pub(super) struct Connections {
     pub(super) pool: PgPool,
-    of_customer: OneAtATime,
+    of_customer: KeyedMutex,
     /// The free one serves the check of tokens, and operators.
     of_all_customers: Arc<Semaphore>,
 }
@@ -38,7 +38,7 @@ impl Connections {
     pub(super) fn new(primary: &Primary) -> Self {
         Self {
             pool: queue::pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, CONNECTIONS),
-            of_customer: OneAtATime::default(),
+            of_customer: KeyedMutex::default(),
             of_all_customers: Arc::new(Semaphore::new(CONNECTIONS as usize - 1)),
         }
     }
@@ -58,7 +58,7 @@ impl Connections {
         gives_way: bool,
     ) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
         let _share = self.share(customer).await?;
-        let begin = if gives_way { third_party::BEGIN } else { BEGIN };
+        let begin = if gives_way { third_party::BEGIN_SQL } else { BEGIN };
         let beginning: BoxFuture<'_, _> = Box::pin(self.pool.begin_with(begin));
         Ok(Borrowed { connection: beginning.await?, _share })
     }

@@ -4,7 +4,7 @@ use sqlx::PgConnection;
 
 use super::call::Call;
 use super::problem::Refusal;
-use crate::channels::webhook::has_former_customer;
+use crate::channels::webhook::has_former_customer_backlog;
 use crate::model::names;
 use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, SearchTerm};
 use crate::receivers::Receiver;
@@ -48,7 +48,7 @@ pub(super) async fn check_redirect(
     transaction: &mut PgConnection,
     receiver: &Receiver,
 ) -> Result<(), Refusal> {
-    if call.customer().is_some() && has_former_customer(transaction, receiver).await? {
+    if call.customer().is_some() && has_former_customer_backlog(transaction, receiver).await? {
         return Err(Refusal::forbidden(
             "some waiting deliveries were recorded for another customer; replay your own, or ask an operator to redirect them",
         ));

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::gave_way;
+use crate::receivers::third_party::is_lock_or_idle_timeout;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 /// A longer text of a rejection repeats too much of the request.
@@ -124,7 +124,7 @@ impl From<sqlx::Error> for Refusal {
         if crate::receivers::refusal(&error).is_some() {
             return ReceiverError::from(error).into();
         }
-        if gave_way(&error) {
+        if is_lock_or_idle_timeout(&error) {
             let refusal =
                 Self::unavailable("another transaction has locked what the request needs, or this process stalled");
             return Self { lock_timeout: Some(LockTimeout), ..refusal };

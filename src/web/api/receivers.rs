@@ -191,7 +191,7 @@ async fn add<K: Resource>(call: Call, Json(given): Json<K::Given>) -> Result<(St
             if let Some(rate) = rate {
                 customer_rate::choose(&call, &mut transaction, &id, rate).await?;
             }
-            act.record::<K>(&mut transaction, &id, &by).await?;
+            act.write::<K>(&mut transaction, &id, &by).await?;
             call.once.finish(&mut transaction, &id).await?;
             (id, duplicate.map(|(_, why)| why))
         }
@@ -232,7 +232,7 @@ async fn change<K: Resource>(
     if let Some(rate) = rate {
         customer_rate::choose(&call, &mut transaction, &receiver.id, rate).await?;
     }
-    act.record::<K>(&mut transaction, &receiver.id, &call.by()).await?;
+    act.write::<K>(&mut transaction, &receiver.id, &call.by()).await?;
     let changed = shown::<K>(&call, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;
     Ok(changed)
@@ -241,7 +241,7 @@ async fn change<K: Resource>(
 async fn remove<K: Resource>(call: Call, Path(id): Path<String>) -> Result<StatusCode, Refusal> {
     let mut connection = call.connect().await?;
     let receiver = removable::<K>(&call, &mut connection, &id).await?;
-    receivers::shorten_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
+    receivers::cancel_excess_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
     drop(connection);
     // The removal holds ordering keys while it waits for the receiver's row, so it could deadlock with a host.
     let mut transaction = call.begin_giving_way().await?;

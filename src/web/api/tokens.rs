@@ -9,7 +9,7 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection, PgPool};
 use uuid::Uuid;
 
-use crate::channels::webhook::POSTRIDER;
+use crate::channels::webhook::SYSTEM_CUSTOMER;
 use crate::identity::directory::TokenDigest;
 use crate::keys::hex;
 use crate::model::delivery::MAX_KEY_BYTES;
@@ -231,7 +231,7 @@ fn check(name: &str, scope: &Scope) -> Result<(), TokenError> {
         Err(TokenError::Customer)
     } else if Operator::new(name).is_none() || name.chars().count() > LONGEST_NAME {
         Err(TokenError::Name)
-    } else if customer == Some(POSTRIDER) {
+    } else if customer == Some(SYSTEM_CUSTOMER) {
         Err(TokenError::Reserved)
     } else if !scope.permissions.is_empty() && (customer.is_some() || scope.is_read_only) {
         Err(TokenError::Limited)

@@ -131,7 +131,7 @@ async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -
     let messages = match call.once.begin(&mut transaction).await? {
         Some(messages) => messages.parse().unwrap_or_default(),
         None => {
-            let messages = replay.send_for(&mut transaction, id, call.customer(), &call.by()).await?;
+            let messages = replay.send_for_customer(&mut transaction, id, call.customer(), &call.by()).await?;
             call.once.finish(&mut transaction, &messages.to_string()).await?;
             messages
         }

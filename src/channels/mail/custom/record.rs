@@ -13,7 +13,7 @@ use super::{JSON_CONTENT_TAG, MIME_CONTENT_TAG};
 use crate::channels::mail::Attachment;
 use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::message::raw_mime::{RawMessage, SenderHeaders};
-use crate::channels::offload::{SLOW_TO_ENCODE, offload};
+use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::keys::seal_key::SealKey;
 use crate::queue::record::{Refusal, Statement, run_or_raise};
 
@@ -181,7 +181,7 @@ impl<'a> Mail<'a> {
         default_key: Option<&SealKey>,
         encode: fn(Mail<'_>, Option<&SealKey>) -> T,
     ) -> T {
-        if self.content_len() < SLOW_TO_ENCODE {
+        if self.content_len() < MIN_OFFLOAD_BYTES {
             return encode(self, default_key);
         }
         let key = self.key.or(default_key).cloned();
@@ -265,7 +265,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_large_mail_is_encoded_on_another_thread() {
-        let large = "a".repeat(SLOW_TO_ENCODE);
+        let large = "a".repeat(MIN_OFFLOAD_BYTES);
         let mails =
             [(Mail::new("Reset", "short"), false), (Mail::new("Report", &large), true), (Mail::mime(large), true)];
         for (mail, is_moved) in mails {

@@ -5,7 +5,7 @@ use sqlx::PgConnection;
 use super::notices::build_content;
 use super::payload::{EmailMessage, EmailPayload};
 use crate::channels::mail::links::Pages;
-use crate::channels::origin::{marked, tables_of};
+use crate::channels::origin::{tables_for_event, with_directory_mark};
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::{Notified, RecoveryRequested, VerificationRequested};
 use crate::identity::directory::ids::{AccountId, AddressId};
@@ -22,12 +22,12 @@ pub(super) async fn deliveries_for_event(
     if let Some(VerificationRequested { account, address }) = event.of().copied() {
         let message = EmailMessage::VerificationLink { address };
         let link = build_delivery(account, address, message)?.about(address.to_string())?;
-        return Ok(vec![marked(link, tables_of(event, directory.tables()))?]);
+        return Ok(vec![with_directory_mark(link, tables_for_event(event, directory.tables()))?]);
     }
     if let Some(RecoveryRequested { account, recovery, address }) = event.of().copied() {
         let message = EmailMessage::RecoveryLink { recovery, address };
         let link = build_delivery(account, address, message)?.about(recovery.to_string())?;
-        return Ok(vec![marked(link, tables_of(event, directory.tables()))?]);
+        return Ok(vec![with_directory_mark(link, tables_for_event(event, directory.tables()))?]);
     }
     let Some(Notified { notification, .. }) = event.of().copied() else { return Ok(Vec::new()) };
     let Some(mail) = directory.notification(connection, notification).await? else { return Ok(Vec::new()) };

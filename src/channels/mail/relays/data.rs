@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt;
 use super::connection::SmtpConnection;
 use super::deadline::AttemptDeadline;
 use super::judge::{classify_io_error, classify_smtp_error, classify_unexpected_reply};
-use crate::outbound::note_code;
+use crate::outbound::set_last_code;
 
 /// The bytes that are copied for one write, and the time that the relay has to take them (RFC 5321 4.5.3.2.5).
 const WRITE_BLOCK_BYTES: usize = 64 * 1024;
@@ -49,7 +49,7 @@ impl SmtpConnection {
         let reply =
             deadline.run_with_timeout(deadline.context.info().effective_reply_timeout(), self.client.read()).await?;
         let reply = reply.map_err(|error| classify_smtp_error(&error))?;
-        note_code(ReplyCode::new(reply.code));
+        set_last_code(ReplyCode::new(reply.code));
         if reply.is_positive_completion() { Ok(()) } else { Err(classify_unexpected_reply(reply.code)) }
     }
 }

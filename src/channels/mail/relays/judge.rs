@@ -8,7 +8,7 @@ use super::guard::SmtpStreamError;
 use super::hint::RefusalHint;
 use super::limit::RelayLimit;
 use crate::model::cause::ErrorCause;
-use crate::outbound::connect::is_tls;
+use crate::outbound::connect::is_tls_error;
 
 /// The point that an attempt had reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -244,7 +244,7 @@ pub(super) fn classify_smtp_error(error: &Error) -> Reason {
 pub(super) fn classify_io_error(error: &std::io::Error) -> Reason {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<SmtpStreamError>()) {
         Some(stream_error) => stream_error.reason(),
-        None if is_tls(error) => Reason::Tls,
+        None if is_tls_error(error) => Reason::Tls,
         None => Reason::Connection,
     }
 }

@@ -7,25 +7,27 @@ use postrider_actors::Reason;
 use url::Host;
 
 use super::relay::Relay;
-use crate::outbound::{MAX_ADDRESSES_TRIED, NameFiles, Names};
+use crate::outbound::{DnsResolver, MAX_ADDRESSES_TRIED, NameFiles};
 
 pub(super) struct Resolver {
     /// `None` if no relay has a name to look up.
-    names: Option<Names>,
+    names: Option<DnsResolver>,
 }
 
 impl Resolver {
     /// Asks only `name_server` if there is one, and otherwise follows `files`.
     pub(super) fn new(name_server: Option<SocketAddr>, files: NameFiles, relays: &[Relay]) -> Self {
         let has_names = relays.iter().any(|relay| addresses_without_lookup(relay).is_none());
-        Self { names: has_names.then(|| Names::new(name_server, files)) }
+        Self { names: has_names.then(|| DnsResolver::new(name_server, files)) }
     }
 
     /// The addresses to connect to, in order. [`Reason::Dns`] if the name has no address or the look-up fails.
     pub(super) async fn resolve(&self, relay: &Relay) -> Result<Vec<SocketAddr>, Reason> {
         let ips = match (addresses_without_lookup(relay), relay.host(), &self.names) {
             (Some(ips), _, _) => ips,
-            (None, Host::Domain(name), Some(names)) => names.of_operator(name).await.map_err(|_| Reason::Dns)?,
+            (None, Host::Domain(name), Some(names)) => {
+                names.resolve_with_hosts_and_search(name).await.map_err(|_| Reason::Dns)?
+            }
             _ => return Err(Reason::Dns),
         };
         Ok(ips.into_iter().take(MAX_ADDRESSES_TRIED).map(|ip| SocketAddr::new(ip, relay.port())).collect())

@@ -26,7 +26,7 @@ use super::sharing::ReplicaCoordinator;
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
-use crate::outbound::{NameFiles, note_cause, tls, with_last_code};
+use crate::outbound::{NameFiles, set_last_cause, tls, track_last_request};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
 const MAX_WAIT_TO_SKIP_FAILED_RELAYS: Duration = Duration::from_secs(60);
@@ -145,7 +145,7 @@ impl Smtp {
                 (Outcome::retry(error.reported_reason()), error.reported_cause())
             }
         };
-        note_cause(cause);
+        set_last_cause(cause);
         outcome
     }
 
@@ -226,7 +226,7 @@ impl Smtp {
         let mut results = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
             let checking = RelaySession::check(&self.connector, relay, Instant::now() + self.total_timeout);
-            let usable = match with_last_code(checking).await.0 {
+            let usable = match track_last_request(checking).await.0 {
                 Ok(status) => Ok(status),
                 Err(error) if error.cause == Some(ErrorCause::NoStartTls) => {
                     Err((Reason::declared(&NO_STARTTLS), error.cause))

@@ -9,7 +9,7 @@ use super::envelope::EnvelopeTimeouts;
 use super::judge::RelaySendError;
 use super::relay::Relay;
 use crate::channels::mail::Message;
-use crate::outbound::note_code;
+use crate::outbound::set_last_code;
 
 pub(super) enum RelaySession {
     Smtp(Box<SmtpConnection>),
@@ -51,7 +51,7 @@ impl RelaySession {
         deadline: &AttemptDeadline<'_>,
     ) -> Result<(), RelaySendError> {
         // The history must not show an earlier relay's code beside this one's error.
-        note_code(None);
+        set_last_code(None);
         match self {
             Self::Smtp(connection) => connection.send_message(message, timeouts, deadline).await,
             Self::Api(connection) => connection.send(message, deadline).await,

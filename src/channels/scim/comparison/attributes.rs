@@ -10,13 +10,13 @@ use uuid::Uuid;
 
 use super::report::Gap;
 use crate::channels::scim::body::Resource;
-use crate::channels::scim::content::{Content, is_empty};
-use crate::channels::scim::shown::Shown;
+use crate::channels::scim::content::{DesiredResource, is_empty};
+use crate::channels::scim::flat_attributes::FlatAttributes;
 use crate::channels::scim::subject::Subject;
 
 /// A way in which one attribute may differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Finding {
+struct AttributeMismatch {
     kind: &'static str,
     attribute: String,
     /// The path that is absent. `None` if a value is wrong.
@@ -24,46 +24,46 @@ struct Finding {
 }
 
 #[derive(Default)]
-pub(super) struct Attributes {
-    /// Each finding once, because many resources have the same.
-    findings: Vec<Finding>,
-    /// The places in `findings` for each subject that was checked.
-    of_subjects: HashMap<Uuid, Vec<usize>>,
+pub(super) struct AttributeComparer {
+    /// Each mismatch once, because many resources have the same.
+    mismatches: Vec<AttributeMismatch>,
+    /// The indices into `mismatches` for each subject that was checked.
+    by_subject: HashMap<Uuid, Vec<usize>>,
     /// The paths that some resource of each kind has shown.
-    shown: HashSet<(&'static str, String)>,
+    seen_paths: HashSet<(&'static str, String)>,
     /// The number of subjects for each path that no resource has shown.
-    unshown: BTreeMap<(&'static str, String), u64>,
+    unseen_paths: BTreeMap<(&'static str, String), u64>,
 }
 
-impl Attributes {
-    /// Notes how `there` differs from `content`. Returns whether it is the same.
-    pub(super) fn check(&mut self, content: &Content, there: &Resource) -> bool {
-        let (kind, mut places) = (content.subject.kind(), Vec::new());
+impl AttributeComparer {
+    /// Notes how `remote` differs from `content`. Returns whether it is the same.
+    pub(super) fn check(&mut self, content: &DesiredResource, remote: &Resource) -> bool {
+        let (kind, mut indices) = (content.subject.kind(), Vec::new());
         for (attribute, value) in content.attributes() {
-            for absent in self.judge(content.subject, attribute, value, there) {
-                let finding = Finding { kind, attribute: attribute.clone(), absent };
-                places.push(self.findings.iter().position(|known| *known == finding).unwrap_or_else(|| {
-                    self.findings.push(finding);
-                    self.findings.len() - 1
+            for absent in self.compare_attribute(content.subject, attribute, value, remote) {
+                let mismatch = AttributeMismatch { kind, attribute: attribute.clone(), absent };
+                indices.push(self.mismatches.iter().position(|known| *known == mismatch).unwrap_or_else(|| {
+                    self.mismatches.push(mismatch);
+                    self.mismatches.len() - 1
                 }));
             }
         }
-        let is_same = places.is_empty();
-        self.of_subjects.insert(content.subject.id(), places);
+        let is_same = indices.is_empty();
+        self.by_subject.insert(content.subject.id(), indices);
         is_same
     }
 
     pub(super) fn has_checked(&self, subject: Subject) -> bool {
-        self.of_subjects.contains_key(&subject.id())
+        self.by_subject.contains_key(&subject.id())
     }
 
     /// The attributes of a subject that differ. Call it once for each, after all lists have been read.
-    pub(super) fn differing(&mut self, subject: Subject) -> Vec<String> {
+    pub(super) fn take_differing(&mut self, subject: Subject) -> Vec<String> {
         let mut differing = Vec::new();
-        for place in self.of_subjects.remove(&subject.id()).unwrap_or_default() {
-            let Finding { kind, attribute, absent } = &self.findings[place];
-            match absent.clone().map(|path| (*kind, path)).filter(|path| !self.shown.contains(path)) {
-                Some(path) => *self.unshown.entry(path).or_default() += 1,
+        for index in self.by_subject.remove(&subject.id()).unwrap_or_default() {
+            let AttributeMismatch { kind, attribute, absent } = &self.mismatches[index];
+            match absent.clone().map(|path| (*kind, path)).filter(|path| !self.seen_paths.contains(path)) {
+                Some(path) => *self.unseen_paths.entry(path).or_default() += 1,
                 None => differing.push(attribute.clone()),
             }
         }
@@ -72,30 +72,40 @@ impl Attributes {
     }
 
     pub(super) fn gaps(&self) -> impl Iterator<Item = Gap> {
-        self.unshown.iter().map(|((kind, path), count)| Gap::Attribute { kind, attribute: path.clone(), count: *count })
+        self.unseen_paths.iter().map(|((kind, path), count)| Gap::Attribute {
+            kind,
+            attribute: path.clone(),
+            count: *count,
+        })
     }
 
     /// One entry for each wrong value, and one with its path for each absent value. Values that other clients have added
     /// beside the managed ones do not count, such as `name.middleName`.
-    fn judge(&mut self, subject: Subject, attribute: &str, value: &Value, there: &Resource) -> Vec<Option<String>> {
+    fn compare_attribute(
+        &mut self,
+        subject: Subject,
+        attribute: &str,
+        value: &Value,
+        remote: &Resource,
+    ) -> Vec<Option<String>> {
         let kind = subject.kind();
         if is_empty(value) {
             let name = attribute.to_lowercase();
             let is_below =
                 |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-            return there.shown.iter().any(|(path, _)| is_below(path)).then_some(None).into_iter().collect();
+            return remote.attributes.iter().any(|(path, _)| is_below(path)).then_some(None).into_iter().collect();
         }
         if let ("emails", Some(emails)) = (attribute, value.as_array()) {
-            self.shown.extend((1..=there.emails.len()).map(|count| (kind, emails_path(count))));
-            return judge_emails(emails, there).into_iter().collect();
+            self.seen_paths.extend((1..=remote.emails.len()).map(|count| (kind, email_count_label(count))));
+            return compare_emails(emails, remote).into_iter().collect();
         }
-        let wanted = Shown::of(attribute, value);
+        let wanted = FlatAttributes::from_json(attribute, value);
         let mut paths: Vec<&str> = wanted.iter().map(|(path, _)| path).collect();
         paths.sort_unstable();
         paths.dedup();
-        let mut findings = Vec::new();
+        let mut mismatches = Vec::new();
         for path in paths {
-            let (mut ours, mut theirs) = (wanted.at(path), there.shown.at(path));
+            let (mut ours, mut theirs) = (wanted.values_at(path), remote.attributes.values_at(path));
             // An absent `primary` is false (RFC 7643 2.4).
             if path.ends_with(".primary") {
                 [&mut ours, &mut theirs].into_iter().for_each(|marks| marks.retain(|mark| *mark == "true"));
@@ -105,35 +115,35 @@ impl Attributes {
                 _ => ours == theirs,
             };
             if !theirs.is_empty() {
-                self.shown.insert((kind, path.to_owned()));
+                self.seen_paths.insert((kind, path.to_owned()));
             }
             if !is_same {
-                findings.push(theirs.is_empty().then(|| path.to_owned()));
+                mismatches.push(theirs.is_empty().then(|| path.to_owned()));
             }
         }
-        findings
+        mismatches
     }
 }
 
 /// Compares addresses without case. A destination that refuses so many has been sent only the primary one.
-fn judge_emails(emails: &[Value], there: &Resource) -> Option<Option<String>> {
+fn compare_emails(emails: &[Value], remote: &Resource) -> Option<Option<String>> {
     let address = |email: &Value| email["value"].as_str().unwrap_or_default().to_lowercase();
     let ours: HashSet<String> = emails.iter().map(address).collect();
-    let theirs: HashSet<String> = there.emails.iter().map(|theirs| theirs.to_lowercase()).collect();
+    let theirs: HashSet<String> = remote.emails.iter().map(|theirs| theirs.to_lowercase()).collect();
     let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first()).map(address)?;
-    if there.primary_email.as_ref().is_some_and(|theirs| theirs.to_lowercase() != primary) {
+    if remote.primary_email.as_ref().is_some_and(|theirs| theirs.to_lowercase() != primary) {
         Some(None)
     } else if theirs == ours {
         None
     } else if theirs.is_empty() {
-        Some(Some(emails_path(1)))
+        Some(Some(email_count_label(1)))
     } else {
-        Some((theirs.len() == 1 && theirs.contains(&primary)).then(|| emails_path(ours.len())))
+        Some((theirs.len() == 1 && theirs.contains(&primary)).then(|| email_count_label(ours.len())))
     }
 }
 
 /// Stands for a user's having at least so many addresses.
-fn emails_path(count: usize) -> String {
+fn email_count_label(count: usize) -> String {
     if count == 1 { "emails".to_owned() } else { format!("e-mail address no. {count}") }
 }
 
@@ -143,25 +153,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::channels::scim::body::{BodyReader, Keep};
+    use crate::channels::scim::body::{BodyReader, BodySelection};
     use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
 
     /// The attributes that differ, and the gaps, if one user is shown with `changes` and another with `other_changes`.
-    fn judged(changes: &Value, other_changes: &Value) -> (String, usize) {
-        let mut attributes = Attributes::default();
+    fn compare_users(changes: &Value, other_changes: &Value) -> (String, usize) {
+        let mut attributes = AttributeComparer::default();
         for (id, changes) in [(1, changes), (2, other_changes)] {
             let email = |address: &str, is_primary| ProvisionedEmail { address: address.into(), is_primary };
             let emails = vec![email("a@a.example", true), email("b@a.example", false)];
             let user = ProvisionedUser { user_name: "ada".into(), is_active: true, display_name: None, emails };
             let others = json!({ "title": null, "urn:x:2.0:User": { "floor": 3 } }).as_object().unwrap().clone();
-            let content = Content::of_user(Subject::of("user", Uuid::from_u128(id)), user, others);
-            let mut shown = content.new_resource();
+            let content = DesiredResource::from_user(Subject::from_kind("user", Uuid::from_u128(id)), user, others);
+            let mut shown = content.build_create_body();
             shown.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-            let mut reader = BodyReader::new(Keep::Resources);
+            let mut reader = BodyReader::new(BodySelection::Resources);
             reader.read(json!({ "Resources": [shown] }).to_string().as_bytes()).unwrap();
-            attributes.check(&content, &reader.end().unwrap().resources[0]);
+            attributes.check(&content, &reader.finish().unwrap().resources[0]);
         }
-        (attributes.differing(Subject::of("user", Uuid::from_u128(1))).join(" "), attributes.gaps().count())
+        (attributes.take_differing(Subject::from_kind("user", Uuid::from_u128(1))).join(" "), attributes.gaps().count())
     }
 
     #[test]
@@ -176,7 +186,7 @@ mod tests {
             (json!({ "emails": [first, { "primary": true, "value": "b@a.example" }] }), "emails"),
             (json!({ "emails": [second] }), "emails"),
         ] {
-            assert_eq!(judged(&changes, &changes), (differing.to_owned(), 0), "{changes}");
+            assert_eq!(compare_users(&changes, &changes), (differing.to_owned(), 0), "{changes}");
         }
         for (changes, attribute) in [
             (json!({ "externalId": null }), "externalId"),
@@ -184,8 +194,8 @@ mod tests {
             (json!({ "emails": [] }), "emails"),
             (json!({ "emails": [first] }), "emails"),
         ] {
-            assert_eq!(judged(&changes, &json!({})), (attribute.to_owned(), 0), "{changes}");
-            assert_eq!(judged(&changes, &changes), (String::new(), 1), "{changes}");
+            assert_eq!(compare_users(&changes, &json!({})), (attribute.to_owned(), 0), "{changes}");
+            assert_eq!(compare_users(&changes, &changes), (String::new(), 1), "{changes}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use postrider_actors::{Outcome, Reason};
 
 use crate::channels::scim::SynchroniseError;
-use crate::channels::scim::paging::Unlisted;
+use crate::channels::scim::paging::ListError;
 use crate::host::recorder::RecordError;
 use crate::keys::secrets::SecretError;
 use crate::outbound::DestinationError;
@@ -32,7 +32,7 @@ pub enum CompareError {
         /// A status code or a kind of error, as for a delivery.
         reason: Reason,
     },
-    /// An answer is no list of resources, or has one without an id.
+    /// A response is no list of resources, or has one without an id.
     #[error("the answer with the {list} is not valid SCIM")]
     Malformed {
         /// See [`Request`](Self::Request).
@@ -65,14 +65,14 @@ pub enum CompareError {
 }
 
 impl CompareError {
-    pub(super) const fn of(list: &'static str, unlisted: Unlisted) -> Self {
-        match unlisted {
-            Unlisted::Unanswered(Outcome::Retry { reason, .. } | Outcome::Failed { reason }) => {
+    pub(super) const fn from_list_error(list: &'static str, error: ListError) -> Self {
+        match error {
+            ListError::Request(Outcome::Retry { reason, .. } | Outcome::Failed { reason }) => {
                 Self::Request { list, reason }
             }
-            Unlisted::Unanswered(_) | Unlisted::Malformed => Self::Malformed { list },
-            Unlisted::Short { read, total } => Self::Short { list, read, total },
-            Unlisted::Repeats { read } => Self::Repeats { list, read },
+            ListError::Request(_) | ListError::Malformed => Self::Malformed { list },
+            ListError::Short { read, total } => Self::Short { list, read, total },
+            ListError::Repeats { read } => Self::Repeats { list, read },
         }
     }
 }

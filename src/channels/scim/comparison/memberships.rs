@@ -4,52 +4,52 @@ use std::collections::{HashMap, HashSet};
 
 use uuid::Uuid;
 
+use super::comparer::{Comparer, list_index};
 use super::error::CompareError;
 use super::report::{Action, Difference, Gap};
-use super::survey::{Survey, place};
-use crate::channels::scim::content::Content;
-use crate::channels::scim::doubts::MEMBERS;
-use crate::channels::scim::member_list::{MemberList, read_all_members};
+use crate::channels::scim::content::DesiredResource;
+use crate::channels::scim::dirty::MEMBERS_ATTRIBUTE;
+use crate::channels::scim::member_list::{MemberListStatus, read_all_members};
 use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
 
 /// The facts about users and about the destination that groups are judged by.
 #[derive(Default)]
-pub(super) struct Memberships {
+pub(super) struct MembershipComparer {
     /// The remote ids of users whom the host has disabled. Some destinations take them out of their groups, so their
     /// absence is no difference. They are added when they are enabled again.
     disabled: HashSet<String>,
-    /// The places in the list of differences of accounts without a link, and of those whose resource is lost.
+    /// The indices in the list of differences of accounts without a link, and of those whose resource is lost.
     unlinked: HashMap<Uuid, usize>,
     lost: HashMap<String, usize>,
     /// Whether any group has shown a member, or a search has found one.
-    are_shown: bool,
+    has_seen_members: bool,
     /// The groups that have shown none and were taken for empty, with their names.
-    unshown: HashMap<Uuid, String>,
+    seemingly_empty: HashMap<Uuid, String>,
 }
 
-impl Memberships {
-    pub(super) fn note_user(&mut self, content: &Content, remote_id: &str) {
+impl MembershipComparer {
+    pub(super) fn note_user(&mut self, content: &DesiredResource, remote_id: &str) {
         if content.is_disabled() {
             self.disabled.insert(remote_id.to_owned());
         }
     }
 
-    pub(super) fn note_unlinked(&mut self, content: &Content, difference: &Difference, place: usize) {
-        match &difference.lost {
-            Some(lost) => self.lost.insert(lost.clone(), place),
-            None => self.unlinked.insert(content.subject.id(), place),
+    pub(super) fn note_unlinked(&mut self, content: &DesiredResource, difference: &Difference, index: usize) {
+        match &difference.lost_remote_id {
+            Some(lost) => self.lost.insert(lost.clone(), index),
+            None => self.unlinked.insert(content.subject.id(), index),
         };
         difference.remote_id.iter().for_each(|remote_id| self.note_user(content, remote_id));
     }
 
     /// The remote ids that a group will have after the repair, and the names of its members that are yet to be created.
-    fn planned(&self, content: &Content, differences: &[Difference]) -> (RemoteIds, Vec<String>) {
+    fn members_after_repair(&self, content: &DesiredResource, differences: &[Difference]) -> (RemoteIds, Vec<String>) {
         let lost = content.members.iter().filter_map(|id| self.lost.get(id));
         let unlinked = content.missing.iter().filter_map(|account| self.unlinked.get(account));
         let mut ids: Vec<&str> = content.members.iter().filter(|id| !self.lost.contains_key(*id)).collect();
         let mut created = Vec::new();
-        for difference in lost.chain(unlinked).filter_map(|place| differences.get(*place)) {
+        for difference in lost.chain(unlinked).filter_map(|index| differences.get(*index)) {
             match difference.action {
                 Action::Link | Action::TakeOver => ids.extend(difference.remote_id.as_deref()),
                 Action::Create | Action::Restore => created.push(difference.name.clone()),
@@ -60,7 +60,7 @@ impl Memberships {
     }
 }
 
-impl Survey<'_> {
+impl Comparer<'_> {
     /// Adds the members that differ to `difference`.
     pub(super) async fn compare_members(
         &mut self,
@@ -69,28 +69,29 @@ impl Survey<'_> {
         difference: &mut Difference,
     ) -> Result<(), CompareError> {
         let read = read_all_members(&self.peer, remote_id).await;
-        let (list, there, has_changed) = read.map_err(|unlisted| CompareError::of("members of a group", unlisted))?;
+        let (list, remote, has_changed) =
+            read.map_err(|error| CompareError::from_list_error("members of a group", error))?;
         let name = difference.name.clone();
-        self.memberships.are_shown |= !there.is_empty();
+        self.memberships.has_seen_members |= !remote.is_empty();
         match list {
-            MemberList::Refused => {
-                self.found.gaps.push(Gap::Members { group: name });
-                difference.attributes.push(MEMBERS.to_owned());
+            MemberListStatus::Refused => {
+                self.comparison.gaps.push(Gap::Members { group: name });
+                difference.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
                 return Ok(());
             }
             // The search may also be empty because the destination does not know the filter.
-            _ if there.is_empty() => _ = self.memberships.unshown.insert(group.id(), name),
-            _ if has_changed => self.found.gaps.push(Gap::ChangingMembers { group: name }),
+            _ if remote.is_empty() => _ = self.memberships.seemingly_empty.insert(group.id(), name),
+            _ if has_changed => self.comparison.gaps.push(Gap::ChangingMembers { group: name }),
             _ => {}
         }
         // The reading may have taken a while, so ask the host again.
-        let (Some(content), _) = self.read(group).await? else { return Ok(()) };
-        let (wanted, created) = self.memberships.planned(&content, &self.found.differences);
+        let (Some(content), _) = self.read_state(group).await? else { return Ok(()) };
+        let (wanted, created) = self.memberships.members_after_repair(&content, &self.comparison.differences);
         let disabled = &self.memberships.disabled;
-        let joining: Vec<&str> = wanted.iter().filter(|id| !there.contains(id) && !disabled.contains(*id)).collect();
+        let joining: Vec<&str> = wanted.iter().filter(|id| !remote.contains(id) && !disabled.contains(*id)).collect();
         // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.
-        let leaving: Vec<&str> = there.iter().filter(|id| !wanted.contains(id)).collect();
-        let users = &self.lists[place(Subject::ANY_USER)];
+        let leaving: Vec<&str> = remote.iter().filter(|id| !wanted.contains(id)).collect();
+        let users = &self.lists[list_index(Subject::ANY_USER)];
         difference.joining = joining.iter().map(|id| users.name_of(id)).chain(created).collect();
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
@@ -103,16 +104,16 @@ impl Survey<'_> {
 
     /// If no group has shown a member, the destination may never show any. Those that seemed to lack theirs are then sent
     /// whole.
-    pub(super) fn judge_unshown_members(&mut self) {
-        let Memberships { are_shown: false, unshown, .. } = &self.memberships else { return };
-        for difference in &mut self.found.differences {
-            if difference.id.is_some_and(|id| unshown.contains_key(&id)) && !difference.joining.is_empty() {
+    pub(super) fn report_hidden_members(&mut self) {
+        let MembershipComparer { has_seen_members: false, seemingly_empty, .. } = &self.memberships else { return };
+        for difference in &mut self.comparison.differences {
+            if difference.id.is_some_and(|id| seemingly_empty.contains_key(&id)) && !difference.joining.is_empty() {
                 (difference.joining, difference.members) = (Vec::new(), None);
-                difference.attributes.push(MEMBERS.to_owned());
+                difference.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
             }
         }
-        let mut names: Vec<&String> = unshown.values().collect();
+        let mut names: Vec<&String> = seemingly_empty.values().collect();
         names.sort_unstable();
-        self.found.gaps.extend(names.into_iter().map(|name| Gap::Members { group: name.clone() }));
+        self.comparison.gaps.extend(names.into_iter().map(|name| Gap::Members { group: name.clone() }));
     }
 }

@@ -1,25 +1,25 @@
 //! Compares what a destination really has with the host's accounts and groups, and repairs the differences.
 //!
 //! A comparison only reads. The host and the deliveries go on meanwhile, so it may be out of date when it ends. The repair
-//! therefore sends nothing that the comparison has seen: it puts links in [doubt](super::doubts) and records deliveries,
+//! therefore sends nothing that the comparison has seen: it marks links [dirty](super::dirty) and records deliveries,
 //! which read the host's state in their turn.
 
 mod attributes;
+mod comparer;
 mod error;
 mod memberships;
 mod repair;
 mod report;
-mod strays;
-mod survey;
+mod unlinked;
 
 use sqlx::PgConnection;
 
+use self::comparer::Comparer;
 pub use self::error::CompareError;
 pub use self::report::{Action, Comparison, ComparisonProgress, Difference, Gap, Repaired};
-use self::survey::Survey;
-use super::attempt::Unusable;
-use super::pace::Pace;
-use super::peer::Purpose;
+use super::attempt::PeerSetupError;
+use super::pace::RequestPacer;
+use super::peer::RequestPurpose;
 use super::{Scim, destination};
 use crate::identity::directory::ids::DestinationId;
 use crate::queue::Operator;
@@ -43,18 +43,18 @@ impl Scim {
         takeover_by: Option<Operator>,
         progress: &mut (dyn FnMut(ComparisonProgress) + Send),
     ) -> Result<Comparison, CompareError> {
-        let sending = self.sending.as_ref().ok_or(CompareError::CannotSend)?;
-        super::require_visible(connection).await?;
+        let sender = self.sender.as_ref().ok_or(CompareError::CannotSend)?;
+        super::check_row_security(connection).await?;
         let found = destination(connection, id).await?.ok_or(CompareError::NoDestination)?;
-        let purpose = Purpose::Comparison(Pace::new(self.limits.owner_per_second));
-        let peer = sending.peer(&found, purpose).map_err(|unusable| match unusable {
-            Unusable::Url(error) => CompareError::Url(error),
-            Unusable::Secret(error) => CompareError::Secret(error),
+        let purpose = RequestPurpose::Comparison(RequestPacer::new(self.limits.owner_per_second));
+        let peer = sender.build_peer(&found, purpose).map_err(|setup_error| match setup_error {
+            PeerSetupError::Url(error) => CompareError::Url(error),
+            PeerSetupError::Secret(error) => CompareError::Secret(error),
         })?;
         let comparison = Comparison::new(id, takeover_by);
         let links_by_name = self.linking_by_name.contains(&id);
         let comparison =
-            Survey::new(connection, &*self.directory, peer, links_by_name, comparison, progress).run().await?;
+            Comparer::new(connection, &*self.directory, peer, links_by_name, comparison, progress).run().await?;
         // A destination that was removed meanwhile has lost its links, so everything there has looked unmanaged.
         destination(connection, id).await?.ok_or(CompareError::NoDestination)?;
         Ok(comparison)

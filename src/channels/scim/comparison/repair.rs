@@ -7,11 +7,11 @@ use uuid::Uuid;
 
 use super::error::CompareError;
 use super::report::{Action, Comparison, Difference, Repaired};
-use crate::channels::scim::content::enabled;
-use crate::channels::scim::doubts::doubt;
-use crate::channels::scim::links::{Link, forget, insert_new};
+use crate::channels::scim::content::enabled_user_digests;
+use crate::channels::scim::dirty::mark_dirty;
+use crate::channels::scim::links::{ResourceLink, delete_link, insert_if_absent};
 use crate::channels::scim::subject::Subject;
-use crate::channels::scim::synchronise::synchronise_others;
+use crate::channels::scim::synchronise::synchronise_except;
 use crate::channels::scim::{Destinations, Scim, Synchronised};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::ids::DestinationId;
@@ -19,7 +19,7 @@ use crate::queue::log_action;
 use crate::receivers::ReceiverKind;
 
 /// The number of differences in one transaction.
-const BATCH: usize = 500;
+const BATCH_SIZE: usize = 500;
 
 impl Scim {
     /// Makes the links that `comparison` has planned, records a takeover in the history, and then does all that
@@ -39,15 +39,15 @@ impl Scim {
         progress: &mut (dyn FnMut(Repaired) + Send),
     ) -> Result<Repaired, CompareError> {
         let (id, mut taken_over) = (comparison.destination, 0);
-        for batch in comparison.differences.chunks(BATCH) {
+        for batch in comparison.differences.chunks(BATCH_SIZE) {
             taken_over += correct_links(connection, comparison, batch).await?;
             progress(Repaired { taken_over, ..Repaired::default() });
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
-        let (equal, progress) = (comparison.equal.clone(), &mut |done| progress(repaired(done)));
-        let done = synchronise_others(connection, recorder, &*self.directory, id, equal, progress).await?;
+        let (equal, progress) = (comparison.equal_accounts.clone(), &mut |done| progress(repaired(done)));
+        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, progress).await?;
         // Nothing is recorded for a destination that has been removed.
-        keep_destination(connection, id).await?;
+        lock_destination(connection, id).await?;
         Ok(repaired(done))
     }
 }
@@ -60,43 +60,46 @@ async fn correct_links(
 ) -> Result<u64, CompareError> {
     let (id, mut taken_over) = (comparison.destination, Vec::<Uuid>::new());
     let mut transaction = connection.begin().await?;
-    let name = keep_destination(&mut transaction, id).await?;
+    let name = lock_destination(&mut transaction, id).await?;
     for difference in differences {
-        let Some(subject) = difference.id.map(|id| Subject::of(difference.kind, id)) else { continue };
+        let Some(subject) = difference.id.map(|id| Subject::from_kind(difference.kind, id)) else { continue };
         // Without the link, her groups wait for her instead of naming an id that the destination would refuse.
-        if let Some(lost) = &difference.lost {
-            forget(&mut transaction, id, subject, lost).await?;
+        if let Some(lost) = &difference.lost_remote_id {
+            delete_link(&mut transaction, id, subject, lost).await?;
         }
         match (difference.action, &difference.remote_id) {
             (Action::Link | Action::TakeOver, Some(remote_id)) => {
                 // This spares the search for the groups of a user who is enabled again.
-                let content = Json(if difference.is_enabled { enabled() } else { Default::default() });
-                let link = Link { content, ..Link::adopted(subject, remote_id.clone(), None) };
-                if insert_new(&mut transaction, id, subject, &link).await? && difference.action == Action::TakeOver {
+                let content = Json(if difference.is_enabled { enabled_user_digests() } else { Default::default() });
+                let link =
+                    ResourceLink { content, ..ResourceLink::for_adopted_resource(subject, remote_id.clone(), None) };
+                if insert_if_absent(&mut transaction, id, subject, &link).await?
+                    && difference.action == Action::TakeOver
+                {
                     taken_over.push(subject.id());
                 }
             }
             (Action::Update, _) if difference.has_details() => {
                 let members = difference.members.clone().unwrap_or_default();
-                doubt(&mut transaction, id, subject, &difference.attributes, &members).await?;
+                mark_dirty(&mut transaction, id, subject, &difference.attributes, &members).await?;
             }
             _ => {}
         }
     }
     if let (Some(by), false) = (&comparison.takeover_by, taken_over.is_empty()) {
         // No names and no former ids, so that `erase` has nothing to find here.
-        let act = json!({
+        let action = json!({
             "receiver": Destinations::NOUN, "owner": id, "name": name, "by": by.name(),
             "count": taken_over.len(), "subjects": taken_over,
         });
-        log_action(&mut transaction, "receiver_taken_over", &act).await?;
+        log_action(&mut transaction, "receiver_taken_over", &action).await?;
     }
     transaction.commit().await?;
     Ok(taken_over.len() as u64)
 }
 
 /// Returns the destination's name. Its removal, which locks all links in any order, waits until the transaction ends.
-async fn keep_destination(connection: &mut PgConnection, id: DestinationId) -> Result<String, CompareError> {
+async fn lock_destination(connection: &mut PgConnection, id: DestinationId) -> Result<String, CompareError> {
     let lock = "select d.name from postrider_identity.scim_destinations d where d.id = $1 for key share";
     sqlx::query_scalar(lock).bind(id).fetch_optional(connection).await?.ok_or(CompareError::NoDestination)
 }

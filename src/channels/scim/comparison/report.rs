@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::channels::scim::content::Content;
+use crate::channels::scim::content::DesiredResource;
 use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
@@ -27,14 +27,21 @@ pub struct Comparison {
     pub gaps: Vec<Gap>,
     /// The accounts that are the same at the destination and in their links.
     #[serde(skip)]
-    pub(super) equal: HashSet<Uuid>,
+    pub(super) equal_accounts: HashSet<Uuid>,
     #[serde(skip)]
     pub(super) takeover_by: Option<Operator>,
 }
 
 impl Comparison {
     pub(super) fn new(destination: DestinationId, takeover_by: Option<Operator>) -> Self {
-        Self { destination, compared: 0, differences: Vec::new(), gaps: Vec::new(), equal: HashSet::new(), takeover_by }
+        Self {
+            destination,
+            compared: 0,
+            differences: Vec::new(),
+            gaps: Vec::new(),
+            equal_accounts: HashSet::new(),
+            takeover_by,
+        }
     }
 
     /// The number of differences with this action.
@@ -77,7 +84,7 @@ pub struct Difference {
     pub(super) members: Option<RemoteIds>,
     /// The remote id in the link, if the destination no longer has that resource.
     #[serde(skip)]
-    pub(super) lost: Option<String>,
+    pub(super) lost_remote_id: Option<String>,
     /// Whether the user to link is enabled there.
     #[serde(skip)]
     pub(super) is_enabled: bool,
@@ -95,12 +102,12 @@ impl Difference {
             joining: Vec::new(),
             leaving: Vec::new(),
             members: None,
-            lost: None,
+            lost_remote_id: None,
             is_enabled: false,
         }
     }
 
-    pub(super) fn of(action: Action, content: &Content, remote_id: Option<String>) -> Self {
+    pub(super) fn from_desired(action: Action, content: &DesiredResource, remote_id: Option<String>) -> Self {
         Self::new(action, content.subject, content.name().to_owned(), remote_id)
     }
 

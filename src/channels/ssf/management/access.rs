@@ -5,11 +5,11 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use sqlx::PgPool;
 
-use super::refusal::Refusal;
+use super::refusal::StreamRequestError;
 use super::rows;
 use crate::queue::Operator;
 
-const NOT_OF_STREAM: &str = "the token is not that of this stream's receiver";
+const WRONG_RECEIVER_MESSAGE: &str = "the token is not that of this stream's receiver";
 
 /// Checks the access tokens of receivers. [`IssuerTokens`](super::IssuerTokens) does so for JWTs. Implement it for
 /// opaque tokens.
@@ -66,39 +66,44 @@ impl Scope {
 }
 
 /// The receiver that made a request.
-pub(super) struct Client {
+pub(super) struct AuthorizedClient {
     pub(super) id: String,
-    /// The receiver's name in the record of acts.
+    /// The receiver's name in the record of actions.
     pub(super) author: Operator,
 }
 
 /// Takes the token only from the Authorization header, because a URL ends up in logs.
-pub(super) async fn admit(tokens: &dyn AccessTokens, headers: &HeaderMap, needs: Scope) -> Result<Client, Refusal> {
+pub(super) async fn authorize(
+    tokens: &dyn AccessTokens,
+    headers: &HeaderMap,
+    needs: Scope,
+) -> Result<AuthorizedClient, StreamRequestError> {
     let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer =
         header.and_then(|value| value.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    let (_, token) = bearer.ok_or(Refusal::NoToken)?;
+    let (_, token) = bearer.ok_or(StreamRequestError::NoToken)?;
     let AccessToken { client_id, scope } = tokens.check(token.trim()).await?;
     let author = Operator::new(format!("receiver {client_id}")).filter(|_| !client_id.is_empty());
-    let author = author.ok_or(Refusal::InvalidToken("the client id must be one line of 1 to 191 characters"))?;
+    let author =
+        author.ok_or(StreamRequestError::InvalidToken("the client id must be one line of 1 to 191 characters"))?;
     if !scope.split(' ').any(|name| name == needs.as_str() || name == Scope::Manage.as_str()) {
-        return Err(Refusal::LacksScope(needs));
+        return Err(StreamRequestError::LacksScope(needs));
     }
-    Ok(Client { id: client_id, author })
+    Ok(AuthorizedClient { id: client_id, author })
 }
 
 /// Checks that the request's access token is that of the stream's own receiver. The token is judged before the stream, so no
 /// answer tells which streams exist.
-pub(in crate::channels::ssf) async fn admit_poll(
+pub(in crate::channels::ssf) async fn authorize_poll(
     tokens: &dyn AccessTokens,
     pool: &PgPool,
     stream: &str,
     headers: &HeaderMap,
-) -> Result<(), Refusal> {
-    Refusal::in_time(async {
-        let client = admit(tokens, headers, Scope::Read).await?;
-        match rows::one(&mut *pool.acquire().await?, &client, stream).await {
-            Err(Refusal::NoSuchStream) => Err(Refusal::InvalidToken(NOT_OF_STREAM)),
+) -> Result<(), StreamRequestError> {
+    StreamRequestError::with_timeout(async {
+        let client = authorize(tokens, headers, Scope::Read).await?;
+        match rows::get_stream(&mut *pool.acquire().await?, &client, stream).await {
+            Err(StreamRequestError::NoSuchStream) => Err(StreamRequestError::InvalidToken(WRONG_RECEIVER_MESSAGE)),
             found => found.map(drop),
         }
     })

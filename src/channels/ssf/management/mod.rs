@@ -22,7 +22,7 @@
 //! ```
 
 mod access;
-mod acts;
+mod actions;
 mod configuration;
 mod issuer_tokens;
 mod refusal;
@@ -36,15 +36,15 @@ use std::sync::Arc;
 
 use url::Url;
 
-pub(super) use self::access::admit_poll;
+pub(super) use self::access::authorize_poll;
 pub use self::access::{AccessToken, AccessTokens, TokenError};
 pub use self::issuer_tokens::IssuerTokens;
-pub(super) use self::refusal::Refusal;
+pub(super) use self::refusal::StreamRequestError;
 pub use self::routes::router;
 use super::{Poll, StreamKey};
 use crate::keys::signing::{SigningAlgorithm, SigningKeys};
 use crate::outbound::AddressPolicy;
-use crate::receivers::third_party::OneAtATime;
+use crate::receivers::third_party::KeyedMutex;
 
 /// The settings of the endpoints.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ pub struct Management {
     policy: AddressPolicy,
     streams_per_receiver: NonZeroU32,
     /// By client id.
-    requests: Arc<OneAtATime>,
+    client_locks: Arc<KeyedMutex>,
 }
 
 /// Settings with which no receiver could work.
@@ -86,7 +86,7 @@ impl Management {
             key,
             policy: AddressPolicy::default(),
             streams_per_receiver: NonZeroU32::MIN,
-            requests: Arc::default(),
+            client_locks: Arc::default(),
         })
     }
 

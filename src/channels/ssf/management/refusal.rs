@@ -1,4 +1,4 @@
-//! The answers to requests that are not carried out.
+//! The responses to requests that are not carried out.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 use super::access::{Scope, TokenError};
-use super::configuration::VERIFICATION_SECONDS;
+use super::configuration::MIN_VERIFICATION_INTERVAL_SECS;
 use crate::identity::ActError;
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::gave_way;
+use crate::receivers::third_party::is_lock_or_idle_timeout;
 
 /// The time limit for one request, with the check of its token.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Nothing changed, except perhaps after `TryAgain`.
 #[derive(Debug)]
-pub(in crate::channels::ssf) enum Refusal {
+pub(in crate::channels::ssf) enum StreamRequestError {
     Invalid(String),
     NoToken,
     InvalidToken(&'static str),
@@ -34,22 +34,24 @@ pub(in crate::channels::ssf) enum Refusal {
     TryAgain,
 }
 
-impl Refusal {
+impl StreamRequestError {
     pub(super) fn invalid(why: impl Into<String>) -> Self {
         Self::Invalid(why.into())
     }
 
-    pub(super) async fn in_time<T>(work: impl Future<Output = Result<T, Self>>) -> Result<T, Self> {
-        tokio::time::timeout(REQUEST_TIMEOUT, work).await.unwrap_or_else(|_| Err(Self::failed(&"no answer in time")))
+    pub(super) async fn with_timeout<T>(work: impl Future<Output = Result<T, Self>>) -> Result<T, Self> {
+        tokio::time::timeout(REQUEST_TIMEOUT, work)
+            .await
+            .unwrap_or_else(|_| Err(Self::log_internal(&"no answer in time")))
     }
 
-    pub(super) fn failed(error: &dyn std::fmt::Display) -> Self {
+    pub(super) fn log_internal(error: &dyn std::fmt::Display) -> Self {
         tracing::warn!(%error, "cannot carry out a receiver's request about its streams; it is told to try again");
         Self::TryAgain
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for StreamRequestError {
     fn into_response(self) -> Response {
         let header = match &self {
             Self::NoToken => Some((WWW_AUTHENTICATE, "Bearer".to_owned())),
@@ -57,7 +59,7 @@ impl IntoResponse for Refusal {
             Self::LacksScope(scope) => {
                 Some((WWW_AUTHENTICATE, format!(r#"Bearer error="insufficient_scope", scope="{}""#, scope.as_str())))
             }
-            Self::TooSoon => Some((RETRY_AFTER, VERIFICATION_SECONDS.to_string())),
+            Self::TooSoon => Some((RETRY_AFTER, MIN_VERIFICATION_INTERVAL_SECS.to_string())),
             _ => None,
         };
         let (status, error, why) = match self {
@@ -74,12 +76,12 @@ impl IntoResponse for Refusal {
                 (StatusCode::FORBIDDEN, "access_denied", why.into())
             }
             Self::NoSuchStream => (StatusCode::NOT_FOUND, "not_found", "you have no stream with this stream_id".into()),
-            Self::TooManyStreams(most) => {
-                let why = format!("you have reached the limit of streams ({most}); change or delete one");
+            Self::TooManyStreams(max_streams) => {
+                let why = format!("you have reached the limit of streams ({max_streams}); change or delete one");
                 (StatusCode::CONFLICT, "conflict", why)
             }
             Self::TooSoon => {
-                let why = format!("wait {VERIFICATION_SECONDS} seconds between verifications");
+                let why = format!("wait {MIN_VERIFICATION_INTERVAL_SECS} seconds between verifications");
                 (StatusCode::TOO_MANY_REQUESTS, "slow_down", why)
             }
             Self::TryAgain | Self::LockTimeout => {
@@ -92,7 +94,7 @@ impl IntoResponse for Refusal {
     }
 }
 
-impl From<TokenError> for Refusal {
+impl From<TokenError> for StreamRequestError {
     fn from(error: TokenError) -> Self {
         match error {
             TokenError::Invalid(why) => Self::InvalidToken(why),
@@ -101,28 +103,28 @@ impl From<TokenError> for Refusal {
     }
 }
 
-impl From<sqlx::Error> for Refusal {
+impl From<sqlx::Error> for StreamRequestError {
     fn from(error: sqlx::Error) -> Self {
-        if gave_way(&error) { Self::LockTimeout } else { Self::failed(&error) }
+        if is_lock_or_idle_timeout(&error) { Self::LockTimeout } else { Self::log_internal(&error) }
     }
 }
 
-impl From<ReceiverError> for Refusal {
+impl From<ReceiverError> for StreamRequestError {
     fn from(error: ReceiverError) -> Self {
         match error {
             ReceiverError::Refused { why, .. } => Self::Invalid(why),
             ReceiverError::Database(error) => error.into(),
-            error => Self::failed(&error),
+            error => Self::log_internal(&error),
         }
     }
 }
 
-impl From<ActError> for Refusal {
+impl From<ActError> for StreamRequestError {
     fn from(error: ActError) -> Self {
         match error {
             ActError::NoSuch(_) => Self::NoSuchStream,
             ActError::Database(error) => error.into(),
-            error => Self::failed(&error),
+            error => Self::log_internal(&error),
         }
     }
 }

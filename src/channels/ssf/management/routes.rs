@@ -13,134 +13,144 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use sqlx::Connection;
 
-use super::access::{Client, Scope, admit};
-use super::acts::Act;
-use super::configuration::{Members, POLL, PUSH, status};
-use super::refusal::Refusal;
+use super::access::{AuthorizedClient, Scope, authorize};
+use super::actions::StreamEditor;
+use super::configuration::{POLL_METHOD_URI, PUSH_METHOD_URI, RequestFields, status_json};
+use super::refusal::StreamRequestError;
 use super::{Management, rows, split_issuer};
-use crate::channels::body_limit::name_limit;
+use crate::channels::body_limit::add_limit_message;
 use crate::channels::ssf::{Poll, poll};
 use crate::receivers::third_party::{self, LockRetries};
 
-const WELL_KNOWN: &str = "/.well-known/ssf-configuration";
-const STREAM: &str = "/ssf/stream";
-const STATUS: &str = "/ssf/status";
-const VERIFY: &str = "/ssf/verify";
-const KEYS: &str = "/ssf/jwks.json";
-const LARGEST_BODY: usize = 32 * 1024;
+const METADATA_PATH: &str = "/.well-known/ssf-configuration";
+const STREAM_PATH: &str = "/ssf/stream";
+const STATUS_PATH: &str = "/ssf/status";
+const VERIFY_PATH: &str = "/ssf/verify";
+const JWKS_PATH: &str = "/ssf/jwks.json";
+const MAX_BODY_BYTES: usize = 32 * 1024;
 
-type Shared = State<Arc<Management>>;
+type ManagementState = State<Arc<Management>>;
 
 /// Routes `/.well-known/ssf-configuration` and the paths below `/ssf`, including those for polling. Merge it at the root of
 /// a site. Receivers look for the metadata at the issuer's host.
 pub fn router(management: Management) -> Router {
     let polling = poll::router(Poll(Arc::clone(&management.poll.0), Some(Arc::clone(&management.tokens))));
     Router::new()
-        .route(STREAM, get(read).post(change).patch(change).put(change).delete(change))
-        .route(STATUS, get(read).post(change))
-        .route(VERIFY, post(change))
-        .route_layer(map_response(not_stored))
-        .route_layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, name_limit)))
-        .route(WELL_KNOWN, get(metadata))
-        .route(&format!("{WELL_KNOWN}/{{*path}}"), get(metadata))
-        .route(KEYS, get(keys))
+        .route(
+            STREAM_PATH,
+            get(handle_read).post(handle_change).patch(handle_change).put(handle_change).delete(handle_change),
+        )
+        .route(STATUS_PATH, get(handle_read).post(handle_change))
+        .route(VERIFY_PATH, post(handle_change))
+        .route_layer(map_response(add_no_store_header))
+        .route_layer((
+            DefaultBodyLimit::max(MAX_BODY_BYTES),
+            map_response_with_state(MAX_BODY_BYTES, add_limit_message),
+        ))
+        .route(METADATA_PATH, get(get_metadata))
+        .route(&format!("{METADATA_PATH}/{{*path}}"), get(get_metadata))
+        .route(JWKS_PATH, get(get_jwks))
         .with_state(Arc::new(management))
         .nest("/ssf/poll", polling)
 }
 
-async fn not_stored(mut response: Response) -> Response {
+async fn add_no_store_header(mut response: Response) -> Response {
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
 /// The issuer's path follows the well-known name. It is compared here, because a route cannot hold every path.
-async fn metadata(State(management): Shared, uri: Uri) -> Response {
+async fn get_metadata(State(management): ManagementState, uri: Uri) -> Response {
     let (issuer, url) = (management.issuer(), &management.url);
-    if uri.path().strip_prefix(WELL_KNOWN) != Some(split_issuer(issuer).1) {
+    if uri.path().strip_prefix(METADATA_PATH) != Some(split_issuer(issuer).1) {
         return StatusCode::NOT_FOUND.into_response();
     }
     Json(json!({
         "spec_version": "1_0",
         "issuer": issuer,
-        "jwks_uri": format!("{url}{KEYS}"),
-        "delivery_methods_supported": [PUSH, POLL],
-        "configuration_endpoint": format!("{url}{STREAM}"),
-        "status_endpoint": format!("{url}{STATUS}"),
-        "verification_endpoint": format!("{url}{VERIFY}"),
+        "jwks_uri": format!("{url}{JWKS_PATH}"),
+        "delivery_methods_supported": [PUSH_METHOD_URI, POLL_METHOD_URI],
+        "configuration_endpoint": format!("{url}{STREAM_PATH}"),
+        "status_endpoint": format!("{url}{STATUS_PATH}"),
+        "verification_endpoint": format!("{url}{VERIFY_PATH}"),
         "authorization_schemes": [{ "spec_urn": "urn:ietf:rfc:6749" }],
         "default_subjects": "ALL",
     }))
     .into_response()
 }
 
-async fn keys(State(management): Shared) -> Response {
+async fn get_jwks(State(management): ManagementState) -> Response {
     ([(CACHE_CONTROL, "public, max-age=300")], Json(management.poll.0.keys.jwks())).into_response()
 }
 
-fn stream_id(uri: &Uri) -> Result<String, Refusal> {
+fn stream_id(uri: &Uri) -> Result<String, StreamRequestError> {
     let mut query = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let found = query.find(|(name, _)| name == "stream_id");
-    found.map(|(_, id)| id.into_owned()).ok_or_else(|| Refusal::invalid("the query needs a stream_id"))
+    found.map(|(_, id)| id.into_owned()).ok_or_else(|| StreamRequestError::invalid("the query needs a stream_id"))
 }
 
-async fn read(State(management): Shared, uri: Uri, headers: HeaderMap) -> Result<Json<Value>, Refusal> {
-    Refusal::in_time(async {
-        let client = admit(&*management.tokens, &headers, Scope::Read).await?;
-        let _only_one = management.requests.lock(&client.id).await;
+async fn handle_read(
+    State(management): ManagementState,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Json<Value>, StreamRequestError> {
+    StreamRequestError::with_timeout(async {
+        let client = authorize(&*management.tokens, &headers, Scope::Read).await?;
+        let _guard = management.client_locks.lock(&client.id).await;
         let mut connection = management.poll.0.pool.acquire().await?;
         Ok(Json(match (uri.path(), stream_id(&uri)) {
-            (STATUS, id) => status(&rows::one(&mut connection, &client, &id?).await?),
-            (_, Ok(id)) => management.configuration(&rows::one(&mut connection, &client, &id).await?),
+            (STATUS_PATH, id) => status_json(&rows::get_stream(&mut connection, &client, &id?).await?),
+            (_, Ok(id)) => management.configuration_json(&rows::get_stream(&mut connection, &client, &id).await?),
             (_, Err(_)) => {
-                let streams = rows::all(&mut connection, &client).await?;
-                streams.iter().map(|stream| management.configuration(stream)).collect()
+                let streams = rows::list_streams(&mut connection, &client).await?;
+                streams.iter().map(|stream| management.configuration_json(stream)).collect()
             }
         }))
     })
     .await
 }
 
-async fn change(
-    State(management): Shared,
+async fn handle_change(
+    State(management): ManagementState,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Response, Refusal> {
-    Refusal::in_time(Box::pin(async {
-        let client = admit(&*management.tokens, &headers, Scope::Manage).await?;
-        let only_one = management.requests.lock(&client.id).await;
+) -> Result<Response, StreamRequestError> {
+    StreamRequestError::with_timeout(Box::pin(async {
+        let client = authorize(&*management.tokens, &headers, Scope::Manage).await?;
+        let guard = management.client_locks.lock(&client.id).await;
         // A statement keeps its connection if the receiver hangs up. In a task of its own, the request keeps its lock as long.
-        let changing = tokio::spawn(Refusal::in_time(async move {
-            let (_only_one, mut retries) = (only_one, LockRetries::default());
+        let changing = tokio::spawn(StreamRequestError::with_timeout(async move {
+            let (_guard, mut retries) = (guard, LockRetries::default());
             loop {
                 match try_change(&management, &client, &method, &uri, &body).await {
-                    Err(Refusal::LockTimeout) if retries.wait().await => {}
+                    Err(StreamRequestError::LockTimeout) if retries.wait().await => {}
                     done => return done,
                 }
             }
         }));
-        changing.await.unwrap_or_else(|error| Err(Refusal::failed(&error)))
+        changing.await.unwrap_or_else(|error| Err(StreamRequestError::log_internal(&error)))
     }))
     .await
 }
 
 async fn try_change(
     management: &Management,
-    client: &Client,
+    client: &AuthorizedClient,
     method: &Method,
     uri: &Uri,
     body: &[u8],
-) -> Result<Response, Refusal> {
-    let given = || Members::parse(body);
+) -> Result<Response, StreamRequestError> {
+    let parse_body = || RequestFields::parse(body);
     let mut connection = management.poll.0.pool.acquire().await?;
-    let mut before = Act { management, connection: &mut connection, client };
+    let mut before = StreamEditor { management, connection: &mut connection, client };
     match (uri.path(), method.as_str()) {
-        (STATUS, _) => before.prepare_status(&given()?).await?,
+        (STATUS_PATH, _) => before.prepare_status_change(&parse_body()?).await?,
         (_, "DELETE") => before.prepare_delete(&stream_id(uri)?).await?,
         _ => {}
     }
-    let mut transaction = connection.begin_with(third_party::BEGIN).await?;
+    let mut transaction = connection.begin_with(third_party::BEGIN_SQL).await?;
     // A receiver's changes run one after another in all replicas, so none exceeds its limit of streams.
     sqlx::query(
         "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.streams of ' || $1, 0))",
@@ -148,13 +158,15 @@ async fn try_change(
     .bind(&client.id)
     .execute(&mut *transaction)
     .await?;
-    let mut act = Act { management, connection: &mut transaction, client };
+    let mut editor = StreamEditor { management, connection: &mut transaction, client };
     let response = match (uri.path(), method.as_str()) {
-        (STATUS, _) => Json(act.set_status(&given()?).await?).into_response(),
-        (VERIFY, _) => act.verify(&given()?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
-        (_, "POST") => (StatusCode::CREATED, Json(act.create(&given()?).await?)).into_response(),
-        (_, "DELETE") => act.delete(&stream_id(uri)?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
-        _ => Json(act.update(&given()?, method == Method::PUT).await?).into_response(),
+        (STATUS_PATH, _) => Json(editor.set_status(&parse_body()?).await?).into_response(),
+        (VERIFY_PATH, _) => {
+            editor.request_verification(&parse_body()?).await.map(|()| StatusCode::NO_CONTENT)?.into_response()
+        }
+        (_, "POST") => (StatusCode::CREATED, Json(editor.create(&parse_body()?).await?)).into_response(),
+        (_, "DELETE") => editor.delete(&stream_id(uri)?).await.map(|()| StatusCode::NO_CONTENT)?.into_response(),
+        _ => Json(editor.update(&parse_body()?, method == Method::PUT).await?).into_response(),
     };
     transaction.commit().await?;
     Ok(response)

@@ -3,12 +3,12 @@
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::access::Client;
-use super::refusal::Refusal;
+use super::access::AuthorizedClient;
+use super::refusal::StreamRequestError;
 use crate::identity::directory::ids::StreamId;
 
 #[derive(sqlx::FromRow)]
-pub(super) struct OwnStream {
+pub(super) struct ClientStream {
     pub(super) id: StreamId,
     pub(super) audience: String,
     /// `None` if the stream is polled.
@@ -23,7 +23,10 @@ pub(super) struct OwnStream {
 }
 
 /// The oldest first.
-pub(super) async fn all(connection: &mut PgConnection, client: &Client) -> Result<Vec<OwnStream>, sqlx::Error> {
+pub(super) async fn list_streams(
+    connection: &mut PgConnection,
+    client: &AuthorizedClient,
+) -> Result<Vec<ClientStream>, sqlx::Error> {
     sqlx::query_as(
         "select s.id, s.audience, s.endpoint, s.events, s.events_requested, s.description, s.status, s.status_reason,
                 s.status <> 'enabled' and s.status_chosen_at is distinct from s.status_since
@@ -39,7 +42,15 @@ pub(super) async fn all(connection: &mut PgConnection, client: &Client) -> Resul
     .await
 }
 
-pub(super) async fn one(connection: &mut PgConnection, client: &Client, id: &str) -> Result<OwnStream, Refusal> {
+pub(super) async fn get_stream(
+    connection: &mut PgConnection,
+    client: &AuthorizedClient,
+    id: &str,
+) -> Result<ClientStream, StreamRequestError> {
     let id = Uuid::try_parse(id).ok().map(StreamId);
-    all(connection, client).await?.into_iter().find(|stream| Some(stream.id) == id).ok_or(Refusal::NoSuchStream)
+    list_streams(connection, client)
+        .await?
+        .into_iter()
+        .find(|stream| Some(stream.id) == id)
+        .ok_or(StreamRequestError::NoSuchStream)
 }

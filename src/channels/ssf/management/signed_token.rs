@@ -12,22 +12,22 @@ use serde::de::DeserializeOwned;
 use serde_json::{Number, Value};
 
 /// The largest difference between the issuer's clock and this machine's, in seconds.
-const LEEWAY: u64 = 60;
+const LEEWAY_SECS: u64 = 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum JwtError {
     Malformed,
     Signature,
     Expired,
-    Early,
+    NotYetValid,
     Issuer,
     Audience,
 }
 
 #[derive(Deserialize)]
-struct Registered {
-    iss: Names,
-    aud: Names,
+struct RegisteredClaims {
+    iss: StringOrList,
+    aud: StringOrList,
     exp: Number,
     #[serde(default = "epoch")]
     nbf: Number,
@@ -41,62 +41,63 @@ fn epoch() -> Number {
 
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Names {
+enum StringOrList {
     One(String),
     Several(Vec<String>),
 }
 
-impl Names {
-    fn has(&self, name: &str) -> bool {
+impl StringOrList {
+    fn contains(&self, name: &str) -> bool {
         match self {
-            Self::One(one) => one == name,
-            Self::Several(all) => all.iter().any(|one| one == name),
+            Self::One(value) => value == name,
+            Self::Several(all) => all.iter().any(|value| value == name),
         }
     }
 }
 
 /// Returns the claims of a token that `key` has signed. The caller has checked that the key is for the token's algorithm.
-pub(super) fn claims<C: DeserializeOwned>(
+pub(super) fn verify_claims<C: DeserializeOwned>(
     token: &str,
     key: &DecodingKey,
     issuer: &str,
     audience: &str,
-) -> Result<C, Fault> {
-    let payload = signed_payload(token, key)?;
-    let claims = serde_json::from_slice(&payload).map_err(|_| Fault::Malformed)?;
-    let Registered { iss, aud, exp, nbf, sub } = serde_json::from_slice(&payload).map_err(|_| Fault::Malformed)?;
+) -> Result<C, JwtError> {
+    let payload = verify_payload(token, key)?;
+    let claims = serde_json::from_slice(&payload).map_err(|_| JwtError::Malformed)?;
+    let RegisteredClaims { iss, aud, exp, nbf, sub } =
+        serde_json::from_slice(&payload).map_err(|_| JwtError::Malformed)?;
     let now = jsonwebtoken::get_current_timestamp();
     let rules = [
-        (!sub.is_array() && !sub.is_object(), Fault::Malformed),
-        (seconds(&exp)? >= now.saturating_sub(LEEWAY), Fault::Expired),
-        (seconds(&nbf)? <= now + LEEWAY, Fault::Early),
-        (iss.has(issuer), Fault::Issuer),
-        (aud.has(audience), Fault::Audience),
+        (!sub.is_array() && !sub.is_object(), JwtError::Malformed),
+        (parse_numeric_date(&exp)? >= now.saturating_sub(LEEWAY_SECS), JwtError::Expired),
+        (parse_numeric_date(&nbf)? <= now + LEEWAY_SECS, JwtError::NotYetValid),
+        (iss.contains(issuer), JwtError::Issuer),
+        (aud.contains(audience), JwtError::Audience),
     ];
-    rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(claims), |(_, fault)| Err(fault))
+    rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(claims), |(_, error)| Err(error))
 }
 
 /// A date may have a fraction (RFC 7519, 2).
-fn seconds(date: &Number) -> Result<u64, Fault> {
+fn parse_numeric_date(date: &Number) -> Result<u64, JwtError> {
     let rounded = date.as_f64().filter(|date| (0.0..u64::MAX as f64).contains(date)).map(|date| date.round() as u64);
-    date.as_u64().or(rounded).ok_or(Fault::Malformed)
+    date.as_u64().or(rounded).ok_or(JwtError::Malformed)
 }
 
-fn signed_payload(token: &str, key: &DecodingKey) -> Result<Vec<u8>, Fault> {
-    let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).map_err(|_| Fault::Malformed);
-    let header = jsonwebtoken::decode_header(token).map_err(|_| Fault::Malformed)?;
+fn verify_payload(token: &str, key: &DecodingKey) -> Result<Vec<u8>, JwtError> {
+    let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).map_err(|_| JwtError::Malformed);
+    let header = jsonwebtoken::decode_header(token).map_err(|_| JwtError::Malformed)?;
     // A JWT's payload is always encoded (RFC 7797, 7).
     if header.crit.is_some() || !matches!(header.extras.get::<bool>("b64"), Ok(None | Some(true))) {
-        return Err(Fault::Malformed);
+        return Err(JwtError::Malformed);
     }
-    let (message, signature) = token.rsplit_once('.').ok_or(Fault::Malformed)?;
-    if !verifies(header.alg, key, message.as_bytes(), &decode(signature)?) {
-        return Err(Fault::Signature);
+    let (message, signature) = token.rsplit_once('.').ok_or(JwtError::Malformed)?;
+    if !is_signature_valid(header.alg, key, message.as_bytes(), &decode(signature)?) {
+        return Err(JwtError::Signature);
     }
-    decode(message.split_once('.').ok_or(Fault::Malformed)?.1)
+    decode(message.split_once('.').ok_or(JwtError::Malformed)?.1)
 }
 
-fn verifies(algorithm: Algorithm, key: &DecodingKey, message: &[u8], signed: &[u8]) -> bool {
+fn is_signature_valid(algorithm: Algorithm, key: &DecodingKey, message: &[u8], signed: &[u8]) -> bool {
     let rsa = |padding: &RsaParameters| match key.kind() {
         DecodingKeyKind::RsaModulusExponent { n, e } => {
             RsaPublicKeyComponents { n, e }.verify(padding, message, signed).is_ok()
@@ -130,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    const GOOD: [(&str, &str); 3] = [("iss", r#""us""#), ("aud", r#""us""#), ("exp", "9999999999")];
+    const VALID_CLAIMS: [(&str, &str); 3] = [("iss", r#""us""#), ("aud", r#""us""#), ("exp", "9999999999")];
 
     struct Signer(Algorithm, EncodingKey);
 
@@ -158,7 +159,7 @@ mod tests {
         }
 
         /// Panics unless jsonwebtoken has the same verdict.
-        fn verdict(&self, token: &str) -> Option<Fault> {
+        fn verdict(&self, token: &str) -> Option<JwtError> {
             let key = DecodingKey::from_jwk(&Jwk::from_encoding_key(&self.1, self.0).unwrap()).unwrap();
             let mut validation = Validation::new(self.0);
             validation.set_issuer(&["us"]);
@@ -167,28 +168,29 @@ mod tests {
             validation.validate_nbf = true;
             let theirs =
                 jsonwebtoken::decode::<Value>(token, &key, &validation).err().map(|error| match error.kind() {
-                    ErrorKind::InvalidSignature => Fault::Signature,
-                    ErrorKind::ExpiredSignature => Fault::Expired,
-                    ErrorKind::ImmatureSignature => Fault::Early,
-                    ErrorKind::InvalidIssuer => Fault::Issuer,
-                    ErrorKind::InvalidAudience => Fault::Audience,
-                    _ => Fault::Malformed,
+                    ErrorKind::InvalidSignature => JwtError::Signature,
+                    ErrorKind::ExpiredSignature => JwtError::Expired,
+                    ErrorKind::ImmatureSignature => JwtError::NotYetValid,
+                    ErrorKind::InvalidIssuer => JwtError::Issuer,
+                    ErrorKind::InvalidAudience => JwtError::Audience,
+                    _ => JwtError::Malformed,
                 });
-            assert_eq!(claims::<Value>(token, &key, "us", "us").err(), theirs, "{token}");
+            assert_eq!(verify_claims::<Value>(token, &key, "us", "us").err(), theirs, "{token}");
             theirs
         }
     }
 
     #[test]
     fn signatures_of_each_algorithm_get_the_verdict_of_jsonwebtoken() {
-        for algorithm in
-            [AlgorithmFamily::Rsa, AlgorithmFamily::Ec, AlgorithmFamily::Ed].iter().flat_map(|one| one.algorithms())
+        for algorithm in [AlgorithmFamily::Rsa, AlgorithmFamily::Ec, AlgorithmFamily::Ed]
+            .iter()
+            .flat_map(|family| family.algorithms())
         {
             let signer = Signer::new(*algorithm);
-            let (good, other) = (signer.sign("", &GOOD), signer.sign("", &[]));
+            let (good, other) = (signer.sign("", &VALID_CLAIMS), signer.sign("", &[]));
             assert_eq!(signer.verdict(&good), None);
             let (message, foreign) = (good.rsplit_once('.').unwrap().0, other.rsplit_once('.').unwrap().1);
-            assert_eq!(signer.verdict(&format!("{message}.{foreign}")), Some(Fault::Signature));
+            assert_eq!(signer.verdict(&format!("{message}.{foreign}")), Some(JwtError::Signature));
             for broken in [message.to_owned(), format!("{message}."), format!("{good}="), format!("{good}.")] {
                 assert!(signer.verdict(&broken).is_some());
             }
@@ -202,10 +204,10 @@ mod tests {
                      [] ["us"] ["x","us"] ["x"] ["us",1] {}"#;
         let near = [now - 70, now - 5, now + 50, now + 600].map(|time| time.to_string());
         for value in odd.split_whitespace().chain(near.iter().map(String::as_str)) {
-            signer.verdict(&signer.sign(&format!(r#","b64":{value}"#), &GOOD));
+            signer.verdict(&signer.sign(&format!(r#","b64":{value}"#), &VALID_CLAIMS));
             for name in ["iss", "aud", "exp", "nbf", "sub", "other"] {
                 for times in 0..3 {
-                    let others = GOOD.into_iter().filter(|(other, _)| *other != name);
+                    let others = VALID_CLAIMS.into_iter().filter(|(other, _)| *other != name);
                     let members: Vec<(&str, &str)> = [others.collect(), vec![(name, value); times]].concat();
                     signer.verdict(&signer.sign("", &members));
                 }

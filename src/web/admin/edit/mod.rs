@@ -30,10 +30,10 @@ use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::Endpoints;
-use crate::channels::webhook::has_former_customer;
+use crate::channels::webhook::has_former_customer_backlog;
 use crate::outbound::Destination;
 use crate::queue;
-use crate::receivers::third_party::{BEGIN, LockRetries, gave_way};
+use crate::receivers::third_party::{BEGIN_SQL, LockRetries, is_lock_or_idle_timeout};
 use crate::receivers::{self, Change, Changed, Receiver, ReceiverError, ReceiverKind};
 
 /// The count of unfinished deliveries stops at this number.
@@ -137,7 +137,7 @@ impl Form {
         let mut inputs = K::inputs(receiver.url.as_deref(), Some(&details));
         if receiver.url.is_some() {
             let label = "If the URL changes, send its pending and failed deliveries to the new one";
-            let is_safe = !has_former_customer(&mut connection, &receiver).await?;
+            let is_safe = !has_former_customer_backlog(&mut connection, &receiver).await?;
             let warning = "Some were recorded for an earlier customer, and the current one would get them.";
             inputs.insert(1, Input::check("redirect", label, is_safe).hint(if is_safe { "" } else { warning }));
         }
@@ -184,7 +184,8 @@ async fn save<K: Editable>(acting: Acting) -> Response {
     let (receiver, changed) = loop {
         match write::<K>(&acting, &form, &typed).await {
             Ok(saved) => break saved,
-            Err(Unsaved::Receiver(ReceiverError::Database(error))) if gave_way(&error) && retries.wait().await => {}
+            Err(Unsaved::Receiver(ReceiverError::Database(error)))
+                if is_lock_or_idle_timeout(&error) && retries.wait().await => {}
             Err(unsaved) => {
                 let (status, mistake) = unsaved.explained();
                 let (title, page) = form.page::<K>(Some(&typed), Some(&mistake));
@@ -220,7 +221,7 @@ async fn write<K: Editable>(
     let url = url.map_err(|error| Mistake::at("url", error))?.map(|url| url.as_str().to_owned());
     let settings = K::settings(typed, admin)?;
     let mut connection = admin.0.pool.acquire().await?;
-    let mut transaction = connection.begin_with(BEGIN).await?;
+    let mut transaction = connection.begin_with(BEGIN_SQL).await?;
     let (id, changed) = match &form.receiver {
         None => {
             if let Some((input, why)) = kind.duplicate(&mut transaction, url.as_deref(), &settings).await? {
@@ -248,7 +249,7 @@ async fn write<K: Editable>(
 async fn redirect<K: Editable>(acting: Acting) -> Response {
     let redirect = || async {
         let mut connection = acting.visit.connection().await?;
-        let mut transaction = connection.begin_with(BEGIN).await?;
+        let mut transaction = connection.begin_with(BEGIN_SQL).await?;
         let receiver = named::<K>(&mut transaction, &acting.form).await?.ok_or(Problem::NoReceiver(K::NOUN))?;
         let (change, policy) = (Change { redirect_waiting: true, ..Change::default() }, &acting.visit.admin.0.policy);
         receivers::change(&K::default(), &mut transaction, &receiver, &change, policy, acting.by()).await?;
@@ -262,8 +263,8 @@ async fn remove<K: Editable>(acting: Acting) -> Response {
     let remove = || async {
         let mut connection = acting.visit.connection().await?;
         let receiver = named::<K>(&mut connection, &acting.form).await?.ok_or(Problem::NoReceiver(K::NOUN))?;
-        receivers::shorten_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
-        let mut transaction = connection.begin_with(BEGIN).await?;
+        receivers::cancel_excess_backlog(&mut connection, &receiver, Reason::ReceiverRemoved).await?;
+        let mut transaction = connection.begin_with(BEGIN_SQL).await?;
         receivers::remove(&K::default(), &mut transaction, &receiver, acting.by()).await?;
         transaction.commit().await?;
         Ok("/receivers?done=removed".to_owned())

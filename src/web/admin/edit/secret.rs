@@ -9,7 +9,7 @@ use crate::channels::webhook::{
     EndpointId, EndpointSecret, Endpoints, WebhookKey, endpoint, endpoint_secret, rotate_endpoint_secret,
 };
 use crate::queue::replicas;
-use crate::receivers::third_party::BEGIN;
+use crate::receivers::third_party::BEGIN_SQL;
 use crate::receivers::{Receiver, ReceiverKind};
 use crate::web::admin::problem::Problem;
 use crate::web::admin::receiver::page_path;
@@ -64,7 +64,7 @@ async fn rotated(acting: &Acting) -> Result<(Receiver, EndpointSecret), Problem>
     let mut connection = acting.visit.connection().await?;
     let receiver = named::<Endpoints>(&mut connection, &acting.form).await?.ok_or_else(gone)?;
     let key = key(&acting.visit, &mut connection).await?;
-    let mut transaction = connection.begin_with(BEGIN).await?;
+    let mut transaction = connection.begin_with(BEGIN_SQL).await?;
     let secret = rotate_endpoint_secret(&mut transaction, key, id(&receiver), acting.by()).await?.ok_or_else(gone)?;
     // A form that is sent again must not replace the secret that its first answer showed. The row is locked by now.
     if endpoint(&mut transaction, id(&receiver)).await?.ok_or_else(gone)?.generation - 1 != seen {

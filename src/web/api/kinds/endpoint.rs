@@ -91,7 +91,10 @@ impl Given {
         let mut changes = HeaderChanges::default();
         match (&self.basic, &self.bearer) {
             (Some(_), Some(_)) => {
-                return Err(ReceiverError::advised("there are two kinds of authentication", "pass basic or bearer"));
+                return Err(ReceiverError::refused_with_hint(
+                    "there are two kinds of authentication",
+                    "pass basic or bearer",
+                ));
             }
             (Some(BasicLogin { user, password }), None) => changes.set_basic(user, password)?,
             (None, Some(token)) => changes.set_bearer(token)?,

@@ -15,7 +15,7 @@ use super::bounded::AtMost;
 use super::{Accepted, Call, Recording, Refusal, seconds, traceparent};
 use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::{self, Mail};
-use crate::channels::offload::{SLOW_TO_ENCODE, offload};
+use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/mail";
@@ -192,7 +192,7 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
         fits.and_then(|()| new.into_mail())
             .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(own_key.as_ref()))
     };
-    let mail = if bytes.is_some_and(|bytes| bytes < SLOW_TO_ENCODE) { encode() } else { offload(encode).await };
+    let mail = if bytes.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
     let mut recording = Recording::begin(&call).await?;
     if let Some(answer) = recording.earlier().await? {
         return Ok(answer);

@@ -18,9 +18,9 @@ use crate::channels::mail::relays::connection::{RelayConnector, read_credentials
 use crate::channels::mail::relays::deadline::AttemptDeadline;
 use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
 use crate::channels::mail::relays::relay::Relay;
-use crate::channels::offload::{SLOW_TO_ENCODE, offload};
+use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::outbound::connection::{HttpConnection, RequestError};
-use crate::outbound::{note_code, refusal_log};
+use crate::outbound::{refusal_log, set_last_code};
 
 /// A request that times out may be delivered twice, so this is far longer than a provider usually takes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -72,7 +72,7 @@ impl ApiConnection {
         let exchanged = deadline.run_with_timeout(time, self.send_request(request, &account)).await;
         deadline.context.set_retry_pace(RetryPace::Usual);
         let response = exchanged.map_err(unanswered_error)??;
-        note_code(ReplyCode::new(response.status));
+        set_last_code(ReplyCode::new(response.status));
         if response.is_success() && self.api.provider().has_accepted(&response) {
             return Ok(());
         }
@@ -146,7 +146,7 @@ impl ApiConnection {
         let account = account.clone();
         let build = move || api.provider().build_send_request(&account, &mail);
         // A large message would keep a thread from the host's requests.
-        let built = if message.bytes().len() < SLOW_TO_ENCODE { build() } else { offload(build).await };
+        let built = if message.bytes().len() < MIN_OFFLOAD_BYTES { build() } else { offload(build).await };
         built.map_err(|UnsupportedError(part)| {
             let delivery = delivery.map(tracing::field::display);
             tracing::warn!(relay = %self.relay, delivery, "a mail provider's API cannot carry a message that has {part}");
@@ -173,7 +173,7 @@ impl ApiConnection {
         let request = builder.body(Full::new(Bytes::from(request.body))).map_err(|_| unsent_error(Reason::Secret))?;
         let response = self.http.send(request).await.map_err(|error| match error {
             RequestError::Unsent => RelaySendError { is_stale: true, ..unsent_error(Reason::Connection) },
-            RequestError::Unanswered(reason) => unanswered_error(reason),
+            RequestError::NoResponse(reason) => unanswered_error(reason),
         })?;
         let (head, body) = response.into_parts();
         Ok(ProviderResponse {

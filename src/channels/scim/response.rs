@@ -1,40 +1,41 @@
-//! Reads a destination's answer. Only the status, a few attributes and the kind of an error are kept, no other text.
+//! Reads a destination's response. Only the status, a few attributes and the kind of an error are kept, no other text.
 
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use super::body::{Body, BodyReader, Keep, Unreadable, usable};
+use super::body::{BodyError, BodyReader, BodySelection, ParsedBody, validate_identifier};
 use crate::outbound::header::{CONTENT_ENCODING, ETAG, HeaderMap, LOCATION};
 use crate::outbound::{Reply, classify};
 
-/// The most bytes of a body. A group with 100,000 members has some 20 million.
-const MOST_BYTES: usize = 64 * 1024 * 1024;
+/// The maximum size of a body. A group with 100,000 members has some 20 million.
+const MAX_BODY_BYTES: usize = 64 * 1024 * 1024;
 
 /// How long all deliveries to a destination wait after it has refused the authorization, unless it asks for another
 /// time.
-pub(super) const UNTIL_AUTHORIZED: Duration = Duration::from_secs(30);
+pub(super) const UNAUTHORIZED_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The wait after a destination has refused a request because of its rate and not said for how long.
-const UNTIL_RATE_ALLOWS: Duration = Duration::from_secs(60);
+const RATE_LIMIT_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// An answer with the parts that matter.
-pub(super) struct Answer {
+/// A response with the parts that matter.
+pub(super) struct ScimResponse {
     pub(super) status: ReplyCode,
     pub(super) retry_after: Option<Duration>,
     etag: Option<String>,
     location: Option<String>,
     /// Most requests succeed whatever it says.
-    pub(super) body: Result<Body, Unreadable>,
+    pub(super) body: Result<ParsedBody, BodyError>,
 }
 
-impl Answer {
-    pub(super) async fn read(reply: Reply, keep: Keep<'_>) -> Self {
+impl ScimResponse {
+    pub(super) async fn read(reply: Reply, keep: BodySelection<'_>) -> Self {
         // GitHub says so without Retry-After when a rate limit is used up.
         let is_used_up = reply.headers().get("x-ratelimit-remaining").is_some_and(|left| left == "0");
-        let (status, retry_after) = (reply.status, reply.retry_after.or(is_used_up.then_some(UNTIL_RATE_ALLOWS)));
-        let header = |headers: &HeaderMap, name| headers.get(name).and_then(|value| usable(value.to_str().ok()?));
+        let (status, retry_after) = (reply.status, reply.retry_after.or(is_used_up.then_some(RATE_LIMIT_RETRY_DELAY)));
+        let header =
+            |headers: &HeaderMap, name| headers.get(name).and_then(|value| validate_identifier(value.to_str().ok()?));
         let (etag, location) = (header(reply.headers(), ETAG), header(reply.headers(), LOCATION));
         Self { status, retry_after, etag, location, body: read_body(reply, keep).await }
     }
@@ -48,10 +49,10 @@ impl Answer {
         self.body.as_ref().is_ok_and(|body| body.total == Some(0))
     }
 
-    /// The body of a successful answer. Any other answer, or an unreadable body, gives the attempt's outcome.
-    pub(super) fn into_body(self) -> Result<Body, Outcome> {
+    /// The body of a successful response. Any other response, or an unreadable body, gives the attempt's outcome.
+    pub(super) fn into_body(self) -> Result<ParsedBody, Outcome> {
         match self.outcome() {
-            Outcome::Succeeded => self.body.map_err(Unreadable::outcome),
+            Outcome::Succeeded => self.body.map_err(BodyError::outcome),
             outcome => Err(outcome),
         }
     }
@@ -62,17 +63,17 @@ impl Answer {
     pub(super) fn outcome(&self) -> Outcome {
         match (classify(self.status, self.retry_after), self.status(), self.retry_after) {
             (_, 401, asked) => {
-                let not_before = Some(asked.unwrap_or(UNTIL_AUTHORIZED));
+                let not_before = Some(asked.unwrap_or(UNAUTHORIZED_RETRY_DELAY));
                 Outcome::Retry { reason: Reason::AuthenticationFailed, not_before }
             }
             (Outcome::Failed { reason }, 403, not_before @ Some(_)) => Outcome::Retry { reason, not_before },
-            (Outcome::Failed { reason }, ..) => Outcome::failed(self.kind().unwrap_or(reason)),
+            (Outcome::Failed { reason }, ..) => Outcome::failed(self.error_reason().unwrap_or(reason)),
             (outcome, ..) => outcome,
         }
     }
 
     /// The kind of a SCIM error (RFC 7644 3.12).
-    pub(super) fn kind(&self) -> Option<Reason> {
+    pub(super) fn error_reason(&self) -> Option<Reason> {
         Some(match self.body.as_ref().ok()?.error.as_deref()? {
             "invalidFilter" => Reason::InvalidFilter,
             "tooMany" => Reason::TooMany,
@@ -95,25 +96,25 @@ impl Answer {
 
     /// The id of the created resource. It is taken from the body, or else from the Location header, which is not used
     /// otherwise.
-    pub(super) fn id(&self) -> Option<String> {
+    pub(super) fn resource_id(&self) -> Option<String> {
         let of_location = || {
             let last = self.location.as_deref()?.trim_end_matches('/').rsplit('/').next()?;
-            usable(&percent_decode_str(last.split(['?', '#']).next()?).decode_utf8().ok()?)
+            validate_identifier(&percent_decode_str(last.split(['?', '#']).next()?).decode_utf8().ok()?)
         };
         self.body.as_ref().ok().and_then(|body| body.resource.id.clone()).or_else(of_location)
     }
 }
 
-async fn read_body(mut reply: Reply, keep: Keep<'_>) -> Result<Body, Unreadable> {
+async fn read_body(mut reply: Reply, keep: BodySelection<'_>) -> Result<ParsedBody, BodyError> {
     let codings = reply.headers().get_all(CONTENT_ENCODING);
     if codings.iter().any(|coding| !coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"identity")) {
-        return Err(Unreadable::Coded);
+        return Err(BodyError::Compressed);
     }
-    reply.allow_body(2 * MOST_BYTES); // the framing counts too
-    let (mut reader, mut left) = (BodyReader::new(keep), MOST_BYTES);
-    while let Some(part) = reply.next_part().await.map_err(Unreadable::CutOff)? {
-        left = left.checked_sub(part.len()).ok_or(Unreadable::TooLarge)?;
+    reply.set_body_limit(2 * MAX_BODY_BYTES); // the framing counts too
+    let (mut reader, mut left) = (BodyReader::new(keep), MAX_BODY_BYTES);
+    while let Some(part) = reply.next_chunk().await.map_err(BodyError::Truncated)? {
+        left = left.checked_sub(part.len()).ok_or(BodyError::TooLarge)?;
         reader.read(&part)?;
     }
-    reader.end()
+    reader.finish()
 }

@@ -2,22 +2,22 @@
 
 use serde_json::Value;
 
-use super::body::decimal;
+use super::body::normalize_number;
 
 /// Ends a path and a value.
-const END: char = '\0';
+const TERMINATOR: char = '\0';
 
 /// Each single value with its path, such as `name.givenname`. Lists add nothing to a path, so the values of a list share
 /// one. It is one text, because a destination may put all its users on one page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Shown(String);
+pub(super) struct FlatAttributes(String);
 
-impl Shown {
+impl FlatAttributes {
     /// The form that `value` would have as the attribute `name`.
-    pub(super) fn of(name: &str, value: &Value) -> Self {
-        let mut shown = Self::default();
-        shown.add_all(&mut vec![name], value);
-        shown
+    pub(super) fn from_json(name: &str, value: &Value) -> Self {
+        let mut attributes = Self::default();
+        attributes.add_all(&mut vec![name], value);
+        attributes
     }
 
     fn add_all<'a>(&mut self, path: &mut Vec<&'a str>, value: &'a Value) {
@@ -32,7 +32,7 @@ impl Shown {
                 }
             }
             Value::String(text) => _ = self.add(path, text),
-            other => _ = self.add(path, &decimal(&other.to_string())),
+            other => _ = self.add(path, &normalize_number(&other.to_string())),
         }
     }
 
@@ -44,8 +44,8 @@ impl Shown {
             let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
             let text = ["true", "false"].into_iter().find(|word| word.eq_ignore_ascii_case(text)).unwrap_or(text);
             for part in [&path.join(".").to_lowercase(), text] {
-                self.0.extend(part.split(END));
-                self.0.push(END);
+                self.0.extend(part.split(TERMINATOR));
+                self.0.push(TERMINATOR);
             }
         }
         self.0.len() - before
@@ -53,12 +53,12 @@ impl Shown {
 
     /// The paths with their values.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut parts = self.0.split_terminator(END);
+        let mut parts = self.0.split_terminator(TERMINATOR);
         std::iter::from_fn(move || parts.next().zip(parts.next()))
     }
 
     /// The values at `path`, which is in lower case. They are sorted, and each comes once.
-    pub(super) fn at(&self, path: &str) -> Vec<&str> {
+    pub(super) fn values_at(&self, path: &str) -> Vec<&str> {
         let mut values: Vec<&str> = self.iter().filter(|(of, _)| *of == path).map(|(_, value)| value).collect();
         values.sort_unstable();
         values.dedup();

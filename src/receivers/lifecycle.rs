@@ -1,4 +1,4 @@
-//! Adds, changes, holds, releases and removes a receiver. Each act is one transaction and records its author.
+//! Adds, changes, holds, releases and removes a receiver. Each action is one transaction and records its author.
 //!
 //! Deliveries are locked before the receiver's row, in the same order as an outcome with an effect locks them.
 
@@ -6,7 +6,7 @@ use postrider_actors::{ChannelName, Reason};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
-use super::changes::Snapshot;
+use super::changes::SettingsSnapshot;
 use super::{Receiver, ReceiverError, ReceiverKind};
 use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::{self, InFlightPolicy, Operator};
@@ -26,22 +26,22 @@ pub async fn add<K: ReceiverKind>(
     by: &Operator,
 ) -> Result<String, ReceiverError> {
     let mut transaction = connection.begin().await?;
-    let (id, act) = begin_adding(kind, &mut transaction, url, settings, policy).await?;
-    act.record::<K>(&mut transaction, &id, by).await?;
+    let (id, entry) = begin_adding(kind, &mut transaction, url, settings, policy).await?;
+    entry.write::<K>(&mut transaction, &id, by).await?;
     transaction.commit().await?;
     Ok(id)
 }
 
-/// Like [`add`], in the caller's transaction. The caller can write further settings before it records the act.
+/// Like [`add`], in the caller's transaction. The caller can write further settings before it records the action.
 pub(crate) async fn begin_adding<K: ReceiverKind>(
     kind: &K,
     transaction: &mut PgConnection,
     url: Option<&str>,
     settings: &K::Settings,
     policy: &AddressPolicy,
-) -> Result<(String, OpenAct), ReceiverError> {
-    let id = kind.insert(transaction, checked(url, policy)?.as_deref(), settings, policy).await?;
-    Ok((id, OpenAct { kind: "receiver_added", before: Snapshot::default() }))
+) -> Result<(String, PendingAuditEntry), ReceiverError> {
+    let id = kind.insert(transaction, normalize_url(url, policy)?.as_deref(), settings, policy).await?;
+    Ok((id, PendingAuditEntry { kind: "receiver_added", before: SettingsSnapshot::default() }))
 }
 
 /// A change of a receiver. The default changes nothing.
@@ -82,13 +82,13 @@ pub async fn change<K: ReceiverKind>(
     by: &Operator,
 ) -> Result<Changed, ReceiverError> {
     let mut transaction = connection.begin().await?;
-    let (changed, act) = begin_changing(kind, &mut transaction, receiver, change, policy, by).await?;
-    act.record::<K>(&mut transaction, &receiver.id, by).await?;
+    let (changed, entry) = begin_changing(kind, &mut transaction, receiver, change, policy, by).await?;
+    entry.write::<K>(&mut transaction, &receiver.id, by).await?;
     transaction.commit().await?;
     Ok(changed)
 }
 
-/// Like [`change`], in the caller's transaction. The caller can write further settings before it records the act.
+/// Like [`change`], in the caller's transaction. The caller can write further settings before it records the action.
 pub(crate) async fn begin_changing<K: ReceiverKind>(
     kind: &K,
     transaction: &mut PgConnection,
@@ -96,9 +96,9 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
     change: &Change<K::Settings>,
     policy: &AddressPolicy,
     by: &Operator,
-) -> Result<(Changed, OpenAct), ReceiverError> {
+) -> Result<(Changed, PendingAuditEntry), ReceiverError> {
     let Receiver { id, channel, .. } = receiver;
-    let url = checked(change.url.as_deref(), policy)?;
+    let url = normalize_url(change.url.as_deref(), policy)?;
     let mut changed = Changed::default();
     if change.redirect_waiting {
         let no_url = || ReceiverError::refused(format!("the {} has no URL to redirect deliveries to", K::NOUN));
@@ -111,9 +111,9 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
             return Err(ReceiverError::WouldRedirect(changed.left));
         }
     }
-    let before = Snapshot::take::<K>(transaction, id).await?;
+    let before = SettingsSnapshot::take::<K>(transaction, id).await?;
     kind.update(transaction, receiver, url.as_deref(), &change.settings).await?;
-    Ok((changed, OpenAct { kind: "receiver_changed", before }))
+    Ok((changed, PendingAuditEntry { kind: "receiver_changed", before }))
 }
 
 /// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000. They stay there until an
@@ -169,9 +169,9 @@ pub async fn remove<K: ReceiverKind>(
     kind.delete(&mut transaction, &receiver.id).await?;
     // No sooner, because an automatic hold can begin until the receiver's row is locked.
     queue::delete_owner_state(&mut transaction, &receiver.channel, &receiver.id).await?;
-    // From now on, only the act knows the name.
-    let act = json!({ "receiver": K::NOUN, "owner": receiver.id, "name": receiver.name, "by": by.name() });
-    queue::log_action(&mut transaction, "receiver_removed", &act).await?;
+    // From now on, only the action knows the name.
+    let action = json!({ "receiver": K::NOUN, "owner": receiver.id, "name": receiver.name, "by": by.name() });
+    queue::log_action(&mut transaction, "receiver_removed", &action).await?;
     transaction.commit().await?;
     Ok(cancelled)
 }
@@ -188,29 +188,29 @@ pub(crate) async fn cancel_unfinished(
 }
 
 /// The URL in normal form.
-fn checked(url: Option<&str>, policy: &AddressPolicy) -> Result<Option<String>, ReceiverError> {
+fn normalize_url(url: Option<&str>, policy: &AddressPolicy) -> Result<Option<String>, ReceiverError> {
     let parsed = url.map(|url| Destination::parse_with(url, policy)).transpose();
     let parsed = parsed.map_err(|error| ReceiverError::refused(format!("cannot use the URL: {error}")))?;
     Ok(parsed.map(|url| url.as_str().to_owned()))
 }
 
-/// An act on a receiver that is not in the history yet.
+/// An action on a receiver that is not in the history yet.
 #[must_use]
-pub(crate) struct OpenAct {
+pub(crate) struct PendingAuditEntry {
     kind: &'static str,
-    before: Snapshot,
+    before: SettingsSnapshot,
 }
 
-impl OpenAct {
-    /// Records the act with the settings that have changed since it began.
-    pub(crate) async fn record<K: ReceiverKind>(
+impl PendingAuditEntry {
+    /// Writes the action to the history, with the settings that have changed since it began.
+    pub(crate) async fn write<K: ReceiverKind>(
         self,
         transaction: &mut PgConnection,
         id: &str,
         by: &Operator,
     ) -> Result<(), sqlx::Error> {
-        let changes = self.before.changes(&Snapshot::take::<K>(transaction, id).await?);
-        let what = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
-        queue::log_action(transaction, self.kind, &what).await
+        let changes = self.before.diff(&SettingsSnapshot::take::<K>(transaction, id).await?);
+        let action = json!({ "receiver": K::NOUN, "owner": id, "changes": changes, "by": by.name() });
+        queue::log_action(transaction, self.kind, &action).await
     }
 }

@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::subject::Subject;
-use crate::channels::origin::{is_foreign, marked_among, needs_host};
+use crate::channels::origin::{filter_needing_host_directory, needs_host_directory, needs_other_directory};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
@@ -31,31 +31,31 @@ pub(super) async fn needs_other_tables(
             return Ok(true);
         }
         // Even if these tables have the account, an old copy must not overwrite the host's data.
-        return needs_host(connection, lease).await;
+        return needs_host_directory(connection, lease).await;
     }
     if is_wanted {
         return Ok(false);
     }
     let is_in_reference = match subject {
         Subject::User(account) => {
-            is_foreign(connection, lease, DirectoryTables::Host, move |connection| {
+            needs_other_directory(connection, lease, DirectoryTables::Host, move |connection| {
                 ReferenceDirectory.user(connection, destination, account)
             })
             .await?
         }
         Subject::Group(group) => {
-            is_foreign(connection, lease, DirectoryTables::Host, move |connection| {
+            needs_other_directory(connection, lease, DirectoryTables::Host, move |connection| {
                 ReferenceDirectory.group(connection, destination, group)
             })
             .await?
         }
     };
     // A directory that lists the subject has chosen to keep it from this destination.
-    Ok(is_in_reference && !lists(connection, directory, subject.id()).await?)
+    Ok(is_in_reference && !has_subject(connection, directory, subject.id()).await?)
 }
 
 /// The host's deliveries among `deliveries` whose subjects `directory` does not know. A comparison with it cannot replace them.
-pub(super) async fn unknown_to(
+pub(super) async fn filter_unknown_subjects(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
     deliveries: &[Uuid],
@@ -64,9 +64,9 @@ pub(super) async fn unknown_to(
     if !directory.reads_reference_tables() {
         return Ok(unknown);
     }
-    for (delivery, subject) in marked_among(connection, deliveries).await? {
+    for (delivery, subject) in filter_needing_host_directory(connection, deliveries).await? {
         let Some(subject) = subject.and_then(|subject| subject.parse().ok()) else { continue };
-        if !lists(connection, directory, subject).await? {
+        if !has_subject(connection, directory, subject).await? {
             unknown.insert(delivery);
         }
     }
@@ -74,7 +74,7 @@ pub(super) async fn unknown_to(
 }
 
 /// Whether `directory` has an account or a group with this id, for any destination.
-async fn lists(
+async fn has_subject(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
     id: Uuid,

@@ -47,8 +47,8 @@ pub async fn send_again(
     .await?;
     let copy = copy
         .ok_or_else(|| ReceiverError::refused("its endpoint was removed, is ordered now, or has another customer"))?;
-    let what = json!({ "delivery": id.to_string(), "copy": copy, "by": by.name() });
-    queue::log_action(&mut transaction, "delivery_sent_again", &what).await?;
+    let action = json!({ "delivery": id.to_string(), "copy": copy, "by": by.name() });
+    queue::log_action(&mut transaction, "delivery_sent_again", &action).await?;
     transaction.commit().await?;
     Ok(DeliveryId::from_uuid(copy))
 }

@@ -1,4 +1,4 @@
-//! Puts one question to one name server, through a resolver that knows no other.
+//! Sends one query to one name server, through a resolver that knows no other.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -16,14 +16,14 @@ use crate::model::boxed::BoxFuture;
 /// Longer than any look-up waits, because the caller limits the time.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long "this name does not exist" holds at most. A container's name vanishes while it restarts.
-const UNKNOWN_FOR: Duration = Duration::from_secs(1);
+const MAX_NXDOMAIN_TTL: Duration = Duration::from_secs(1);
 
 /// A reason to ignore a server's answer and ask the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Fault {
+pub(crate) enum DnsQueryError {
     /// No answer in time.
     #[error("no name server answered in time")]
-    Silent,
+    Timeout,
     /// The network or the server's machine refuses the question, or the answer cannot be read.
     #[error("the name server is unreachable, or its answer is malformed")]
     Failed,
@@ -32,10 +32,10 @@ pub(crate) enum Fault {
     Code(ResponseCode),
 }
 
-impl From<NetError> for Fault {
+impl From<NetError> for DnsQueryError {
     fn from(error: NetError) -> Self {
         match error {
-            NetError::Timeout => Self::Silent,
+            NetError::Timeout => Self::Timeout,
             NetError::Dns(DnsError::ResponseCode(code)) => Self::Code(code),
             _ => Self::Failed,
         }
@@ -43,14 +43,13 @@ impl From<NetError> for Fault {
 }
 
 /// A server's answer.
-pub(super) struct Found {
+pub(super) struct AddressRecords {
     pub(super) addresses: Vec<IpAddr>,
     /// The shortest of its records, aliases included. 0 allows one use only (RFC 1035 3.2.1). `None` if the server names none.
     pub(super) time_to_live: Option<Duration>,
 }
 
-/// A name server.
-pub(super) struct Server {
+pub(super) struct NameServer {
     pub(super) address: SocketAddr,
     /// `None` if no resolver can be made for this address.
     resolver: Option<Box<dyn Resolver>>,
@@ -67,7 +66,7 @@ impl Resolver for TokioResolver {
     }
 }
 
-impl Server {
+impl NameServer {
     pub(super) fn new(address: SocketAddr) -> Self {
         let mut transports = vec![ConnectionConfig::udp(), ConnectionConfig::tcp()];
         for transport in &mut transports {
@@ -86,20 +85,20 @@ impl Server {
     }
 
     /// The addresses of `name` in the family of `kind`. None if the name does not exist or has no such address.
-    pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Found, Fault> {
-        let resolver = self.resolver.as_ref().ok_or(Fault::Failed)?;
+    pub(super) async fn query(&self, name: &Name, kind: RecordType) -> Result<AddressRecords, DnsQueryError> {
+        let resolver = self.resolver.as_ref().ok_or(DnsQueryError::Failed)?;
         let seconds = |ttl: u32| Duration::from_secs(ttl.into());
         match resolver.look_up(name.clone(), kind).await {
-            Ok(found) => Ok(Found {
+            Ok(found) => Ok(AddressRecords {
                 addresses: found.answers().iter().filter_map(|record| record.data.ip_addr()).collect(),
                 time_to_live: found.answers().iter().map(|record| seconds(record.ttl)).min(),
             }),
             Err(NetError::Dns(DnsError::NoRecordsFound(none))) => {
                 let mut time_to_live = none.negative_ttl.map(seconds);
                 if none.response_code == ResponseCode::NXDomain {
-                    time_to_live = Some(time_to_live.unwrap_or(UNKNOWN_FOR).min(UNKNOWN_FOR));
+                    time_to_live = Some(time_to_live.unwrap_or(MAX_NXDOMAIN_TTL).min(MAX_NXDOMAIN_TTL));
                 }
-                Ok(Found { addresses: Vec::new(), time_to_live })
+                Ok(AddressRecords { addresses: Vec::new(), time_to_live })
             }
             Err(error) => Err(error.into()),
         }

@@ -6,10 +6,10 @@
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::content::ACTIVE;
+use super::content::ACTIVE_ATTRIBUTE;
 use super::destinations::destination;
-use super::doubts::{doubt, doubt_everything, groups_doubting};
-use super::links::owners_of;
+use super::dirty::{groups_with_dirty_member, mark_all_dirty, mark_dirty};
+use super::links::subjects_by_remote_id;
 use super::order::new_deliveries;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
@@ -22,14 +22,14 @@ use crate::model::names;
 use crate::queue::Effect;
 use crate::queue::record::insert::{NewEvent, insert};
 
-/// Finds the groups that lack `subject`, if it is an account, or doubt the membership of one of the remote ids `doubted`.
+/// Finds the groups that lack `subject`, if it is an account, or have marked one of the remote ids in `dirty`.
 /// If it is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a
 /// delivery for each, unless one waits already. Users with the remote ids `lost` get one too, which creates them again.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
     subject: Subject,
-    doubted: &[&str],
+    dirty: &[&str],
     lost: &[String],
     tables: DirectoryTables,
 ) -> Result<Option<Effect>, sqlx::Error> {
@@ -47,30 +47,30 @@ pub(super) async fn refresh_groups(
     };
     let mut groups: Vec<Uuid> =
         sqlx::query_scalar(select).bind(id).bind(subject.id()).fetch_all(&mut *connection).await?;
-    for remote_id in doubted {
-        groups.extend(groups_doubting(connection, id, remote_id).await?);
+    for remote_id in dirty {
+        groups.extend(groups_with_dirty_member(connection, id, remote_id).await?);
     }
     let mut subjects: Vec<Subject> = Vec::new();
     if !lost.is_empty() {
         let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
-        subjects.extend(owners_of(connection, id, "user", &lost).await?.into_values());
-        doubt_everything(connection, id, &subjects).await?;
-        // The destination may have her after all. With this doubt, her delivery sends her groups in that case too.
+        subjects.extend(subjects_by_remote_id(connection, id, "user", &lost).await?.into_values());
+        mark_all_dirty(connection, id, &subjects).await?;
+        // The user may exist at the destination after all. With this mark, the delivery sends the user's groups in either case.
         for user in &subjects {
-            doubt(connection, id, *user, &[ACTIVE.to_owned()], &RemoteIds::default()).await?;
+            mark_dirty(connection, id, *user, &[ACTIVE_ATTRIBUTE.to_owned()], &RemoteIds::default()).await?;
         }
     }
-    subjects.extend(groups.into_iter().map(|group| Subject::of("group", group)));
+    subjects.extend(groups.into_iter().map(|group| Subject::from_kind("group", group)));
     Ok((!subjects.is_empty()).then(|| {
         Effect::built_in(move |connection| {
             let subjects = subjects.clone();
-            Box::pin(async move { Ok(request(connection, id, subjects, tables).await?) })
+            Box::pin(async move { Ok(record_sync_deliveries(connection, id, subjects, tables).await?) })
         })
     }))
 }
 
 /// Records the event as a [`Recorder`](crate::host::recorder::Recorder) does.
-async fn request(
+async fn record_sync_deliveries(
     connection: &mut PgConnection,
     id: DestinationId,
     mut subjects: Vec<Subject>,
@@ -93,14 +93,15 @@ async fn request(
     if subjects.is_empty() {
         return Ok(());
     }
-    let unfit = |error: RecordError| match error {
+    let to_sqlx_error = |error: RecordError| match error {
         RecordError::Database(error) => error,
         error => sqlx::Error::Encode(Box::new(error)),
     };
     let event = SynchronisationRequested { destination: id, subjects };
-    let payload = to_storable_json("event", &event).map_err(|error| unfit(error.into()))?;
+    let payload = to_storable_json("event", &event).map_err(|error| to_sqlx_error(error.into()))?;
     let channel = names::parse_channel_name(names::SCIM);
-    let deliveries = new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(unfit)?;
+    let deliveries =
+        new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(to_sqlx_error)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
     let event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
     insert(connection, Uuid::now_v7(), Some(&event), &deliveries).await.map(drop)

@@ -12,15 +12,15 @@ use crate::model::mutex::IgnorePoison;
 use crate::queue::Effect;
 
 /// Gets all items of a batch, once for each recording that has one of the batch's outcomes.
-type Apply<T> = for<'c> fn(&'c mut PgConnection, Vec<T>) -> BoxFuture<'c, Result<(), sqlx::Error>>;
+type ApplyBatchFn<T> = for<'c> fn(&'c mut PgConnection, Vec<T>) -> BoxFuture<'c, Result<(), sqlx::Error>>;
 
-pub(super) struct SharedEffect<T> {
-    most_items: usize,
-    apply: Apply<T>,
-    latest: Mutex<Option<Latest<T>>>,
+pub(super) struct EffectBatcher<T> {
+    max_items: usize,
+    apply: ApplyBatchFn<T>,
+    latest: Mutex<Option<LatestBatch<T>>>,
 }
 
-struct Latest<T> {
+struct LatestBatch<T> {
     effect: Effect,
     batch: Arc<Mutex<Batch<T>>>,
 }
@@ -31,17 +31,17 @@ struct Batch<T> {
     is_closed: bool,
 }
 
-impl<T: Clone + Send + 'static> SharedEffect<T> {
-    pub(super) fn new(most_items: usize, apply: Apply<T>) -> Self {
-        Self { most_items, apply, latest: Mutex::new(None) }
+impl<T: Clone + Send + 'static> EffectBatcher<T> {
+    pub(super) fn new(max_items: usize, apply: ApplyBatchFn<T>) -> Self {
+        Self { max_items, apply, latest: Mutex::new(None) }
     }
 
     /// Returns the effect that will apply `item`.
     pub(super) fn add(&self, item: T) -> Effect {
         let mut latest = self.latest.locked();
-        if let Some(Latest { effect, batch }) = &*latest {
+        if let Some(LatestBatch { effect, batch }) = &*latest {
             let mut batch = batch.locked();
-            if !batch.is_closed && batch.items.len() < self.most_items {
+            if !batch.is_closed && batch.items.len() < self.max_items {
                 batch.items.push(item);
                 return effect.clone();
             }
@@ -55,7 +55,7 @@ impl<T: Clone + Send + 'static> SharedEffect<T> {
             let applying = apply(connection, batch.items.clone());
             Box::pin(async move { Ok(applying.await?) })
         });
-        *latest = Some(Latest { effect: effect.clone(), batch });
+        *latest = Some(LatestBatch { effect: effect.clone(), batch });
         effect
     }
 }

@@ -1,8 +1,8 @@
-//! Doubts about a link: the parts of a resource that may differ at the destination from what the link says.
+//! Dirty marks on a link: the parts of a resource that may differ at the destination. The columns are called `doubted_*`.
 //!
 //! An attempt writes its whole link when it ends, so it would overwrite a correction that was made meanwhile. Others
-//! therefore only append doubts, and an attempt removes as many as it has read. A doubt does not say what is right. The
-//! attempt reads that from the host, so an outdated doubt costs a request and does no harm. A doubt outlasts a delivery
+//! therefore only append marks, and an attempt removes as many as it has read. A mark does not say what is right. The
+//! attempt reads that from the host, so an outdated mark costs a request and does no harm. A mark outlasts a delivery
 //! that is cancelled, expires or is sent by an older release, and the next synchronisation finds it.
 //!
 //! Statements that lock several links lock those of users first, and each kind in the order of its subjects.
@@ -11,18 +11,18 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::links::Link;
+use super::links::ResourceLink;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 
-/// The doubted attribute that stands for all but [`MEMBERS`].
-const ALL: &str = "*";
-/// The doubted attribute that has a group's members replaced, or else read and corrected.
-pub(super) const MEMBERS: &str = "members";
+/// The mark that stands for all attributes but [`MEMBERS_ATTRIBUTE`].
+const ALL_ATTRIBUTES: &str = "*";
+/// The mark that has a group's members replaced, or else read and corrected.
+pub(super) const MEMBERS_ATTRIBUTE: &str = "members";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, sqlx::FromRow)]
-pub(super) struct Doubts {
+pub(super) struct DirtyMarks {
     /// The names of attributes to send again.
     #[sqlx(rename = "doubted_attributes")]
     pub(super) attributes: Vec<String>,
@@ -34,52 +34,51 @@ pub(super) struct Doubts {
     entries: i32,
 }
 
-/// How many entries an attempt has read of each list of doubts about its subject.
+/// How many entries an attempt has read of each list of marks on its subject.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Heeded {
+pub(super) struct HandledMarkCounts {
     subject: Option<Subject>,
     pub(super) attributes: i32,
     pub(super) members: i32,
 }
 
-impl Heeded {
-    pub(super) fn of(subject: Subject, link: Option<&Link>) -> Self {
-        link.map_or_else(Self::default, |Link { doubts, .. }| Self {
+impl HandledMarkCounts {
+    pub(super) fn new(subject: Subject, link: Option<&ResourceLink>) -> Self {
+        link.map_or_else(Self::default, |ResourceLink { dirty, .. }| Self {
             subject: Some(subject),
-            attributes: i32::try_from(doubts.attributes.len()).unwrap_or_default(),
-            members: doubts.entries,
+            attributes: i32::try_from(dirty.attributes.len()).unwrap_or_default(),
+            members: dirty.entries,
         })
     }
 
-    /// An attempt may also write the link of a name's holder. That one keeps its doubts for a delivery of its own.
-    pub(super) fn about(self, subject: Subject) -> Self {
+    /// An attempt may also write the link of a name's holder. That link keeps its marks for a delivery of its own.
+    pub(super) fn for_subject(self, subject: Subject) -> Self {
         if self.subject == Some(subject) { self } else { Self::default() }
     }
 }
 
-impl Link {
-    pub(super) fn is_doubted(&self) -> bool {
-        !self.doubts.attributes.is_empty() || !self.doubts.members.is_empty() || self.unread_members.is_some()
+impl ResourceLink {
+    pub(super) fn is_dirty(&self) -> bool {
+        !self.dirty.attributes.is_empty() || !self.dirty.members.is_empty() || self.unread_members.is_some()
     }
 
-    /// The link that differs from any content in the doubted attributes.
-    pub(super) fn heeding_doubts(mut self) -> Self {
-        let doubted = std::mem::take(&mut self.doubts.attributes);
+    /// Returns a link that differs from any content in the dirty attributes.
+    pub(super) fn invalidate_dirty_attributes(mut self) -> Self {
+        let dirty = std::mem::take(&mut self.dirty.attributes);
         // The names stay, so that an attribute that the host has dropped is still removed.
         for (name, digest) in self.content.iter_mut() {
-            if doubted.iter().any(|doubted| doubted == name || doubted == ALL) {
+            if dirty.iter().any(|dirty| dirty == name || dirty == ALL_ATTRIBUTES) {
                 digest.clear();
             }
         }
-        if doubted.iter().any(|doubted| doubted == MEMBERS) {
+        if dirty.iter().any(|dirty| dirty == MEMBERS_ATTRIBUTE) {
             self.unread_members = Some(Json::default());
         }
         Self { etag: None, ..self }
     }
 }
 
-/// Puts attributes and members of one resource in doubt.
-pub(super) async fn doubt(
+pub(super) async fn mark_dirty(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
@@ -101,8 +100,8 @@ pub(super) async fn doubt(
     .map(drop)
 }
 
-/// Puts all attributes and members of `subjects` in doubt.
-pub(super) async fn doubt_everything(
+/// Marks all attributes and members of `subjects`.
+pub(super) async fn mark_all_dirty(
     connection: &mut PgConnection,
     destination: DestinationId,
     subjects: &[Subject],
@@ -118,16 +117,16 @@ pub(super) async fn doubt_everything(
     )
     .bind(destination)
     .bind(subjects.iter().map(|subject| subject.id()).collect::<Vec<_>>())
-    .bind(ALL)
-    .bind(MEMBERS)
+    .bind(ALL_ATTRIBUTES)
+    .bind(MEMBERS_ATTRIBUTE)
     .persistent(false)
     .execute(connection)
     .await
     .map(drop)
 }
 
-/// Puts a user's membership in doubt in each group that was sent with her.
-pub(super) async fn doubt_memberships(
+/// Marks a user's membership in each group that was sent with that user.
+pub(super) async fn mark_memberships_dirty(
     connection: &mut PgConnection,
     destination: DestinationId,
     remote_id: &str,
@@ -150,8 +149,7 @@ pub(super) async fn doubt_memberships(
     .map(drop)
 }
 
-/// The groups in which a user's membership is in doubt.
-pub(super) async fn groups_doubting(
+pub(super) async fn groups_with_dirty_member(
     connection: &mut PgConnection,
     destination: DestinationId,
     remote_id: &str,

@@ -1,0 +1,306 @@
+//! Makes one comparison. It reads the destination's lists and checks the linked resources on each page. Then it goes
+//! through the directory and decides about each account and group.
+//!
+//! A resource is never taken for deleted because a list lacks it. It is asked for by its id first.
+
+use std::collections::HashMap;
+
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::attributes::AttributeComparer;
+use super::error::CompareError;
+use super::memberships::MembershipComparer;
+use super::report::{Action, Comparison, ComparisonProgress, Difference, Gap};
+use super::unlinked::UnlinkedResources;
+use crate::channels::scim::body::{BodySelection, Resource};
+use crate::channels::scim::conflicts::subject_by_external_id;
+use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, Ownership};
+use crate::channels::scim::links::{ResourceLink, subjects_by_remote_id};
+use crate::channels::scim::member_list::is_refusal;
+use crate::channels::scim::paging::{ListError, PagingState};
+use crate::channels::scim::peer::ScimPeer;
+use crate::channels::scim::provision::{DesiredAndLink, is_gone, read_subject_state};
+use crate::channels::scim::subject::Subject;
+use crate::channels::scim::synchronise::SubjectSource;
+use crate::identity::directory::ProvisioningDirectory;
+
+/// The number of unlinked resources whose links are looked for at a time.
+const LINK_LOOKUP_BATCH_SIZE: usize = 1000;
+
+pub(super) struct Comparer<'a> {
+    connection: &'a mut PgConnection,
+    directory: &'a dyn ProvisioningDirectory,
+    pub(super) peer: ScimPeer<'a>,
+    links_by_name: bool,
+    progress: &'a mut (dyn FnMut(ComparisonProgress) + Send),
+    /// The users, then the groups.
+    pub(super) lists: [RemoteListing; 2],
+    attributes: AttributeComparer,
+    pub(super) memberships: MembershipComparer,
+    pub(super) comparison: Comparison,
+}
+
+/// The destination's resources of one kind.
+#[derive(Default)]
+pub(super) struct RemoteListing {
+    /// By remote id.
+    names: HashMap<Box<str>, Box<str>>,
+    unlinked: UnlinkedResources,
+    may_be_incomplete: bool,
+}
+
+impl RemoteListing {
+    /// The name of a resource, or its id if it was not listed.
+    pub(super) fn name_of(&self, remote_id: &str) -> String {
+        self.names.get(remote_id).map_or(remote_id, |name| name).to_owned()
+    }
+}
+
+/// The index of a subject's kind in [`Comparer::lists`].
+pub(super) const fn list_index(subject: Subject) -> usize {
+    matches!(subject, Subject::Group(_)) as usize
+}
+
+const fn list_error(subject: Subject, error: ListError) -> CompareError {
+    CompareError::from_list_error(["users", "groups"][list_index(subject)], error)
+}
+
+impl<'a> Comparer<'a> {
+    pub(super) fn new(
+        connection: &'a mut PgConnection,
+        directory: &'a dyn ProvisioningDirectory,
+        peer: ScimPeer<'a>,
+        links_by_name: bool,
+        comparison: Comparison,
+        progress: &'a mut (dyn FnMut(ComparisonProgress) + Send),
+    ) -> Self {
+        let (lists, attributes, memberships) = Default::default();
+        Self { connection, directory, peer, links_by_name, progress, lists, attributes, memberships, comparison }
+    }
+
+    pub(super) async fn run(mut self) -> Result<Comparison, CompareError> {
+        const KINDS: [Subject; 2] = [Subject::ANY_USER, Subject::ANY_GROUP];
+        for kind in KINDS {
+            self.read_list(kind).await?;
+        }
+        self.compare_subjects(SubjectSource::Gone).await?;
+        let mut unmanaged = Vec::new();
+        for (kind, source) in KINDS.into_iter().zip([SubjectSource::Accounts, SubjectSource::Groups]) {
+            self.compare_subjects(source).await?;
+            // The members of a large group need the memory that this frees.
+            unmanaged.push((kind, std::mem::take(&mut self.lists[list_index(kind)].unlinked).into_unmanaged()));
+        }
+        self.report_hidden_members();
+        self.comparison.gaps.extend(self.attributes.gaps());
+        for (kind, ids) in unmanaged {
+            self.report_unmanaged(kind, &ids).await?;
+        }
+        Ok(self.comparison)
+    }
+
+    async fn read_list(&mut self, kind: Subject) -> Result<(), CompareError> {
+        let mut paging = PagingState::default();
+        while !paging.is_complete {
+            let names = &self.lists[list_index(kind)].names;
+            let page = match paging.next_page(&self.peer, kind, None, |id| names.contains_key(id)).await {
+                Ok(page) => page,
+                Err(error) if paging.is_at_start() && self.can_skip_list(kind, error).await? => {
+                    self.comparison.gaps.push(Gap::Groups);
+                    return Ok(());
+                }
+                Err(error) => return Err(list_error(kind, error)),
+            };
+            let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
+            let owners = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
+            for (id, resource) in page {
+                let name = [&resource.user_name, &resource.display_name][list_index(kind)]
+                    .clone()
+                    .unwrap_or_else(|| id.clone());
+                self.lists[list_index(kind)].names.insert(id.as_str().into(), name.as_str().into());
+                match owners.get(&id) {
+                    Some(subject) => {
+                        if let (Some(content), Some(link)) = self.read_state(*subject).await? {
+                            self.compare_linked(&content, &link, &resource);
+                        }
+                    }
+                    None => self.lists[list_index(kind)].unlinked.add(id, &name, resource),
+                }
+            }
+            self.report_progress();
+        }
+        let RemoteListing { names, unlinked, may_be_incomplete } = &mut self.lists[list_index(kind)];
+        names.iter().for_each(|(id, name)| unlinked.detect_duplicate_name(id, name));
+        *may_be_incomplete = paging.has_changed;
+        Ok(())
+    }
+
+    /// Whether the destination has no groups at all, and is sent none.
+    async fn can_skip_list(&mut self, kind: Subject, error: ListError) -> Result<bool, sqlx::Error> {
+        let is_refused = matches!(error, ListError::Request(outcome) if is_refusal(outcome));
+        Ok(is_refused
+            && kind == Subject::ANY_GROUP
+            && self.directory.groups(self.connection, None, 1).await?.is_empty())
+    }
+
+    fn compare_linked(&mut self, content: &DesiredResource, link: &ResourceLink, resource: &Resource) {
+        let is_same = self.attributes.check(content, resource);
+        if let Subject::User(account) = content.subject {
+            self.memberships.note_user(content, &link.remote_id);
+            if is_same && content.is_in_sync(link) {
+                self.comparison.equal_accounts.insert(account.0);
+            }
+        }
+    }
+
+    async fn compare_subjects(&mut self, source: SubjectSource) -> Result<(), CompareError> {
+        let mut after = Uuid::nil();
+        loop {
+            let page = source.read_page(self.connection, self.directory, self.peer.id, after).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = last.id();
+            for subject in page {
+                if self.comparison.equal_accounts.contains(&subject.id()) {
+                    self.comparison.compared += u64::from(source != SubjectSource::Gone);
+                    continue;
+                }
+                let difference = match (source, self.read_state(subject).await?) {
+                    (SubjectSource::Gone, (None, Some(ResourceLink { remote_id, .. }))) => {
+                        let name = self.lists[list_index(subject)].name_of(&remote_id);
+                        Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
+                    }
+                    (SubjectSource::Gone, _) | (_, (None, _)) => continue,
+                    (_, (Some(content), link)) => self.compare_subject(&content, link).await?,
+                };
+                self.comparison.compared += 1;
+                self.comparison.differences.extend(difference);
+                if source == SubjectSource::Groups {
+                    self.report_progress();
+                }
+            }
+            self.report_progress();
+        }
+    }
+
+    /// The difference of a subject that the host has. The caller must append it to the differences next.
+    async fn compare_subject(
+        &mut self,
+        content: &DesiredResource,
+        link: Option<ResourceLink>,
+    ) -> Result<Option<Difference>, CompareError> {
+        let subject = content.subject;
+        let link = match link {
+            Some(link) if self.attributes.has_checked(subject) || self.fetch_and_compare(content, &link).await? => link,
+            link => return self.compare_unlinked(content, link.map(|link| link.remote_id)).await.map(Some),
+        };
+        let mut difference = Difference::from_desired(Action::Update, content, Some(link.remote_id.clone()));
+        difference.attributes = self.attributes.take_differing(subject);
+        if let Subject::Group(_) = subject {
+            self.compare_members(subject, &link.remote_id, &mut difference).await?;
+        }
+        let differs = difference.has_details() || content.has_missing_members() || !content.is_in_sync(&link);
+        if !differs && matches!(subject, Subject::User(_)) {
+            self.comparison.equal_accounts.insert(subject.id());
+        }
+        Ok(differs.then_some(difference))
+    }
+
+    /// Checks a linked resource that the list did not have, or not yet with its link. Returns false if it is gone.
+    async fn fetch_and_compare(
+        &mut self,
+        content: &DesiredResource,
+        link: &ResourceLink,
+    ) -> Result<bool, CompareError> {
+        let (subject, id) = (content.subject, link.remote_id.as_str());
+        let request_error = |outcome| list_error(subject, ListError::Request(outcome));
+        let response = self.peer.read(subject, id, BodySelection::Resources).await.map_err(request_error)?;
+        if is_gone(&response) {
+            return Ok(false);
+        }
+        let resource = response.into_body().map_err(request_error)?.resource;
+        if !resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)) {
+            return Err(list_error(subject, ListError::Malformed));
+        }
+        let list = &mut self.lists[list_index(subject)];
+        list.may_be_incomplete |= !list.names.contains_key(id);
+        list.names.entry(id.into()).or_insert_with(|| content.name().into());
+        self.compare_linked(content, link, &resource);
+        Ok(true)
+    }
+
+    /// The difference of a subject that has no link, or whose resource `lost` is gone.
+    async fn compare_unlinked(
+        &mut self,
+        content: &DesiredResource,
+        lost: Option<String>,
+    ) -> Result<Difference, CompareError> {
+        let action = if lost.is_some() { Action::Restore } else { Action::Create };
+        let mut difference =
+            self.match_unlinked(content).await?.unwrap_or_else(|| Difference::from_desired(action, content, None));
+        difference.lost_remote_id = lost;
+        match (content.subject, difference.action, difference.remote_id.clone()) {
+            (Subject::User(_), ..) => {
+                self.memberships.note_unlinked(content, &difference, self.comparison.differences.len())
+            }
+            (group, Action::Link | Action::TakeOver, Some(id)) => {
+                self.compare_members(group, &id, &mut difference).await?
+            }
+            _ => {}
+        }
+        Ok(difference)
+    }
+
+    /// Decides about an unlinked resource with the subject's `externalId` or name.
+    async fn match_unlinked(&mut self, content: &DesiredResource) -> Result<Option<Difference>, sqlx::Error> {
+        let Some(slot) = self.lists[list_index(content.subject)].unlinked.find(content) else { return Ok(None) };
+        let Some(unlinked) = slot else { return Ok(None) };
+        let theirs = unlinked.external_id.as_deref();
+        if let Some(external_id) = theirs.filter(|theirs| *theirs != content.external_id())
+            && let Some(other) = subject_by_external_id(self.connection, self.directory, content, external_id).await?
+            && read_subject_state(self.connection, self.directory, self.peer.id, other).await?.0.is_some()
+        {
+            // It is the resource of another subject, which has given up the name.
+            return Ok(None);
+        }
+        let action = match content.ownership(theirs, &unlinked.emails, unlinked.shares_name, self.links_by_name) {
+            Ownership::Own => Action::Link,
+            Ownership::Foreign if self.comparison.takeover_by.is_some() => Action::TakeOver,
+            Ownership::Foreign => Action::Foreign,
+            Ownership::Unproven => Action::Conflict,
+        };
+        let mut difference = Difference::from_desired(action, content, Some(unlinked.id.to_string()));
+        if let Action::Link | Action::TakeOver = action {
+            difference.is_enabled = unlinked.is_enabled;
+            difference
+                .attributes
+                .extend((unlinked.is_enabled && content.is_disabled()).then(|| ACTIVE_ATTRIBUTE.to_owned()));
+            *slot = None;
+        } else {
+            unlinked.is_conflicting = true;
+        }
+        Ok(Some(difference))
+    }
+
+    async fn report_unmanaged(&mut self, kind: Subject, ids: &[Box<str>]) -> Result<(), sqlx::Error> {
+        let list = std::mem::take(&mut self.lists[list_index(kind)]);
+        for ids in ids.chunks(LINK_LOOKUP_BATCH_SIZE) {
+            let mut ids: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
+            // A delivery may have linked one since it was listed.
+            let owners = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
+            ids.retain(|id| !owners.contains_key(*id));
+            let difference = |id: &str| Difference::new(Action::Unmanaged, kind, list.name_of(id), Some(id.to_owned()));
+            self.comparison.differences.extend(ids.into_iter().map(difference));
+        }
+        self.comparison.gaps.extend(list.may_be_incomplete.then_some(Gap::Unmanaged { kind: kind.kind() }));
+        Ok(())
+    }
+
+    pub(super) async fn read_state(&mut self, subject: Subject) -> Result<DesiredAndLink, sqlx::Error> {
+        read_subject_state(self.connection, self.directory, self.peer.id, subject).await
+    }
+
+    fn report_progress(&mut self) {
+        let read = self.lists.iter().map(|list| list.names.len() as u64).sum();
+        (self.progress)(ComparisonProgress { read, compared: self.comparison.compared });
+    }
+}

@@ -1,0 +1,71 @@
+//! The resources at a destination that are linked to no account or group.
+
+use std::collections::HashMap;
+
+use crate::channels::scim::body::Resource;
+use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource};
+
+/// A resource without a link, with the attributes that can prove whose it is.
+pub(super) struct UnlinkedResource {
+    pub(super) id: Box<str>,
+    pub(super) external_id: Option<Box<str>>,
+    pub(super) emails: Box<[String]>,
+    pub(super) is_enabled: bool,
+    /// Whether another resource has its name, with or without a link.
+    pub(super) shares_name: bool,
+    /// Whether it is reported as the holder of a name that a subject needs.
+    pub(super) is_conflicting: bool,
+}
+
+#[derive(Default)]
+pub(super) struct UnlinkedResources {
+    /// `None` for a resource that will be linked.
+    all: Vec<Option<UnlinkedResource>>,
+    by_external_id: HashMap<Box<str>, usize>,
+    /// By the name in lower case.
+    by_name: HashMap<Box<str>, usize>,
+}
+
+impl UnlinkedResources {
+    pub(super) fn add(&mut self, id: String, name: &str, resource: Resource) {
+        let (index, is_enabled) = (self.all.len(), resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["true"]);
+        let external_id = resource.external_id.map(Box::<str>::from);
+        if let Some(external_id) = &external_id {
+            self.by_external_id.entry(external_id.clone()).or_insert(index);
+        }
+        self.by_name.entry(name.to_lowercase().into()).or_insert(index);
+        // A copy has the exact size. Shrinking the list would leave a gap beside each of many.
+        let emails = resource.emails.as_slice().into();
+        let unlinked = UnlinkedResource {
+            id: id.into(),
+            external_id,
+            emails,
+            is_enabled,
+            shares_name: false,
+            is_conflicting: false,
+        };
+        self.all.push(Some(unlinked));
+    }
+
+    /// Takes the name of any resource. Call it when all unlinked resources have been added.
+    pub(super) fn detect_duplicate_name(&mut self, id: &str, name: &str) {
+        if let Some(Some(unlinked)) = self.by_name.get(&*name.to_lowercase()).and_then(|index| self.all.get_mut(*index))
+        {
+            unlinked.shares_name |= *unlinked.id != *id;
+        }
+    }
+
+    /// The slot of the resource with the subject's `externalId`, or else with its name. Empty it to claim the resource.
+    pub(super) fn find(&mut self, content: &DesiredResource) -> Option<&mut Option<UnlinkedResource>> {
+        let own = self.by_external_id.get(content.external_id());
+        self.all.get_mut(*own.or_else(|| self.by_name.get(&*content.name().to_lowercase()))?)
+    }
+
+    /// The ids of those that no subject has claimed or found in its way.
+    pub(super) fn into_unmanaged(self) -> Vec<Box<str>> {
+        let unmanaged = self.all.into_iter().flatten().filter(|unlinked| !unlinked.is_conflicting);
+        let mut ids: Vec<Box<str>> = unmanaged.map(|unlinked| unlinked.id).collect();
+        ids.shrink_to_fit();
+        ids
+    }
+}

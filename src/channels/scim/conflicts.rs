@@ -1,0 +1,236 @@
+//! Finds out who holds a name or an address that another resource needs, and frees it.
+//!
+//! Each request sends the state at its time, and accounts are sent side by side. So a name that passes from one subject
+//! to another may be requested for the new one while the old one still has it at the destination. Many
+//! destinations keep addresses unique too.
+
+use std::time::Duration;
+
+use chrono::Utc;
+use postrider_actors::Outcome;
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::body::SearchFilter;
+use super::content::{DesiredResource, Ownership};
+use super::errors::WAITING_FOR_NAME;
+use super::links::{RemoteObservation, ResourceLink, subjects_by_remote_id};
+use super::peer::{FoundResource, SearchError};
+use super::provision::{Provisioner, StepResult, ensure_success, read_error_outcome};
+use super::response::ScimResponse;
+use super::subject::Subject;
+use crate::identity::directory::ProvisioningDirectory;
+
+/// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle.
+const RENAME_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How far the time of a creation at the destination may lie before the delivery, because clocks differ.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);
+
+/// A value that a destination may allow only one resource to have.
+#[derive(Clone, Copy)]
+enum UniqueAttribute {
+    Name,
+    Address,
+}
+
+impl UniqueAttribute {
+    const fn attribute(self, subject: Subject) -> &'static str {
+        match self {
+            Self::Name => subject.name_attribute(),
+            Self::Address => "emails",
+        }
+    }
+
+    /// Replaces this value in `content` by one that is made of the subject's id.
+    fn with_placeholder(self, content: DesiredResource) -> DesiredResource {
+        let id = content.subject.id().to_string();
+        match self {
+            Self::Name => content.with_name(id),
+            Self::Address => content.with_temporary_address(),
+        }
+    }
+}
+
+/// The holder of a name or address that another resource needs.
+pub(super) enum NameHolder {
+    /// A resource that is linked to no subject, and that the subject may adopt.
+    Adoptable(FoundResource),
+    /// Another subject, whose resource was out of date. It has been renamed or deleted, so the name is free now.
+    Vacated,
+    /// Another subject, which a delivery of its own will rename or delete.
+    Busy(Subject),
+    /// The subject's own resource.
+    Itself,
+    /// A resource that keeps the name, or an unknown one at a destination that cannot be searched.
+    Other,
+}
+
+impl Provisioner<'_> {
+    /// Finds the cause of a 409 `response` in the name or the addresses, and removes it if it can. Returns a resource to adopt,
+    /// or `None` if the request is worth repeating once. `link` is that of the resource, if it exists.
+    pub(super) async fn resolve_conflict(
+        &mut self,
+        content: &DesiredResource,
+        link: Option<&ResourceLink>,
+        response: &ScimResponse,
+    ) -> StepResult<Option<FoundResource>> {
+        let busy = match (self.find_name_holder(content).await?, link) {
+            (NameHolder::Adoptable(found), None) => return Ok(Some(found)),
+            (NameHolder::Busy(holder), _) => Some((UniqueAttribute::Name, holder)),
+            (NameHolder::Vacated, _) | (NameHolder::Itself, Some(_)) => {
+                self.free_addresses(content).await?.map(|holder| (UniqueAttribute::Address, holder))
+            }
+            (NameHolder::Adoptable(_) | NameHolder::Itself | NameHolder::Other, _) => return Err(response.outcome()),
+        };
+        match (busy, link) {
+            (None, _) => Ok(None),
+            (Some((unique, holder)), Some(link)) => Err(self.defer_for_holder(unique, content, link, holder).await),
+            (Some(_), None) => Err(self.defer(&WAITING_FOR_NAME)),
+        }
+    }
+
+    /// Brings the holders of `content`'s addresses up to date. Returns the first whose own delivery will do that.
+    async fn free_addresses(&mut self, content: &DesiredResource) -> StepResult<Option<Subject>> {
+        for address in content.addresses() {
+            match self.peer.find(content.subject, SearchFilter::new("emails.value", address)).await {
+                Ok(Some(found)) => {
+                    if let NameHolder::Busy(holder) =
+                        self.resolve_holder(UniqueAttribute::Address, content, found).await?
+                    {
+                        return Ok(Some(holder));
+                    }
+                }
+                Ok(None) => {}
+                Err(SearchError::Unsupported(_)) => {
+                    self.may_lack_address = true;
+                    break;
+                }
+                Err(SearchError::Failed(outcome)) => return Err(outcome),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Finds the holder of `content`'s name at the destination.
+    pub(super) async fn find_name_holder(&mut self, content: &DesiredResource) -> StepResult<NameHolder> {
+        let (subject, preferred) = (content.subject, Some(content.external_id()));
+        match self
+            .peer
+            .find(subject, SearchFilter { attribute: subject.name_attribute(), value: content.name(), preferred })
+            .await
+        {
+            Err(SearchError::Unsupported(_)) => Ok(NameHolder::Other),
+            // Another delivery may have deleted or renamed the holder since the name was refused.
+            Ok(None) => Ok(NameHolder::Vacated),
+            Err(SearchError::Failed(outcome)) => Err(outcome),
+            Ok(Some(found)) => self.resolve_holder(UniqueAttribute::Name, content, found).await,
+        }
+    }
+
+    /// Finds out whose resource `found` is, which has a value that `content` needs.
+    async fn resolve_holder(
+        &mut self,
+        unique: UniqueAttribute,
+        content: &DesiredResource,
+        found: FoundResource,
+    ) -> StepResult<NameHolder> {
+        let subject = content.subject;
+        let linked = self.reads.with_connection(async |connection| {
+            subjects_by_remote_id(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
+        });
+        let linked = linked.await.map_err(read_error_outcome)?.remove(&found.id);
+        // The link of a resource that was created a moment ago may not be written yet.
+        let named = match found.external_id.as_deref() {
+            Some(external_id) if linked.is_none() => {
+                let named = self.reads.with_connection(async |connection| {
+                    subject_by_external_id(connection, self.directory, content, external_id).await
+                });
+                named.await.map_err(read_error_outcome)?
+            }
+            _ => None,
+        };
+        let named = named.filter(|named| *named != subject);
+        match linked.or(named) {
+            Some(owner) if owner == subject => Ok(NameHolder::Itself),
+            Some(owner) if self.visited.contains(&owner) => {
+                self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
+            }
+            Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
+            Some(owner) if linked.is_some() => Box::pin(self.reconcile(owner)).await.map(|()| NameHolder::Vacated),
+            // A deletion may have ended after the search was answered, so the name is worth another try.
+            Some(_) => Ok(NameHolder::Vacated),
+            None if self.can_adopt(content, &found) => Ok(NameHolder::Adoptable(found)),
+            None => Ok(NameHolder::Other),
+        }
+    }
+
+    /// Whether a resource with the subject's name is the subject's own, or the result of this delivery's creation.
+    fn can_adopt(&self, content: &DesiredResource, found: &FoundResource) -> bool {
+        let (theirs, shares_name) = (found.external_id.as_deref(), found.is_one_of_several);
+        // A destination that shows no externalId hides the result of a creation whose response was lost.
+        let is_new = |created| created >= Utc::now() - self.age - MAX_CLOCK_SKEW;
+        let is_unanswered = self.is_retry && found.emails.is_empty() && found.created.is_some_and(is_new);
+        let is_created = theirs.is_none() && !shares_name && (self.created == Some(content.subject) || is_unanswered);
+        is_created || content.ownership(theirs, &found.emails, shares_name, self.links_by_name) == Ownership::Own
+    }
+
+    /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the resource
+    /// still has, the resource takes a temporary one.
+    async fn defer_for_holder(
+        &mut self,
+        unique: UniqueAttribute,
+        content: &DesiredResource,
+        link: &ResourceLink,
+        holder: Subject,
+    ) -> Outcome {
+        let attribute = unique.attribute(content.subject);
+        let waited = async {
+            let (wanted, _) = self.read_state(holder).await?;
+            let in_turn = wanted.is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
+            let has_placeholder = unique.with_placeholder(content.clone()).is_attribute_in_sync(attribute, link);
+            if !has_placeholder && (in_turn || self.age > RENAME_DEADLOCK_TIMEOUT) {
+                self.write_placeholder(unique, content.subject).await?;
+            }
+            Ok(())
+        };
+        match waited.await {
+            Ok(()) => self.defer(&WAITING_FOR_NAME),
+            Err(outcome) => outcome,
+        }
+    }
+
+    /// Gives a subject a temporary name or address. This breaks a circle: the subject is already on its way to a new one,
+    /// which another subject holds.
+    async fn write_placeholder(&mut self, unique: UniqueAttribute, subject: Subject) -> StepResult<()> {
+        let (Some(content), Some(link)) = self.read_state(subject).await? else { return Ok(()) };
+        let mut content = unique.with_placeholder(content);
+        let link = link.invalidate_with_etag(None);
+        let Some(mut response) = self.write_attributes(&content, &link).await? else { return Ok(()) };
+        // Name and address may both be taken, as they are if the name is the address.
+        if response.status() == 409 && content.addresses().next().is_some() {
+            content = UniqueAttribute::Name.with_placeholder(UniqueAttribute::Address.with_placeholder(content));
+            response = self.write_attributes(&content, &link).await?.unwrap_or(response);
+        }
+        ensure_success(&response)?;
+        self.observe(RemoteObservation::Linked(subject, content.link_after_update(link, response.etag())));
+        Ok(())
+    }
+}
+
+/// The subject of the same kind as `content` that an `externalId` would stand for.
+pub(super) async fn subject_by_external_id(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    content: &DesiredResource,
+    external_id: &str,
+) -> Result<Option<Subject>, sqlx::Error> {
+    let subject = content.subject;
+    if content.external_id() == subject.id().to_string() {
+        return Ok(Uuid::try_parse(external_id).ok().map(|id| Subject::from_kind(subject.kind(), id)));
+    }
+    Ok(directory.ids_of(connection, external_id).await?.map(|(account, group)| match subject {
+        Subject::User(_) => Subject::User(account),
+        Subject::Group(_) => Subject::Group(group),
+    }))
+}
