@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use crate::backoff::Backoff;
-use crate::config::{ConfigError, EngineConfig, prove_names};
+use crate::config::{ConfigError, EngineConfig, check_unique_names};
 use crate::engine::StartError;
 use crate::ids::ChannelName;
 use crate::policy::ChannelPolicy;
@@ -40,21 +40,21 @@ impl EngineConfig {
     /// The first pair of settings that disagree, with the channel's name if one of them is its own; or a channel that
     /// is registered twice.
     pub fn prove_timed(&self, channels: &[(ChannelPolicy, ChannelTiming)]) -> Result<(), StartError> {
-        self.prove_timing()?;
-        prove_names(channels.iter().map(|(policy, _)| policy))?;
+        self.check_timing()?;
+        check_unique_names(channels.iter().map(|(policy, _)| policy))?;
         for (policy, timing) in channels {
-            let own = self.timed(timing, policy.max_age);
-            own.prove_timing().map_err(|error| ChannelTimingError { channel: policy.name.clone(), error })?;
-            own.prove_max_age(policy)?;
+            let own = self.with_channel_timing(timing, policy.max_age);
+            own.check_timing().map_err(|error| ChannelTimingError { channel: policy.name.clone(), error })?;
+            own.check_max_age(policy)?;
         }
         Ok(())
     }
 
     /// The engine's settings with this timing applied, for the channel's actors.
-    pub(crate) fn timed(&self, timing: &ChannelTiming, max_age: Duration) -> Self {
+    pub(crate) fn with_channel_timing(&self, timing: &ChannelTiming, max_age: Duration) -> Self {
         // A maximum age of zero cuts nothing, so that the proof refuses it.
-        let longest = if max_age.is_zero() { Duration::MAX } else { max_age };
-        let inherited = Backoff { first: self.backoff.first.min(longest), cap: self.backoff.cap.min(longest) };
+        let max_wait = if max_age.is_zero() { Duration::MAX } else { max_age };
+        let inherited = Backoff { first: self.backoff.first.min(max_wait), cap: self.backoff.cap.min(max_wait) };
         Self {
             backoff: timing.backoff.unwrap_or(inherited),
             send_timeout: timing.send_timeout.unwrap_or(self.send_timeout),
@@ -73,7 +73,7 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    fn proof(timing: ChannelTiming) -> Result<(), String> {
+    fn validate(timing: ChannelTiming) -> Result<(), String> {
         let policy = |name: &str| ChannelPolicy { name: name.parse().unwrap(), max_age: seconds(3600) };
         let channels = [(policy("usual"), ChannelTiming::default()), (policy("own"), timing)];
         EngineConfig::default().prove_timed(&channels).map_err(|error| error.to_string())
@@ -90,11 +90,11 @@ mod tests {
             (backoff(seconds(9), seconds(8)), ["channel own", "first backoff (9s)", "cap (8s)"]),
             (backoff(seconds(9), seconds(3601)), ["channel own", "backoff cap (3601s)", "maximum age"]),
         ] {
-            let refused = proof(timing).unwrap_err();
+            let refused = validate(timing).unwrap_err();
             assert!(named.iter().all(|name| refused.contains(name)), "{refused}");
         }
-        assert_eq!(proof(sending(seconds(15))), Ok(()));
-        assert_eq!(proof(backoff(seconds(9), seconds(3600))), Ok(()));
+        assert_eq!(validate(sending(seconds(15))), Ok(()));
+        assert_eq!(validate(backoff(seconds(9), seconds(3600))), Ok(()));
     }
 
     #[test]
@@ -105,7 +105,7 @@ mod tests {
         let config = EngineConfig::default();
         assert!(config.prove_timed(&[(policy.clone(), timing)]).is_ok());
         assert!(config.prove_timed(&[(policy, ChannelTiming::default())]).is_ok());
-        let inherited = config.timed(&ChannelTiming::default(), seconds(60)).backoff;
+        let inherited = config.with_channel_timing(&ChannelTiming::default(), seconds(60)).backoff;
         assert_eq!(inherited, Backoff { first: seconds(10), cap: seconds(60) });
         let without_time = ChannelPolicy { name: "never".parse().unwrap(), max_age: Duration::ZERO };
         assert!(config.prove_timed(&[(without_time, ChannelTiming::default())]).is_err());
@@ -117,17 +117,23 @@ mod tests {
         let timing = ChannelTiming { least_slots_per_sender: Some(slots(16)), ..ChannelTiming::default() };
         for (of_engine, of_channel) in [(1, 16), (50, 50)] {
             let config = EngineConfig { slots_per_sender: slots(of_engine), ..EngineConfig::default() };
-            assert_eq!(config.timed(&timing, Duration::MAX).slots_per_sender, slots(of_channel));
-            assert_eq!(config.timed(&ChannelTiming::default(), Duration::MAX).slots_per_sender, slots(of_engine));
+            assert_eq!(config.with_channel_timing(&timing, Duration::MAX).slots_per_sender, slots(of_channel));
+            assert_eq!(
+                config.with_channel_timing(&ChannelTiming::default(), Duration::MAX).slots_per_sender,
+                slots(of_engine)
+            );
         }
     }
 
     #[test]
-    fn the_last_look_at_a_lease_leaves_the_channels_own_time_to_send() {
+    fn the_latest_start_leaves_time_for_the_channels_own_send_timeout() {
         let timing = ChannelTiming { send_timeout: Some(seconds(15)), ..ChannelTiming::default() };
         let config = EngineConfig::default();
         assert_eq!(
-            (config.latest_start(), config.timed(&timing, Duration::MAX).latest_start()),
+            (
+                config.max_lease_age_at_start(),
+                config.with_channel_timing(&timing, Duration::MAX).max_lease_age_at_start()
+            ),
             (seconds(40), seconds(35))
         );
     }

@@ -1,8 +1,8 @@
-//! A channel's claimer: it claims leases, grants them to senders and records outcomes. No other actor calls the queue
+//! A channel's claimer: it claims leases, grants them to senders and writes outcomes. No other actor calls the queue
 //! for the channel.
 //!
 //! The claimer claims no more deliveries than its senders have asked for, so no lease waits in a mailbox. It claims and
-//! records at the same time, so neither waits for the other. All of its state may be lost. Leases, outcomes and
+//! writes at the same time, so neither waits for the other. All of its state may be lost. Leases, outcomes and
 //! calls belong to the channel, so the next claimer goes on with them: see [`ledger`](crate::ledger).
 
 use std::collections::BTreeMap;
@@ -15,92 +15,92 @@ use std::time::Duration;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 use tokio::time::Instant;
 
-use crate::calls::{Answer, Calls, Successors};
+use crate::calls::{QueueCallResult, QueueCalls, SuccessorLeases};
 use crate::child::{ChildId, SenderIndex};
 use crate::config::EngineConfig;
 use crate::fault::QueueError;
 use crate::ids::DeliveryId;
-use crate::ledger::{Batch, Granted, Review, Unrecorded};
+use crate::ledger::{LeaseGuard, OutcomeBatch, SweepResult, UnwrittenOutcome};
 use crate::messages::{ClaimerMsg, SenderMsg, SupervisorMsg};
 use crate::outcome::{Settled, Verdict};
 use crate::policy::ChannelPolicy;
 use crate::ports::{Ended, Queue, RecordOptions, Recorded, Search, Successor};
 use crate::reason::Reason;
-use crate::stats::{ActorStats, Call, Inbox, Task, Timer};
-use crate::store::Outage;
+use crate::stats::{AbortOnDropTask, ActorHandle, ActorStats, QueueCallKind, Timer};
+use crate::store::OutageBackoff;
 
 /// The smallest limit of one claim. A claim covers at most one sender's slots, or this many if that is more, so that
-/// one half of the slots can be claimed while the other half is recorded.
-const LEAST_HALF: usize = 50;
+/// one half of the slots can be claimed while the other half is written.
+const MIN_BATCH_LIMIT: usize = 50;
 /// A success may wait this long for others, because a statement costs ten times as much as a further row in it. If the process
 /// dies meanwhile, the delivery is sent again.
-const GATHERED_FOR: Duration = Duration::from_millis(100);
+const OUTCOME_BATCH_DELAY: Duration = Duration::from_millis(100);
 /// Full searches take at most one part in this many of the time.
-const SHARE_OF_SEARCHES: u32 = 20;
+const FULL_SEARCH_INTERVAL_FACTOR: u32 = 20;
 /// A search can also be slow because the machine stalled or no connection was free. That must not hide late commits for long.
-const LONGEST_WITHOUT_SEARCH: Duration = Duration::from_secs(3);
+const MAX_FULL_SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Claimer<Q: Queue> {
     pub(crate) queue: Arc<Q>,
     pub(crate) channel: ChannelPolicy,
     pub(crate) config: Arc<EngineConfig>,
     pub(crate) stats: Arc<ActorStats>,
-    pub(crate) calls: Arc<Calls<Q::Effect>>,
-    pub(crate) supervisor: Inbox<SupervisorMsg>,
+    pub(crate) calls: Arc<QueueCalls<Q::Effect>>,
+    pub(crate) supervisor: ActorHandle<SupervisorMsg>,
     /// True while a hint is on its way, so that a busy host cannot flood the mailbox.
-    pub(crate) hinted: Arc<AtomicBool>,
+    pub(crate) hint_pending: Arc<AtomicBool>,
     /// All channels poll at the same moments, counted from here, so that the process wakes once for all of them.
-    pub(crate) polls_from: Instant,
+    pub(crate) poll_epoch: Instant,
 }
 
-struct Credit<E: Send + Sync + 'static> {
-    inbox: Inbox<SenderMsg<E>>,
+struct SenderCapacity<E: Send + Sync + 'static> {
+    inbox: ActorHandle<SenderMsg<E>>,
     free_slots: usize,
 }
 
 pub(crate) struct ClaimerState<E: Send + Sync + 'static> {
-    me: Inbox<ClaimerMsg<E>>,
-    senders: BTreeMap<SenderIndex, Credit<E>>,
-    /// Whether the queue answers recordings and returns of leases.
-    recording: Outage,
-    claiming: Outage,
+    me: ActorHandle<ClaimerMsg<E>>,
+    senders: BTreeMap<SenderIndex, SenderCapacity<E>>,
+    /// For writes of outcomes and releases of leases.
+    write_backoff: OutageBackoff,
+    claim_backoff: OutageBackoff,
     /// The next search. Set if a delivery may be due: after a hint, a poll, a released key, or a claim that came back
     /// full.
-    look: Option<Search>,
+    next_search: Option<Search>,
     /// The earliest time of the next full search by a poll. Until then polls search ahead, because a full search may
     /// take long.
-    all_again_at: Instant,
-    stepping: bool,
+    next_full_search_at: Instant,
+    is_step_scheduled: bool,
     draining: bool,
-    _news: Task,
+    _ledger_watcher: AbortOnDropTask,
     _poll: Option<Timer>,
     _retry: Option<Timer>,
-    _next_look: Option<Timer>,
+    _search_timer: Option<Timer>,
 }
 
 impl<E: Send + Sync + 'static> ClaimerState<E> {
-    fn step_soon(&mut self) {
-        if !self.stepping {
-            self.stepping = self.me.send(ClaimerMsg::Step);
+    fn schedule_step(&mut self) {
+        if !self.is_step_scheduled {
+            self.is_step_scheduled = self.me.send(ClaimerMsg::Step);
         }
     }
 
     /// Requests a search at the next step. Of several requests, the one that looks back furthest wins.
-    fn look(&mut self, search: Search) {
-        self.look = self.look.max(Some(search));
+    fn request_search(&mut self, search: Search) {
+        self.next_search = self.next_search.max(Some(search));
     }
 
-    fn sender(&mut self, index: SenderIndex, actor: ActorId) -> Option<&mut Credit<E>> {
-        self.senders.get_mut(&index).filter(|credit| credit.inbox.actor().get_id() == actor)
+    fn sender_mut(&mut self, index: SenderIndex, actor: ActorId) -> Option<&mut SenderCapacity<E>> {
+        self.senders.get_mut(&index).filter(|capacity| capacity.inbox.actor().get_id() == actor)
     }
 
     fn free_slots(&self) -> usize {
-        self.senders.values().map(|credit| credit.free_slots).sum()
+        self.senders.values().map(|capacity| capacity.free_slots).sum()
     }
 
     /// Whether keys may keep their slots. They may only while another slot is free, so that busy keys never shut other
     /// deliveries out.
-    fn may_hand_over(&self) -> bool {
+    fn can_hand_over(&self) -> bool {
         !self.draining && self.free_slots() > 0
     }
 }
@@ -112,12 +112,12 @@ impl<Q: Queue> Actor for Claimer<Q> {
     type Arguments = ();
 
     async fn pre_start(&self, me: ActorRef<Self::Msg>, (): ()) -> Result<Self::State, ActorProcessingErr> {
-        let me = Inbox::new(me, Arc::clone(&self.stats));
+        let me = ActorHandle::new(me, Arc::clone(&self.stats));
         me.send(ClaimerMsg::Poll);
         let (ledger, inbox) = (Arc::clone(&self.calls.ledger), me.clone());
-        let news = Task::spawn(async move {
+        let ledger_watcher = AbortOnDropTask::spawn(async move {
             loop {
-                ledger.news().await;
+                ledger.wait_for_change().await;
                 // Other attempts may be ready to end. The runtime would otherwise run this actor after each of them.
                 tokio::task::yield_now().await;
                 inbox.send(ClaimerMsg::Wake);
@@ -126,16 +126,16 @@ impl<Q: Queue> Actor for Claimer<Q> {
         Ok(ClaimerState {
             me,
             senders: BTreeMap::new(),
-            recording: Outage::default(),
-            claiming: Outage::default(),
-            look: Some(Search::All),
-            all_again_at: Instant::now(),
-            stepping: false,
+            write_backoff: OutageBackoff::default(),
+            claim_backoff: OutageBackoff::default(),
+            next_search: Some(Search::All),
+            next_full_search_at: Instant::now(),
+            is_step_scheduled: false,
             draining: false,
-            _news: news,
+            _ledger_watcher: ledger_watcher,
             _poll: None,
             _retry: None,
-            _next_look: None,
+            _search_timer: None,
         })
     }
 
@@ -145,45 +145,45 @@ impl<Q: Queue> Actor for Claimer<Q> {
         message: Self::Msg,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _handling = self.stats.handling();
+        let _handling = self.stats.track_message();
         match message {
             ClaimerMsg::Register { sender, inbox, free_slots } => {
-                state.senders.insert(sender, Credit { inbox, free_slots });
-                state.look(Search::All);
-                state.step_soon();
+                state.senders.insert(sender, SenderCapacity { inbox, free_slots });
+                state.request_search(Search::All);
+                state.schedule_step();
             }
             ClaimerMsg::Ask { sender, actor, free_slots } => {
-                if let Some(credit) = state.sender(sender, actor) {
-                    credit.free_slots += free_slots;
-                    state.step_soon();
+                if let Some(capacity) = state.sender_mut(sender, actor) {
+                    capacity.free_slots += free_slots;
+                    state.schedule_step();
                 }
             }
             ClaimerMsg::SenderGone { sender, actor } => {
-                if state.sender(sender, actor).is_some() {
+                if state.sender_mut(sender, actor).is_some() {
                     state.senders.remove(&sender);
-                    state.step_soon();
+                    state.schedule_step();
                 }
             }
             ClaimerMsg::Hint => {
-                self.hinted.store(false, Ordering::Release);
-                state.look(Search::Ahead);
-                state.step_soon();
+                self.hint_pending.store(false, Ordering::Release);
+                state.request_search(Search::Ahead);
+                state.schedule_step();
             }
             ClaimerMsg::Poll => {
-                let all_again = Instant::now() >= state.all_again_at;
-                state.look(if all_again { Search::All } else { Search::Ahead });
-                state.step_soon();
+                let is_full_search_due = Instant::now() >= state.next_full_search_at;
+                state.request_search(if is_full_search_due { Search::All } else { Search::Ahead });
+                state.schedule_step();
                 state._poll = Some(state.me.send_after(self.until_next_poll(), ClaimerMsg::Poll));
             }
-            ClaimerMsg::Wake => state.step_soon(),
+            ClaimerMsg::Wake => state.schedule_step(),
             ClaimerMsg::Step => {
-                state.stepping = false;
-                self.take_answers(state)?;
-                self.step(state);
+                state.is_step_scheduled = false;
+                self.handle_call_results(state)?;
+                self.start_due_calls(state);
             }
             ClaimerMsg::Drain => {
                 state.draining = true;
-                state.step_soon();
+                state.schedule_step();
             }
         }
         Ok(())
@@ -193,165 +193,180 @@ impl<Q: Queue> Actor for Claimer<Q> {
 impl<Q: Queue> Claimer<Q> {
     fn until_next_poll(&self) -> Duration {
         let interval = self.config.poll_interval.as_nanos();
-        let since = self.polls_from.elapsed().as_nanos() % interval;
+        let since = self.poll_epoch.elapsed().as_nanos() % interval;
         Duration::from_nanos(u64::try_from(interval - since).unwrap_or(u64::MAX))
     }
 
-    fn take_answers(&self, state: &mut ClaimerState<Q::Effect>) -> Result<(), ActorProcessingErr> {
-        for call in Call::ALL {
-            match self.calls.take_answer(call, state.me.actor().get_id()) {
-                Some((Answer::GivenBack(answer), _)) => self.given_back(state, answer),
-                Some((Answer::Recorded(answer), Some(batch))) => self.recorded(state, batch, answer),
-                Some((Answer::Claimed { search, slots, took, answer }, _)) => {
-                    self.claimed(state, (search, slots, took), answer);
+    fn handle_call_results(&self, state: &mut ClaimerState<Q::Effect>) -> Result<(), ActorProcessingErr> {
+        for call in QueueCallKind::ALL {
+            match self.calls.take_result(call, state.me.actor().get_id()) {
+                Some((QueueCallResult::Released(result), _)) => self.on_leases_released(state, result),
+                Some((QueueCallResult::Written(result), Some(batch))) => self.on_outcomes_written(state, batch, result),
+                Some((QueueCallResult::Claimed { search, slots, took, result }, _)) => {
+                    self.on_claimed(state, (search, slots, took), result);
                 }
-                Some((Answer::Panicked, _)) => return Err("a call to the queue panicked".into()),
-                Some((Answer::Recorded(_), None)) | None => continue,
+                Some((QueueCallResult::Panicked, _)) => return Err("a call to the queue panicked".into()),
+                Some((QueueCallResult::Written(_), None)) | None => continue,
             }
-            self.look_again(state);
+            self.schedule_next_search(state);
         }
         Ok(())
     }
 
-    /// Starts each call that is needed, unless one of its kind is under way.
-    fn step(&self, state: &mut ClaimerState<Q::Effect>) {
-        let Review { newly_aborted, lapsed, again_in } = self.calls.ledger.review();
-        self.give_up(&lapsed);
+    /// Starts each call that is needed, unless one of its kind is in flight.
+    fn start_due_calls(&self, state: &mut ClaimerState<Q::Effect>) {
+        let SweepResult { newly_aborted, lapsed, again_in } = self.calls.ledger.sweep();
+        self.discard_expired_outcomes(&lapsed);
         if !newly_aborted.is_empty() {
             self.queue.aborted(&self.channel.name, &newly_aborted);
-            state.look(Search::Ahead);
+            state.request_search(Search::Ahead);
         }
-        let gathers_for = self.gather(state);
-        if state.recording.wait().is_none() {
-            self.give_back(state);
+        let gathers_for = self.gather_outcomes(state);
+        if state.write_backoff.remaining_delay().is_none() {
+            self.release_unstarted_leases(state);
             if gathers_for.is_none() {
-                self.record(state, Call::Record);
+                self.write_outcomes(state, QueueCallKind::WriteOutcomes);
             }
-            if state.claiming.wait().is_none() {
+            if state.claim_backoff.remaining_delay().is_none() {
                 self.claim(state);
-                self.record_instead_of_claim(state);
+                self.write_outcomes_instead_of_claim(state);
             }
         }
-        let wait = [state.recording.wait(), state.claiming.wait(), again_in, gathers_for].into_iter().flatten().min();
+        let wait =
+            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), again_in, gathers_for]
+                .into_iter()
+                .flatten()
+                .min();
         state._retry = wait.map(|wait| state.me.send_after(wait, ClaimerMsg::Step));
-        if state.draining && self.calls.are_drained() {
+        if state.draining && self.calls.is_drained() {
             let child = ChildId::Claimer(self.channel.name.clone());
             self.supervisor.send(SupervisorMsg::Drained { child, actor: state.me.actor().get_id() });
         }
     }
 
-    /// Returns how long the outcomes may still wait for others. `None` if they must be recorded now.
-    fn gather(&self, state: &mut ClaimerState<Q::Effect>) -> Option<Duration> {
-        if state.draining || state.recording.lasts() {
+    /// Returns how long the outcomes may still wait for others. `None` if they must be written now.
+    fn gather_outcomes(&self, state: &mut ClaimerState<Q::Effect>) -> Option<Duration> {
+        if state.draining || state.write_backoff.is_failing() {
             return None;
         }
         let mut has_freed = false;
-        let wait = self.calls.ledger.gather(LEAST_HALF.min(self.config.batch.get()), |ended| {
+        let wait = self.calls.ledger.schedule_writes(MIN_BATCH_LIMIT.min(self.config.batch.get()), |ended| {
             let waits = self.queue.lets_wait(&self.channel.name, ended);
             has_freed |= waits;
-            if waits { GATHERED_FOR } else { Duration::ZERO }
+            if waits { OUTCOME_BATCH_DELAY } else { Duration::ZERO }
         });
         if has_freed {
-            self.look_again(state);
+            self.schedule_next_search(state);
         }
         Some(wait).filter(|wait| !wait.is_zero())
     }
 
     /// Drops outcomes whose lease has ended while the queue was unreachable. They are logged, but not counted as lost
     /// leases.
-    fn give_up(&self, lapsed: &[Unrecorded<Q::Effect>]) {
-        free_slots(lapsed, Successors::new());
+    fn discard_expired_outcomes(&self, lapsed: &[UnwrittenOutcome<Q::Effect>]) {
+        free_slots(lapsed, SuccessorLeases::new());
         if !lapsed.is_empty() {
             tracing::warn!(channel = %self.channel.name, deliveries = lapsed.len(), "outcomes lost: their leases expired before the database was reachable again; the deliveries will be sent again");
         }
-        for one in lapsed {
-            tracing::debug!(target: "postrider::delivery", channel = %self.channel.name, delivery = %one.ended.delivery, "outcome lost");
+        for outcome in lapsed {
+            tracing::debug!(target: "postrider::delivery", channel = %self.channel.name, delivery = %outcome.ended.delivery, "outcome lost");
         }
     }
 
-    fn give_back(&self, state: &ClaimerState<Q::Effect>) {
-        if self.calls.under_way(Call::GiveBack) {
+    fn release_unstarted_leases(&self, state: &ClaimerState<Q::Effect>) {
+        if self.calls.is_in_flight(QueueCallKind::ReleaseLeases) {
             return;
         }
         let leases = self.calls.ledger.take_unstarted();
         if !leases.is_empty() {
             let (queue, channel) = (Arc::clone(&self.queue), self.channel.name.clone());
-            let asking = async move { queue.give_back(&channel, &leases).await };
-            self.calls.make((&state.me, self.config.queue_timeout), Call::GiveBack, None, asking, Answer::GivenBack);
+            let future = async move { queue.give_back(&channel, &leases).await };
+            self.calls.spawn(
+                (&state.me, self.config.queue_timeout),
+                QueueCallKind::ReleaseLeases,
+                None,
+                future,
+                QueueCallResult::Released,
+            );
         }
     }
 
-    fn given_back(&self, state: &mut ClaimerState<Q::Effect>, answer: Result<(), QueueError>) {
-        let _ = state.recording.heard(answer, state.claiming.lasts(), &self.stats);
+    fn on_leases_released(&self, state: &mut ClaimerState<Q::Effect>, result: Result<(), QueueError>) {
+        let _ = state.write_backoff.observe(result, state.claim_backoff.is_failing(), &self.stats);
         // The deliveries are due again.
-        state.look(Search::Ahead);
+        state.request_search(Search::Ahead);
     }
 
-    fn record(&self, state: &ClaimerState<Q::Effect>, call: Call) {
-        if self.calls.under_way(call) {
+    fn write_outcomes(&self, state: &ClaimerState<Q::Effect>, call: QueueCallKind) {
+        if self.calls.is_in_flight(call) {
             return;
         }
         let Some(batch) = self.calls.ledger.take_batch(self.config.batch.get()) else { return };
-        let hand_over = state.may_hand_over().then_some(self.config.lease);
-        let options = RecordOptions { hand_over, instead_of_claim: call == Call::Claim };
-        let ended: Vec<Ended<Q::Effect>> = batch.ended().cloned().collect();
+        let hand_over = state.can_hand_over().then_some(self.config.lease);
+        let options = RecordOptions { hand_over, instead_of_claim: call == QueueCallKind::Claim };
+        let ended: Vec<Ended<Q::Effect>> = batch.ended_attempts().cloned().collect();
         let (queue, channel) = (Arc::clone(&self.queue), self.channel.clone());
         let (ledger, claimed_at) = (Arc::clone(&self.calls.ledger), Instant::now());
-        let asking = async move {
+        let future = async move {
             let (recorded, successors) = queue.record_with(&channel, &ended, options).await?;
-            let open = |Successor { after, lease }| (after, ledger.open(lease, claimed_at));
+            let open = |Successor { after, lease }| (after, ledger.track_lease(lease, claimed_at));
             Ok((recorded, successors.into_iter().map(open).collect()))
         };
-        self.calls.make((&state.me, self.config.queue_timeout), call, Some(batch), asking, Answer::Recorded);
+        self.calls.spawn((&state.me, self.config.queue_timeout), call, Some(batch), future, QueueCallResult::Written);
     }
 
-    /// Makes a second recording if many outcomes wait and no claim is needed. Recording is most of the work, and with
+    /// Makes a second write if many outcomes wait and no claim is needed. Writing is most of the work, and with
     /// busy keys all of it. Effects are left out, because they could delay the next claim for long.
-    fn record_instead_of_claim(&self, state: &ClaimerState<Q::Effect>) {
+    fn write_outcomes_instead_of_claim(&self, state: &ClaimerState<Q::Effect>) {
         let size = self.config.batch.get();
-        if !self.calls.under_way(Call::Claim)
-            && self.calls.ledger.unrecorded() >= LEAST_HALF.min(size)
+        if !self.calls.is_in_flight(QueueCallKind::Claim)
+            && self.calls.ledger.unwritten_count() >= MIN_BATCH_LIMIT.min(size)
             && !self.calls.ledger.has_effect(size, Q::needs_transaction)
         {
-            self.record(state, Call::Claim);
+            self.write_outcomes(state, QueueCallKind::Claim);
         }
     }
 
-    /// Keeps each unsettled outcome for another recording while its lease lasts, unless the queue itself goes on
-    /// recording it.
-    fn recorded(
+    /// Keeps each unsettled outcome for another write while its lease lasts, unless the queue itself goes on
+    /// writing it.
+    fn on_outcomes_written(
         &self,
         state: &mut ClaimerState<Q::Effect>,
-        batch: Batch<Q::Effect>,
-        answer: Result<(Recorded, Successors<Q::Effect>), QueueError>,
+        batch: OutcomeBatch<Q::Effect>,
+        result: Result<(Recorded, SuccessorLeases<Q::Effect>), QueueError>,
     ) {
-        let Some((recorded, successors)) = state.recording.heard(answer, state.claiming.lasts(), &self.stats) else {
+        let Some((recorded, successors)) =
+            state.write_backoff.observe(result, state.claim_backoff.is_failing(), &self.stats)
+        else {
             return;
         };
         if recorded.released > 0 {
-            state.look(Search::Ahead);
+            state.request_search(Search::Ahead);
         }
         let mut are_done = Vec::with_capacity(recorded.settled.len());
-        for (ended, settled) in batch.ended().zip(recorded.settled.into_iter().chain(repeat(Settled::Unrecorded))) {
-            self.log(ended.delivery, settled);
+        for (ended, settled) in
+            batch.ended_attempts().zip(recorded.settled.into_iter().chain(repeat(Settled::Unrecorded)))
+        {
+            self.log_settlement(ended.delivery, settled);
             are_done.push(settled != Settled::Unrecorded || self.queue.keeps(ended.token));
             if matches!(ended.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. }) {
                 // The delivery may have kept its place in the line, which lies behind the last claim.
-                state.look(Search::All);
+                state.request_search(Search::All);
             }
         }
         if are_done.contains(&false) {
-            state.recording.pause();
+            state.write_backoff.delay_next_call();
         }
-        free_slots(&batch.close(are_done), if state.draining { Successors::new() } else { successors });
+        free_slots(&batch.take_finished(are_done), if state.draining { SuccessorLeases::new() } else { successors });
     }
 
-    /// Whether outcomes wait after a failed call. If none is left, no recording follows that could clear the fault.
-    fn cannot_record(&self, state: &ClaimerState<Q::Effect>) -> bool {
-        state.recording.lasts() && (self.calls.ledger.unrecorded() > 0 || self.calls.under_way(Call::Record))
+    /// Whether outcomes wait after a failed call. If none is left, no write follows that could clear the fault.
+    fn are_writes_failing(&self, state: &ClaimerState<Q::Effect>) -> bool {
+        state.write_backoff.is_failing()
+            && (self.calls.ledger.unwritten_count() > 0 || self.calls.is_in_flight(QueueCallKind::WriteOutcomes))
     }
 
-    fn log(&self, delivery: DeliveryId, settled: Settled) {
+    fn log_settlement(&self, delivery: DeliveryId, settled: Settled) {
         let channel = &self.channel.name;
         match settled {
             Settled::Recorded(status) => {
@@ -368,49 +383,51 @@ impl<Q: Queue> Claimer<Q> {
     }
 
     fn claim(&self, state: &mut ClaimerState<Q::Effect>) {
-        let most = self.config.slots_per_sender.get().max(LEAST_HALF).min(self.config.batch.get());
-        let Some(slots) = NonZeroUsize::new(state.free_slots().min(most)) else { return };
-        if state.draining || self.calls.under_way(Call::Claim) {
+        let max_slots = self.config.slots_per_sender.get().max(MIN_BATCH_LIMIT).min(self.config.batch.get());
+        let Some(slots) = NonZeroUsize::new(state.free_slots().min(max_slots)) else { return };
+        if state.draining || self.calls.is_in_flight(QueueCallKind::Claim) {
             return;
         }
         // Clear the request now. Deliveries that become due during this claim are for the next one.
-        let Some(search) = state.look.take() else { return };
+        let Some(search) = state.next_search.take() else { return };
         let (queue, channel, lease) = (Arc::clone(&self.queue), self.channel.name.clone(), self.config.lease);
         let (ledger, claimed_at) = (Arc::clone(&self.calls.ledger), Instant::now());
-        let asking = async move {
+        let future = async move {
             let leases = queue.claim(&channel, slots, lease, search).await?;
-            Ok(leases.into_iter().map(|lease| ledger.open(lease, claimed_at)).collect())
+            Ok(leases.into_iter().map(|lease| ledger.track_lease(lease, claimed_at)).collect())
         };
-        let answer = move |answer| Answer::Claimed { search, slots: slots.get(), took: claimed_at.elapsed(), answer };
-        self.calls.make((&state.me, self.config.queue_timeout), Call::Claim, None, asking, answer);
+        let convert =
+            move |result| QueueCallResult::Claimed { search, slots: slots.get(), took: claimed_at.elapsed(), result };
+        self.calls.spawn((&state.me, self.config.queue_timeout), QueueCallKind::Claim, None, future, convert);
     }
 
-    fn claimed(
+    fn on_claimed(
         &self,
         state: &mut ClaimerState<Q::Effect>,
         (search, slots, took): (Search, usize, Duration),
-        answer: Result<Vec<Granted<Q::Effect>>, QueueError>,
+        result: Result<Vec<LeaseGuard<Q::Effect>>, QueueError>,
     ) {
-        let Some(leases) = state.claiming.heard(answer, self.cannot_record(state), &self.stats) else {
-            state.look(search);
+        let Some(leases) = state.claim_backoff.observe(result, self.are_writes_failing(state), &self.stats) else {
+            state.request_search(search);
             return;
         };
         if leases.len() == slots {
             // More deliveries may be due. They lie ahead of this claim.
-            state.look(Search::Ahead);
+            state.request_search(Search::Ahead);
         }
         if search == Search::All {
-            state.all_again_at = Instant::now() + (took * SHARE_OF_SEARCHES).min(took + LONGEST_WITHOUT_SEARCH);
+            state.next_full_search_at =
+                Instant::now() + (took * FULL_SEARCH_INTERVAL_FACTOR).min(took + MAX_FULL_SEARCH_INTERVAL);
         }
-        self.grant(state, leases);
+        self.grant_leases(state, leases);
     }
 
     /// Schedules another search if the queue knows better than the poll when more can be claimed.
-    fn look_again(&self, state: &mut ClaimerState<Q::Effect>) {
-        state._next_look = match self.queue.next_look(&self.channel.name) {
+    fn schedule_next_search(&self, state: &mut ClaimerState<Q::Effect>) {
+        state._search_timer = match self.queue.next_look(&self.channel.name) {
             None => None,
             Some(wait) if wait.is_zero() => {
-                state.look(Search::Ahead);
+                state.request_search(Search::Ahead);
                 None
             }
             Some(wait) => {
@@ -421,18 +438,18 @@ impl<Q: Queue> Claimer<Q> {
     }
 
     /// Spreads leases over the free slots. The sender with the most free slots comes first, so that one slow sender
-    /// does not starve the other. Leases for the slots of a sender that has died are dropped, and so given back.
-    fn grant(&self, state: &mut ClaimerState<Q::Effect>, leases: Vec<Granted<Q::Effect>>) {
+    /// does not starve the other. Leases for the slots of a sender that has died are dropped, and so released.
+    fn grant_leases(&self, state: &mut ClaimerState<Q::Effect>, leases: Vec<LeaseGuard<Q::Effect>>) {
         let mut shares: BTreeMap<SenderIndex, Vec<_>> = BTreeMap::new();
         for granted in leases {
-            let roomiest = state.senders.iter_mut().max_by_key(|(_, credit)| credit.free_slots);
-            if let Some((index, credit)) = roomiest.filter(|(_, credit)| credit.free_slots > 0) {
-                credit.free_slots -= 1;
+            let roomiest = state.senders.iter_mut().max_by_key(|(_, capacity)| capacity.free_slots);
+            if let Some((index, capacity)) = roomiest.filter(|(_, capacity)| capacity.free_slots > 0) {
+                capacity.free_slots -= 1;
                 shares.entry(*index).or_default().push(granted);
             }
         }
         for (index, share) in shares {
-            if !state.senders.get(&index).is_some_and(|credit| credit.inbox.send(SenderMsg::Grant(share))) {
+            if !state.senders.get(&index).is_some_and(|capacity| capacity.inbox.send(SenderMsg::Grant(share))) {
                 state.senders.remove(&index);
             }
         }
@@ -440,11 +457,11 @@ impl<Q: Queue> Claimer<Q> {
 }
 
 /// Frees the slots of `settled`, with one message for each sender.
-fn free_slots<E>(settled: &[Unrecorded<E>], mut successors: Successors<E>) {
+fn free_slots<E>(settled: &[UnwrittenOutcome<E>], mut successors: SuccessorLeases<E>) {
     let mut left: Vec<_> = settled.iter().collect();
-    while let Some(sender) = left.first().copied().map(|one| &one.sender) {
-        let own = left.extract_if(.., |one| Arc::ptr_eq(&one.sender, sender));
-        let tokens: Vec<_> = own.map(|one| one.ended.token).collect();
+    while let Some(sender) = left.first().copied().map(|outcome| &outcome.sender) {
+        let own = left.extract_if(.., |outcome| Arc::ptr_eq(&outcome.sender, sender));
+        let tokens: Vec<_> = own.map(|outcome| outcome.ended.token).collect();
         let next = tokens.iter().filter_map(|token| successors.remove(token)).collect();
         sender.free(tokens, next);
     }

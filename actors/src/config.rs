@@ -168,13 +168,15 @@ impl EngineConfig {
     /// # Errors
     /// The first pair of settings that disagree, or a channel that is registered twice.
     pub fn prove(&self, channels: &[ChannelPolicy]) -> Result<(), ConfigError> {
-        self.prove_timing()?;
-        prove_names(channels.iter())?;
-        channels.iter().try_for_each(|channel| self.timed(&Default::default(), channel.max_age).prove_max_age(channel))
+        self.check_timing()?;
+        check_unique_names(channels.iter())?;
+        channels.iter().try_for_each(|channel| {
+            self.with_channel_timing(&Default::default(), channel.max_age).check_max_age(channel)
+        })
     }
 
     /// Checks all settings but the channels' maximum ages.
-    pub(crate) fn prove_timing(&self) -> Result<(), ConfigError> {
+    pub(crate) fn check_timing(&self) -> Result<(), ConfigError> {
         for (setting, value) in [
             ("lease", self.lease),
             ("send timeout", self.send_timeout),
@@ -208,7 +210,7 @@ impl EngineConfig {
     }
 
     /// Checks that no retry can be scheduled past the channel's maximum age.
-    pub(crate) fn prove_max_age(&self, channel: &ChannelPolicy) -> Result<(), ConfigError> {
+    pub(crate) fn check_max_age(&self, channel: &ChannelPolicy) -> Result<(), ConfigError> {
         let (cap, max_age) = (self.backoff.cap, channel.max_age);
         if cap <= max_age {
             return Ok(());
@@ -217,13 +219,12 @@ impl EngineConfig {
     }
 
     /// The greatest age of a lease at which an attempt may still begin.
-    pub(crate) fn latest_start(&self) -> Duration {
+    pub(crate) fn max_lease_age_at_start(&self) -> Duration {
         self.lease.saturating_sub(self.send_timeout).saturating_sub(self.recording_margin)
     }
 }
 
-/// Checks that every channel has a name of its own.
-pub(crate) fn prove_names<'a>(channels: impl Iterator<Item = &'a ChannelPolicy>) -> Result<(), ConfigError> {
+pub(crate) fn check_unique_names<'a>(channels: impl Iterator<Item = &'a ChannelPolicy>) -> Result<(), ConfigError> {
     let mut names = BTreeSet::new();
     for ChannelPolicy { name, .. } in channels {
         if !names.insert(name) {

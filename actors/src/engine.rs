@@ -5,21 +5,21 @@ use std::sync::Arc;
 use ractor::{ActorCell, SpawnErr};
 use tokio::time::Instant;
 
-use crate::calls::Calls;
+use crate::calls::QueueCalls;
 use crate::channel_timing::{ChannelTiming, ChannelTimingError};
 use crate::child::ChildId;
 use crate::config::{ConfigError, EngineConfig};
-use crate::current::Current;
 use crate::fault::DatabaseFault;
-use crate::health::{ActorState, Board, TreeHealth};
+use crate::health::{ActorState, HealthBoard, TreeHealth};
 use crate::ids::ChannelName;
 use crate::messages::{ShutdownReport, SupervisorMsg};
 use crate::policy::ChannelPolicy;
 use crate::ports::{Queue, Transport};
-use crate::root::Root;
+use crate::registry::ActorRegistry;
+use crate::root::TreeHandle;
 use crate::stats::ActorStats;
-use crate::store::{DatabaseState, SharedStory};
-use crate::supervisor::{Hints, Supervisor};
+use crate::store::{DatabaseHealth, SharedOutageLog};
+use crate::supervisor::{PendingHints, Supervisor};
 
 /// A channel that the engine runs, with its policy and transport.
 pub struct EngineChannel<E> {
@@ -40,7 +40,7 @@ pub(crate) struct ConfiguredChannel<E> {
     pub(crate) policy: ChannelPolicy,
     pub(crate) transport: Arc<dyn Transport<E>>,
     pub(crate) config: Arc<EngineConfig>,
-    pub(crate) calls: Arc<Calls<E>>,
+    pub(crate) calls: Arc<QueueCalls<E>>,
 }
 
 /// Why the tree did not start.
@@ -99,10 +99,10 @@ impl From<ChannelTimingError> for StartError {
 /// A running tree. End it with [`Engine::shut_down`]. If the handle is only dropped, the tree goes on.
 #[derive(Clone)]
 pub struct Engine {
-    root: Root,
-    current: Current,
-    board: Board,
-    hints: Hints,
+    root: TreeHandle,
+    registry: ActorRegistry,
+    board: HealthBoard,
+    hints: PendingHints,
 }
 
 impl Engine {
@@ -136,45 +136,45 @@ impl Engine {
         if let Some(warning) = crate::unwinding::warning() {
             tracing::warn!("{warning}");
         }
-        let hints = Hints::new(policies.iter().map(|(policy, _)| &policy.name));
+        let hints = PendingHints::new(policies.iter().map(|(policy, _)| &policy.name));
         let channels = channels
             .into_iter()
             .map(|(EngineChannel { policy, transport }, timing)| ConfiguredChannel {
-                config: Arc::new(config.timed(&timing, policy.max_age)),
+                config: Arc::new(config.with_channel_timing(&timing, policy.max_age)),
                 policy,
                 transport,
                 calls: Arc::default(),
             })
             .collect();
-        let unreachable = SharedStory::default();
-        let database = DatabaseState::of(&ChildId::Supervisor, &queue, &unreachable);
-        let (current, board) = (Current::default(), Board::default());
+        let outage_log = SharedOutageLog::default();
+        let database = DatabaseHealth::new(&ChildId::Supervisor, &queue, &outage_log);
+        let (registry, board) = (ActorRegistry::default(), HealthBoard::default());
         let supervisor = Supervisor {
             queue,
             channels,
             config: Arc::new(config),
             stats: ActorStats::new(database),
-            current: current.clone(),
+            registry: registry.clone(),
             board: board.clone(),
             hints: hints.clone(),
             started: Instant::now(),
-            unreachable,
+            outage_log,
         };
-        let root = Root::start(supervisor, parent).await.map_err(StartError::Spawn)?;
-        Ok(Self { root, current, board, hints })
+        let root = TreeHandle::start(supervisor, parent).await.map_err(StartError::Spawn)?;
+        Ok(Self { root, registry, board, hints })
     }
 
     /// Tells the claimer of `channel` that a delivery may have become due. This is cheap, because pending hints are
     /// merged into one message.
     pub fn hint(&self, channel: &ChannelName) {
-        if self.hints.raise(channel) && !self.current.send(SupervisorMsg::Hint(channel.clone())) {
+        if self.hints.try_set(channel) && !self.registry.send_to_supervisor(SupervisorMsg::Hint(channel.clone())) {
             tracing::debug!(%channel, "hint to a tree that does not run");
         }
     }
 
     /// The current health of every actor. Reads shared state and asks no actor.
     pub fn health(&self) -> TreeHealth {
-        let mut health = self.board.read();
+        let mut health = self.board.snapshot();
         if self.has_ended() {
             health.actors.iter_mut().for_each(|actor| actor.state = ActorState::Stopped);
             health.channels.iter_mut().for_each(|channel| channel.state = ActorState::Stopped);
@@ -192,14 +192,14 @@ impl Engine {
         self.root.linked.clone()
     }
 
-    /// True once the tree has ended for good: see [`Engine::ended`].
+    /// True once the tree has ended for good: see [`Engine::wait_until_ended`].
     pub fn has_ended(&self) -> bool {
         self.root.has_ended()
     }
 
     /// Waits until the tree has ended for good: the host has ended it, or its supervisor has died under a parent.
     pub async fn ended(&self) {
-        self.root.ended().await;
+        self.root.wait_until_ended().await;
     }
 
     /// Stops claiming, lets attempts finish until the shutdown deadline, records their outcomes, gives unstarted leases
@@ -212,13 +212,13 @@ impl Engine {
     /// Ends one actor as a crash would, for tests of supervision and for chaos runs. The supervisor restarts its
     /// children. If the supervisor itself is killed, the whole tree ends for good; [`Engine::crash`] lets it restart.
     pub fn kill(&self, child: &ChildId) {
-        if *child == ChildId::Supervisor { self.root.end_at_once() } else { self.crash(child) }
+        if *child == ChildId::Supervisor { self.root.kill() } else { self.crash(child) }
     }
 
     /// Like [`Engine::kill`], but the supervisor is restarted too, as after a panic. Does nothing to an actor that waits
     /// for its restart.
     pub fn crash(&self, child: &ChildId) {
-        self.current.send(SupervisorMsg::Kill(child.clone()));
+        self.registry.send_to_supervisor(SupervisorMsg::Kill(child.clone()));
     }
 }
 
@@ -229,6 +229,6 @@ impl std::fmt::Debug for Engine {
 }
 
 /// Begins a shutdown that lets each attempt take the time of its lease. A later [`Engine::shut_down`] sets the deadline.
-pub fn retire(engine: &Engine) {
-    engine.root.retire();
+pub fn begin_drain(engine: &Engine) {
+    engine.root.begin_drain();
 }

@@ -49,11 +49,11 @@ pub struct DatabaseFault {
 }
 
 impl DatabaseFault {
-    const LONGEST_MESSAGE: usize = 300;
+    const MAX_MESSAGE_CHARS: usize = 300;
 
     /// The database gave no answer: there is no connection, the connection broke, or time ran out.
     pub fn unreachable(message: &str) -> Self {
-        Self { refuses: false, is_slow: false, needs_restart: false, sqlstate: None, message: one_line(message) }
+        Self { refuses: false, is_slow: false, needs_restart: false, sqlstate: None, message: to_single_line(message) }
     }
 
     /// The database answered with an error. For example, it is read-only, or a right is missing.
@@ -64,7 +64,7 @@ impl DatabaseFault {
     /// Adds PostgreSQL's code for the error.
     #[must_use]
     pub fn with_sqlstate(self, code: &str) -> Self {
-        Self { sqlstate: Some(one_line(code)), ..self }
+        Self { sqlstate: Some(to_single_line(code)), ..self }
     }
 
     /// Marks a fault of this process that it cannot fix by itself. Postrider itself neither sets nor reads the mark.
@@ -101,7 +101,7 @@ impl DatabaseFault {
 }
 
 /// The fault of a call that has passed its deadline while the database answered others.
-pub fn too_slow(deadline: Duration) -> DatabaseFault {
+pub fn slow_call_fault(deadline: Duration) -> DatabaseFault {
     DatabaseFault { is_slow: true, ..DatabaseFault::unreachable(&format!("no answer in {deadline:?}")) }
 }
 
@@ -131,9 +131,9 @@ impl fmt::Display for DatabaseFault {
 }
 
 /// Keeps each fault on one line in health reports and logs, whatever the server wrote.
-fn one_line(text: &str) -> String {
+fn to_single_line(text: &str) -> String {
     let printable = text.chars().map(|c| if c.is_control() { ' ' } else { c });
-    printable.take(DatabaseFault::LONGEST_MESSAGE).collect()
+    printable.take(DatabaseFault::MAX_MESSAGE_CHARS).collect()
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ pub struct ActorHealth {
     pub since_restart: Option<Duration>,
     /// Messages in the actor's mailbox.
     pub mailbox_depth: usize,
-    /// Attempts under way and outcomes not yet recorded. Always zero except for senders.
+    /// Attempts in flight and outcomes not yet recorded. Always zero except for senders.
     pub in_flight: usize,
     /// Time since the actor last finished a message, or one step of it.
     pub since_progress: Duration,
@@ -129,7 +129,7 @@ impl TreeHealth {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct ActorEntry {
     state: ActorState,
     restarts: u64,
     last_restart: Option<(RestartReason, Instant)>,
@@ -137,26 +137,26 @@ struct Entry {
 }
 
 #[derive(Debug, Default)]
-struct Shown {
-    entries: BTreeMap<ChildId, Entry>,
+struct HealthBoardState {
+    entries: BTreeMap<ChildId, ActorEntry>,
     pending: Vec<PendingCount>,
 }
 
 /// The tree writes its health here, and any thread can read it. The lock is held only for moments, never across an
 /// await.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Board(Arc<Mutex<Shown>>);
+pub(crate) struct HealthBoard(Arc<Mutex<HealthBoardState>>);
 
-impl Board {
-    pub(crate) fn started(&self, child: &ChildId, stats: &Arc<ActorStats>) {
-        let mut shown = lock(&self.0);
+impl HealthBoard {
+    pub(crate) fn mark_started(&self, child: &ChildId, stats: &Arc<ActorStats>) {
+        let mut board = lock(&self.0);
         let (restarts, last_restart) =
-            shown.entries.get(child).map_or((0, None), |old| (old.restarts, old.last_restart));
-        let entry = Entry { state: ActorState::Running, restarts, last_restart, stats: Arc::clone(stats) };
-        shown.entries.insert(child.clone(), entry);
+            board.entries.get(child).map_or((0, None), |old| (old.restarts, old.last_restart));
+        let entry = ActorEntry { state: ActorState::Running, restarts, last_restart, stats: Arc::clone(stats) };
+        board.entries.insert(child.clone(), entry);
     }
 
-    pub(crate) fn ended(&self, child: &ChildId, reason: RestartReason, state: ActorState) {
+    pub(crate) fn mark_exited(&self, child: &ChildId, reason: RestartReason, state: ActorState) {
         if let Some(entry) = lock(&self.0).entries.get_mut(child) {
             entry.state = state;
             entry.restarts += 1;
@@ -170,7 +170,7 @@ impl Board {
         }
     }
 
-    pub(crate) fn set_all(&self, state: ActorState) {
+    pub(crate) fn set_all_states(&self, state: ActorState) {
         lock(&self.0).entries.values_mut().for_each(|entry| entry.state = state);
     }
 
@@ -180,14 +180,14 @@ impl Board {
 
     /// The latest fault of each actor whose state is [`ActorState::DatabaseUnreachable`].
     pub(crate) fn database_faults(&self) -> Vec<(ChildId, DatabaseFault)> {
-        let shown = lock(&self.0);
-        let running = shown.entries.iter().filter(|(_, entry)| entry.state == ActorState::Running);
+        let board = lock(&self.0);
+        let running = board.entries.iter().filter(|(_, entry)| entry.state == ActorState::Running);
         running.filter_map(|(child, entry)| Some((child.clone(), entry.stats.database().fault()?))).collect()
     }
 
-    pub(crate) fn read(&self) -> TreeHealth {
-        let shown = lock(&self.0);
-        let actors: Vec<ActorHealth> = shown
+    pub(crate) fn snapshot(&self) -> TreeHealth {
+        let board = lock(&self.0);
+        let actors: Vec<ActorHealth> = board
             .entries
             .iter()
             .map(|(child, entry)| ActorHealth {
@@ -212,11 +212,11 @@ impl Board {
         for actor in &actors {
             let Some(name) = actor.child.channel() else { continue };
             match channels.iter_mut().find(|channel| channel.channel == *name) {
-                Some(channel) => channel.state = worse(channel.state, actor.state),
+                Some(channel) => channel.state = worse_state(channel.state, actor.state),
                 None => channels.push(ChannelHealth {
                     channel: name.clone(),
                     state: actor.state,
-                    pending: shown.pending.iter().find(|count| count.channel == *name).cloned(),
+                    pending: board.pending.iter().find(|count| count.channel == *name).cloned(),
                 }),
             }
         }
@@ -224,7 +224,7 @@ impl Board {
     }
 }
 
-fn worse(one: ActorState, other: ActorState) -> ActorState {
+fn worse_state(first: ActorState, other: ActorState) -> ActorState {
     let badness = |state: ActorState| match state {
         ActorState::Running | ActorState::Restarting => 0,
         ActorState::Draining => 1,
@@ -232,6 +232,6 @@ fn worse(one: ActorState, other: ActorState) -> ActorState {
         ActorState::Down => 3,
         ActorState::Stopped => 4,
     };
-    let worst = if badness(other) > badness(one) { other } else { one };
+    let worst = if badness(other) > badness(first) { other } else { first };
     if worst == ActorState::Restarting { ActorState::Running } else { worst }
 }

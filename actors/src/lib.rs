@@ -45,7 +45,6 @@ pub mod checker;
 mod child;
 mod claimer;
 mod config;
-mod current;
 mod deaths;
 mod engine;
 mod fault;
@@ -63,6 +62,7 @@ mod periodic;
 mod policy;
 mod ports;
 mod reason;
+mod registry;
 mod restarts;
 mod root;
 mod running;
@@ -98,10 +98,11 @@ pub use trace::{MalformedTraceParent, TraceParent};
 /// The items that the crate `postrider` needs beyond the public ones. **No release promises them.**
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::engine::retire;
-    pub use crate::fault::too_slow;
+    pub use crate::engine::begin_drain;
+    pub use crate::fault::slow_call_fault;
     pub use crate::running::{
-        LAST_SECONDS, begin_attempt, discount_wait, end_waits_before, in_time, least_wait, time_limit,
+        MIN_TIME_LEFT_FOR_RETRY, attempt_deadline, begin_test_attempt, cap_wait_before_expiry, exclude_local_wait,
+        min_retry_wait, set_delivery_expiry,
     };
-    pub use crate::task::{SupervisedTask, Work};
+    pub use crate::task::{SupervisedTask, TaskFuture};
 }

@@ -5,12 +5,12 @@ use tokio::sync::oneshot;
 
 use crate::child::{ChildId, SenderIndex};
 use crate::ids::{ChannelName, ClaimToken};
-use crate::ledger::{Granted, Slots};
-use crate::stats::Inbox;
+use crate::ledger::{LeaseGuard, SenderSlots};
+use crate::stats::ActorHandle;
 
 pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
     /// A sender has started, or has heard of this claimer. Replaces everything that the claimer knew about it.
-    Register { sender: SenderIndex, inbox: Inbox<SenderMsg<E>>, free_slots: usize },
+    Register { sender: SenderIndex, inbox: ActorHandle<SenderMsg<E>>, free_slots: usize },
     /// A sender has this many more free slots.
     Ask { sender: SenderIndex, actor: ActorId, free_slots: usize },
     /// A sender has ended, so no lease may be granted to it.
@@ -19,9 +19,9 @@ pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
     Hint,
     /// Look for due deliveries, even without a hint.
     Poll,
-    /// A call to the queue has ended, or the ledger has news.
+    /// A call to the queue has ended, or the ledger has changed.
     Wake,
-    /// Take answers, and start the calls that are needed: give leases back, record outcomes, claim for free slots.
+    /// Take results, and start the calls that are needed: release leases, write outcomes, claim for free slots.
     Step,
     /// Stop claiming, and tell the supervisor when the last lease has ended.
     Drain,
@@ -29,18 +29,18 @@ pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
 
 pub(crate) enum SenderMsg<E: Send + Sync + 'static> {
     /// Leases for the sender's free slots.
-    Grant(Vec<Granted<E>>),
+    Grant(Vec<LeaseGuard<E>>),
     /// The time limit of this sender's attempt was moved.
     AttemptExtended(ClaimToken),
-    /// The slots of these tokens are free: the outcomes are recorded, lost or given up.
+    /// The slots of these tokens are free: the outcomes are written, lost or given up.
     /// `successors` take over some of the slots.
-    Settled { tokens: Vec<ClaimToken>, successors: Vec<Granted<E>> },
+    Settled { tokens: Vec<ClaimToken>, successors: Vec<LeaseGuard<E>> },
     /// The channel has a new claimer.
-    NewClaimer(Inbox<ClaimerMsg<E>>),
+    NewClaimer(ActorHandle<ClaimerMsg<E>>),
 }
 
-impl<E: Send + Sync + 'static> Slots<E> for Inbox<SenderMsg<E>> {
-    fn free(&self, tokens: Vec<ClaimToken>, successors: Vec<Granted<E>>) {
+impl<E: Send + Sync + 'static> SenderSlots<E> for ActorHandle<SenderMsg<E>> {
+    fn free(&self, tokens: Vec<ClaimToken>, successors: Vec<LeaseGuard<E>>) {
         self.send(SenderMsg::Settled { tokens, successors });
     }
 }
@@ -56,7 +56,7 @@ pub(crate) enum SupervisorMsg {
     /// Restart this child.
     Respawn(ChildId),
     /// Look for stuck children.
-    Watch,
+    CheckStuck,
     /// A draining claimer has ended its channel's last lease.
     Drained { child: ChildId, actor: ActorId },
     /// Shut the tree down, and answer when it has stopped.

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 pub use self::defect::Defect;
 pub use self::harness::Model;
-use self::store::{Row, Store};
+use self::store::{ModelRow, RowStore};
 use crate::audit::{AuditPolicy, FindingCount, FindingKind};
 use crate::checker::Transition;
 use crate::fault::QueueError;
@@ -29,7 +29,7 @@ use crate::policy::{ChannelPolicy, Retention};
 use crate::ports::{CleanedUp, Ended, Lease, PendingCount, Queue, RecordOptions, Recorded, Search, Successor};
 use crate::reason::Reason;
 
-const LONGEST_LEASE: Duration = Duration::from_secs(3600);
+const MAX_LEASE_DURATION: Duration = Duration::from_secs(3600);
 
 /// The model's effect: it adds one mark when its outcome commits, or fails if `fails` is set.
 #[derive(Debug, Clone)]
@@ -42,7 +42,7 @@ pub struct MarkEffect {
 #[derive(Debug)]
 pub struct ModelQueue {
     began: Instant,
-    store: Mutex<Store>,
+    store: Mutex<RowStore>,
     marks: Arc<AtomicUsize>,
     unreachable: AtomicBool,
     calls: AtomicUsize,
@@ -66,34 +66,34 @@ impl ModelQueue {
     /// An empty queue with one deliberate defect.
     pub fn broken(defect: Defect) -> Arc<Self> {
         let queue = Self::new();
-        queue.store().0.defect = Some(defect);
+        queue.lock_store_with_time().0.defect = Some(defect);
         queue
     }
 
     /// Every change of every row so far.
     pub fn journal(&self) -> Vec<Transition> {
-        self.store().0.journal.clone()
+        self.lock_store_with_time().0.journal.clone()
     }
 
     /// The queue's clock.
     pub fn now(&self) -> Duration {
-        self.store().1
+        self.lock_store_with_time().1
     }
 
     /// Sets the queue's clock back by `time`, but not to before its start.
     pub fn set_back(&self, time: Duration) {
-        let (mut store, _) = self.store();
-        store.passed = store.passed.saturating_sub(time);
+        let (mut store, _) = self.lock_store_with_time();
+        store.clock_offset = store.clock_offset.saturating_sub(time);
     }
 
     /// Counts deliveries that can still be claimed, now or later, without an operator.
     pub fn undrained(&self) -> usize {
-        let (store, _) = self.store();
-        let behind_failure = |row: &Row| {
+        let (store, _) = self.lock_store_with_time();
+        let behind_failure = |row: &ModelRow| {
             row.delivery.ordering_key.is_some()
                 && store.rows.values().any(|other| {
                     other.status == Status::Failed
-                        && other.place < row.place
+                        && other.position < row.position
                         && other.delivery.channel == row.delivery.channel
                         && other.delivery.ordering_key == row.delivery.ordering_key
                 })
@@ -103,34 +103,34 @@ impl ModelQueue {
 
     /// Begins a host's transaction. Returns an id for the delivery and the place that a plain sequence would give it.
     pub fn begin(&self) -> (DeliveryId, u64) {
-        let mut store = self.store().0;
-        let drawn = store.next_place;
-        store.next_place += 1;
+        let mut store = self.lock_store_with_time().0;
+        let drawn = store.next_position;
+        store.next_position += 1;
         (DeliveryId::from_uuid(self.next_id()), drawn)
     }
 
     /// Commits a host's transaction or rolls it back. The delivery gets its place in the key only here, under the lock.
     pub fn finish(&self, id: DeliveryId, drawn: u64, wish: Wish, commits: bool) {
-        let (mut store, now) = self.store();
+        let (mut store, now) = self.lock_store_with_time();
         if !commits && store.defect != Some(Defect::RolledBackVisible) {
             return;
         }
         if commits && store.defect == Some(Defect::CommitLost) && drawn % 7 == 3 {
             return;
         }
-        let place = if store.defect == Some(Defect::SequenceOrder) { drawn } else { store.next_place };
-        store.next_place += 1;
-        store.rows.insert(place, Row::new(id, place, wish, now));
-        store.note(now);
+        let position = if store.defect == Some(Defect::SequenceOrder) { drawn } else { store.next_position };
+        store.next_position += 1;
+        store.rows.insert(position, ModelRow::new(id, position, wish, now));
+        store.journal_changes(now);
     }
 
     fn next_id(&self) -> Uuid {
         Uuid::from_u128(u128::from(self.ids.fetch_add(1, Ordering::SeqCst)))
     }
 
-    fn store(&self) -> (MutexGuard<'_, Store>, Duration) {
+    fn lock_store_with_time(&self) -> (MutexGuard<'_, RowStore>, Duration) {
         let store = self.store.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = self.began.elapsed() + store.passed;
+        let now = self.began.elapsed() + store.clock_offset;
         (store, now)
     }
 
@@ -139,19 +139,25 @@ impl ModelQueue {
         self.calls.load(Ordering::SeqCst)
     }
 
-    /// Leases rows, each given by the time since which it is due and by its place.
-    fn lease(&self, store: &mut Store, now: Duration, due: Vec<(Duration, u64)>, lease: Duration) -> Vec<Lease> {
+    /// Leases rows, each given by the time since which it is due and by its position.
+    fn lease_rows(
+        &self,
+        store: &mut RowStore,
+        now: Duration,
+        due: Vec<(Duration, u64)>,
+        lease: Duration,
+    ) -> Vec<Lease> {
         let defect = store.defect;
         let mut leases = Vec::new();
-        for (due, place) in due {
-            let Some(row) = store.rows.get_mut(&place) else { continue };
+        for (due, position) in due {
+            let Some(row) = store.rows.get_mut(&position) else { continue };
             let token = match row.token {
                 Some(held) if defect == Some(Defect::TokenKept) => held,
                 _ => ClaimToken::from_uuid(self.next_id()),
             };
             // If the last lease ran out, the next one is longer.
             row.lapsed_leases = if row.token.is_some() { (row.lapsed_leases + 1).min(6) } else { 0 };
-            let time = (lease * (1 << row.lapsed_leases)).min(LONGEST_LEASE.max(lease));
+            let time = (lease * (1 << row.lapsed_leases)).min(MAX_LEASE_DURATION.max(lease));
             let counted = u32::from(defect != Some(Defect::AttemptNotCounted));
             (row.token, row.due, row.attempt) = (Some(token), now + time, row.attempt + counted);
             if defect == Some(Defect::LeaseByAnothersClock) {
@@ -167,13 +173,13 @@ impl ModelQueue {
             });
         }
         if !leases.is_empty() {
-            store.note(now);
+            store.journal_changes(now);
         }
         leases
     }
 
     /// Simulates a call: it takes a moment, and fails while the queue is unreachable.
-    async fn reach(&self, during: &'static str) -> Result<(), QueueError> {
+    async fn simulate_call(&self, during: &'static str) -> Result<(), QueueError> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         tokio::time::sleep(Duration::from_millis(1)).await;
         if self.unreachable.load(Ordering::SeqCst) {
@@ -193,37 +199,37 @@ impl Queue for ModelQueue {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
-        self.reach("claiming").await?;
-        let (mut store, now) = self.store();
+        self.simulate_call("claiming").await?;
+        let (mut store, now) = self.lock_store_with_time();
         let mut due: Vec<(Duration, u64)> = store
             .rows
             .values()
-            .filter(|row| row.delivery.channel == *channel && store.may_be_claimed(row, now))
+            .filter(|row| row.delivery.channel == *channel && store.is_claimable(row, now))
             // The port allows a search ahead to miss leases that ran out, so this one misses all of them.
             .filter(|row| search == Search::All || row.token.is_none())
-            .map(|row| (row.due.max(row.unblocked_at), row.place))
+            .map(|row| (row.due.max(row.unblocked_at), row.position))
             .collect();
         due.sort_unstable();
         due.truncate(slots.get());
-        Ok(self.lease(&mut store, now, due, lease))
+        Ok(self.lease_rows(&mut store, now, due, lease))
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
-        self.reach("recording outcomes").await?;
-        let (mut store, now) = self.store();
+        self.simulate_call("recording outcomes").await?;
+        let (mut store, now) = self.lock_store_with_time();
         let mut recorded = Recorded::default();
         let defect = store.defect;
-        for (index, one) in ended.iter().enumerate() {
-            let holds = |row: &Row| match defect {
+        for (index, outcome) in ended.iter().enumerate() {
+            let holds = |row: &ModelRow| match defect {
                 Some(Defect::RecordWithoutToken) => row.status == Status::Pending,
-                Some(Defect::LateOutcomeOverwrites) => row.token == Some(one.token) || row.token.is_none(),
-                _ => row.token == Some(one.token),
+                Some(Defect::LateOutcomeOverwrites) => row.token == Some(outcome.token) || row.token.is_none(),
+                _ => row.token == Some(outcome.token),
             };
-            let Some(row) = store.find(one.delivery).filter(|row| holds(row)) else {
+            let Some(row) = store.find(outcome.delivery).filter(|row| holds(row)) else {
                 recorded.settled.push(Settled::LeaseLost);
                 continue;
             };
-            if let Some(effect) = &one.effect {
+            if let Some(effect) = &outcome.effect {
                 if effect.fails {
                     recorded.settled.push(Settled::EffectFailed);
                     continue;
@@ -238,8 +244,8 @@ impl Queue for ModelQueue {
             let ends_at = row.status_since + channel.max_age;
             let verdict = match defect {
                 Some(Defect::FirstOutcomeForAll) if index > 0 => ended[0].verdict,
-                Some(Defect::RetryEndsIt) if !matches!(one.verdict, Verdict::Defer { .. }) => Verdict::Succeeded,
-                _ => one.verdict,
+                Some(Defect::RetryEndsIt) if !matches!(outcome.verdict, Verdict::Defer { .. }) => Verdict::Succeeded,
+                _ => outcome.verdict,
             };
             let (status, due, reason) = match verdict {
                 Verdict::Succeeded => (Status::Succeeded, row.due, None),
@@ -261,8 +267,9 @@ impl Queue for ModelQueue {
             let ends_its_turn = matches!(status, Status::Succeeded | Status::Cancelled);
             let ended_key = row.delivery.ordering_key.clone().filter(|_| ends_its_turn);
             recorded.settled.push(Settled::Recorded(status));
-            let of_key = |row: &&Row| row.delivery.ordering_key == ended_key && row.status == Status::Pending;
-            if let Some(next) = store.rows.values().find(of_key).filter(|_| ended_key.is_some()).map(|next| next.place)
+            let of_key = |row: &&ModelRow| row.delivery.ordering_key == ended_key && row.status == Status::Pending;
+            if let Some(next) =
+                store.rows.values().find(of_key).filter(|_| ended_key.is_some()).map(|next| next.position)
             {
                 recorded.released += 1;
                 store.rows.entry(next).and_modify(|row| row.unblocked_at = now);
@@ -271,7 +278,7 @@ impl Queue for ModelQueue {
                 }
             }
         }
-        store.note(now);
+        store.journal_changes(now);
         Ok(recorded)
     }
 
@@ -283,26 +290,26 @@ impl Queue for ModelQueue {
     ) -> Result<(Recorded, Vec<Successor>), QueueError> {
         let mut recorded = self.record(channel, ended).await?;
         let Some(lease) = options.hand_over else { return Ok((recorded, Vec::new())) };
-        let (mut store, now) = self.store();
+        let (mut store, now) = self.lock_store_with_time();
         let mut successors = Vec::new();
-        for (one, settled) in ended.iter().zip(&recorded.settled) {
-            let key = store.find(one.delivery).and_then(|row| row.delivery.ordering_key.clone());
+        for (outcome, settled) in ended.iter().zip(&recorded.settled) {
+            let key = store.find(outcome.delivery).and_then(|row| row.delivery.ordering_key.clone());
             if key.is_none() || !matches!(settled, Settled::Recorded(Status::Succeeded | Status::Cancelled)) {
                 continue;
             }
-            let of_key = |row: &&Row| row.delivery.channel == channel.name && row.delivery.ordering_key == key;
-            let next = store.rows.values().filter(of_key).find(|row| store.may_be_claimed(row, now));
-            let due = next.map(|row| (now, row.place)).into_iter().collect();
-            let leases = self.lease(&mut store, now, due, lease);
-            successors.extend(leases.into_iter().map(|lease| Successor { after: one.token, lease }));
+            let of_key = |row: &&ModelRow| row.delivery.channel == channel.name && row.delivery.ordering_key == key;
+            let next = store.rows.values().filter(of_key).find(|row| store.is_claimable(row, now));
+            let due = next.map(|row| (now, row.position)).into_iter().collect();
+            let leases = self.lease_rows(&mut store, now, due, lease);
+            successors.extend(leases.into_iter().map(|lease| Successor { after: outcome.token, lease }));
         }
         recorded.released = recorded.released.saturating_sub(successors.len());
         Ok((recorded, successors))
     }
 
     async fn give_back(&self, _channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {
-        self.reach("giving leases back").await?;
-        let (mut store, now) = self.store();
+        self.simulate_call("giving leases back").await?;
+        let (mut store, now) = self.lock_store_with_time();
         for (id, token) in leases {
             if store.defect == Some(Defect::GivenBackDropped) {
                 store.rows.retain(|_, row| row.delivery.id != *id);
@@ -311,13 +318,13 @@ impl Queue for ModelQueue {
                 (row.token, row.due, row.attempt) = (None, now, row.attempt.saturating_sub(1));
             }
         }
-        store.note(now);
+        store.journal_changes(now);
         Ok(())
     }
 
     async fn clean_up(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
-        self.reach("cleaning up").await?;
-        let (mut store, now) = self.store();
+        self.simulate_call("cleaning up").await?;
+        let (mut store, now) = self.lock_store_with_time();
         let before = store.rows.len();
         let mut abandoned = Vec::new();
         store.rows.retain(|_, row| {
@@ -342,14 +349,14 @@ impl Queue for ModelQueue {
             }
         }
         if cleaned != CleanedUp::default() {
-            store.note(now);
+            store.journal_changes(now);
         }
         Ok(cleaned)
     }
 
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
-        self.reach("counting").await?;
-        let (store, now) = self.store();
+        self.simulate_call("counting").await?;
+        let (store, now) = self.lock_store_with_time();
         Ok(channels
             .iter()
             .map(|channel| {
@@ -367,10 +374,11 @@ impl Queue for ModelQueue {
 
     /// Looks only for overdue deliveries and ended leases. The model keeps its other rules by construction.
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
-        self.reach("auditing").await?;
-        let (store, now) = self.store();
+        self.simulate_call("auditing").await?;
+        let (store, now) = self.lock_store_with_time();
         let mut found: BTreeMap<(FindingKind, ChannelName), u64> = BTreeMap::new();
-        for row in store.rows.values().filter(|row| row.status == Status::Pending && !store.waits(row, now)) {
+        for row in store.rows.values().filter(|row| row.status == Status::Pending && !store.is_blocked_by_key(row, now))
+        {
             let kind = if row.token.is_some() { FindingKind::LeaseExpired } else { FindingKind::Overdue };
             if row.due + policy.older_than < now {
                 *found.entry((kind, row.delivery.channel.clone())).or_default() += 1;

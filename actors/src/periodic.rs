@@ -8,49 +8,49 @@ use tokio::time::Instant;
 use crate::audit::{AuditPolicy, FindingCount};
 use crate::config::EngineConfig;
 use crate::fault::QueueError;
-use crate::health::Board;
+use crate::health::HealthBoard;
 use crate::ids::ChannelName;
 use crate::messages::PeriodicMsg;
 use crate::policy::ChannelPolicy;
 use crate::ports::Queue;
-use crate::stats::{ActorStats, Inbox, Timer};
-use crate::store::Outage;
+use crate::stats::{ActorHandle, ActorStats, Timer};
+use crate::store::OutageBackoff;
 
 pub(crate) struct PeriodicState {
-    me: Inbox<PeriodicMsg>,
-    outage: Outage,
+    me: ActorHandle<PeriodicMsg>,
+    backoff: OutageBackoff,
     _timer: Option<Timer>,
 }
 
 impl PeriodicState {
-    fn begin(me: ActorRef<PeriodicMsg>, stats: &Arc<ActorStats>) -> Self {
-        let me = Inbox::new(me, Arc::clone(stats));
+    fn start(me: ActorRef<PeriodicMsg>, stats: &Arc<ActorStats>) -> Self {
+        let me = ActorHandle::new(me, Arc::clone(stats));
         me.send(PeriodicMsg::Tick);
-        Self { me, outage: Outage::default(), _timer: None }
+        Self { me, backoff: OutageBackoff::default(), _timer: None }
     }
 
     /// Schedules the next run. It comes sooner after a failure, to notice quickly that the database answers again.
-    fn again_after(&mut self, interval: std::time::Duration) {
-        let wait = self.outage.wait().unwrap_or(interval).min(interval);
+    fn schedule_next_tick(&mut self, interval: std::time::Duration) {
+        let wait = self.backoff.remaining_delay().unwrap_or(interval).min(interval);
         self._timer = Some(self.me.send_after(wait, PeriodicMsg::Tick));
     }
 }
 
 /// Deletes old deliveries and abandons old keys, in bounded passes.
-pub(crate) struct Cleanup<Q: Queue> {
+pub(crate) struct CleanupActor<Q: Queue> {
     pub(crate) queue: Arc<Q>,
     pub(crate) config: Arc<EngineConfig>,
     pub(crate) stats: Arc<ActorStats>,
 }
 
 #[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
-impl<Q: Queue> Actor for Cleanup<Q> {
+impl<Q: Queue> Actor for CleanupActor<Q> {
     type Msg = PeriodicMsg;
     type State = PeriodicState;
     type Arguments = ();
 
     async fn pre_start(&self, me: ActorRef<PeriodicMsg>, (): ()) -> Result<PeriodicState, ActorProcessingErr> {
-        Ok(PeriodicState::begin(me, &self.stats))
+        Ok(PeriodicState::start(me, &self.stats))
     }
 
     async fn handle(
@@ -59,10 +59,10 @@ impl<Q: Queue> Actor for Cleanup<Q> {
         PeriodicMsg::Tick: PeriodicMsg,
         state: &mut PeriodicState,
     ) -> Result<(), ActorProcessingErr> {
-        let _handling = self.stats.handling();
+        let _handling = self.stats.track_message();
         let call = self.queue.clean_up(&self.config.retention);
-        let answer = step("cleaning up", self.config.cleanup_timeout, &self.stats, call).await;
-        let cleaned = state.outage.heard(answer, false, &self.stats);
+        let result = call_with_timeout("cleaning up", self.config.cleanup_timeout, &self.stats, call).await;
+        let cleaned = state.backoff.observe(result, false, &self.stats);
         if let Some(cleaned) = cleaned.filter(|cleaned| cleaned.abandoned_keys > 0) {
             tracing::warn!(
                 keys = cleaned.abandoned_keys,
@@ -73,19 +73,19 @@ impl<Q: Queue> Actor for Cleanup<Q> {
         if cleaned.is_some_and(|cleaned| cleaned.more) {
             state.me.send(PeriodicMsg::Tick);
         } else {
-            state.again_after(self.config.cleanup_interval);
+            state.schedule_next_tick(self.config.cleanup_interval);
         }
         Ok(())
     }
 }
 
 /// Counts pending deliveries, and audits the queue at longer intervals.
-pub(crate) struct Gauge<Q: Queue> {
+pub(crate) struct GaugeActor<Q: Queue> {
     pub(crate) queue: Arc<Q>,
     pub(crate) channels: Vec<ChannelPolicy>,
     pub(crate) config: Arc<EngineConfig>,
     pub(crate) stats: Arc<ActorStats>,
-    pub(crate) board: Board,
+    pub(crate) board: HealthBoard,
 }
 
 pub(crate) struct GaugeState {
@@ -94,7 +94,7 @@ pub(crate) struct GaugeState {
 }
 
 #[cfg_attr(feature = "ractor-async-trait", ractor::async_trait)]
-impl<Q: Queue> Actor for Gauge<Q> {
+impl<Q: Queue> Actor for GaugeActor<Q> {
     type Msg = PeriodicMsg;
     type State = GaugeState;
     type Arguments = ();
@@ -102,7 +102,7 @@ impl<Q: Queue> Actor for Gauge<Q> {
     async fn pre_start(&self, me: ActorRef<PeriodicMsg>, (): ()) -> Result<GaugeState, ActorProcessingErr> {
         // No audit at once: deliveries that became overdue while no replica ran are claimed first.
         let audit_at = Instant::now() + self.config.gauge_interval.min(self.config.audit_interval);
-        Ok(GaugeState { periodic: PeriodicState::begin(me, &self.stats), audit_at })
+        Ok(GaugeState { periodic: PeriodicState::start(me, &self.stats), audit_at })
     }
 
     async fn handle(
@@ -111,30 +111,30 @@ impl<Q: Queue> Actor for Gauge<Q> {
         PeriodicMsg::Tick: PeriodicMsg,
         state: &mut GaugeState,
     ) -> Result<(), ActorProcessingErr> {
-        let _handling = self.stats.handling();
+        let _handling = self.stats.track_message();
         let names: Vec<ChannelName> = self.channels.iter().map(|channel| channel.name.clone()).collect();
         let call = self.queue.count_pending(&names);
-        let counts = match step("counting", self.config.queue_timeout, &self.stats, call).await {
+        let counts = match call_with_timeout("counting", self.config.queue_timeout, &self.stats, call).await {
             // A large backlog is no outage, and counting it again at once would only add to the load.
             Err(error) if self.queue.fault(&error).is_only_slow() => {
                 tracing::warn!("counting the deliveries took too long and runs again later; deliveries are still sent");
                 Ok(None)
             }
-            answer => answer.map(Some),
+            result => result.map(Some),
         };
-        let counts = state.periodic.outage.heard(counts, false, &self.stats).flatten();
-        let answers = counts.is_some();
+        let counts = state.periodic.backoff.observe(counts, false, &self.stats).flatten();
+        let has_counts = counts.is_some();
         self.board.set_pending(counts.unwrap_or_default());
-        if answers && Instant::now() >= state.audit_at {
+        if has_counts && Instant::now() >= state.audit_at {
             self.audit().await;
             state.audit_at = Instant::now() + self.config.audit_interval;
         }
-        state.periodic.again_after(self.config.gauge_interval);
+        state.periodic.schedule_next_tick(self.config.gauge_interval);
         Ok(())
     }
 }
 
-impl<Q: Queue> Gauge<Q> {
+impl<Q: Queue> GaugeActor<Q> {
     /// Logs what the audit finds. A failed audit does not mark the database as unreachable, because it may only have
     /// had too much to read.
     async fn audit(&self) {
@@ -143,7 +143,7 @@ impl<Q: Queue> Gauge<Q> {
             older_than: self.config.audit_older_than,
             rows: self.config.audit_rows,
         };
-        match step("auditing", self.config.queue_timeout, &self.stats, self.queue.audit(&policy)).await {
+        match call_with_timeout("auditing", self.config.queue_timeout, &self.stats, self.queue.audit(&policy)).await {
             Ok(findings) => {
                 for FindingCount { kind, channel, found } in findings {
                     let channel = channel.as_ref().map(ChannelName::as_str);
@@ -164,13 +164,13 @@ impl<Q: Queue> Gauge<Q> {
 }
 
 /// Calls the queue with a deadline. Each call is a step of its own, so several slow ones do not make the actor look stuck.
-async fn step<T>(
+async fn call_with_timeout<T>(
     during: &'static str,
     deadline: std::time::Duration,
     stats: &ActorStats,
     call: impl Future<Output = Result<T, QueueError>>,
 ) -> Result<T, QueueError> {
-    let answer = tokio::time::timeout(deadline, call).await;
-    stats.step_done();
-    answer.unwrap_or(Err(QueueError::TimedOut { during, deadline }))
+    let result = tokio::time::timeout(deadline, call).await;
+    stats.mark_progress();
+    result.unwrap_or(Err(QueueError::TimedOut { during, deadline }))
 }

@@ -26,7 +26,7 @@ pub struct ErrorKind {
 
 impl ErrorKind {
     /// The longest name that the database stores.
-    const LONGEST: usize = 40;
+    const MAX_NAME_BYTES: usize = 40;
 
     /// Declares a kind. `meaning` completes a sentence such as "It failed at 03:12: the bank declined the card."
     ///
@@ -35,15 +35,15 @@ impl ErrorKind {
     /// constant, this fails the build.
     pub const fn new(name: &'static str, meaning: &'static str) -> Self {
         assert!(
-            Self::is_name(name),
+            Self::is_valid_name(name),
             "an error kind has a name of 1 to 40 characters of a-z, 0-9 and _, a letter first"
         );
         Self { name, meaning }
     }
 
-    const fn is_name(text: &str) -> bool {
+    const fn is_valid_name(text: &str) -> bool {
         let bytes = text.as_bytes();
-        if bytes.is_empty() || bytes.len() > Self::LONGEST || !bytes[0].is_ascii_lowercase() {
+        if bytes.is_empty() || bytes.len() > Self::MAX_NAME_BYTES || !bytes[0].is_ascii_lowercase() {
             return false;
         }
         let mut at = 1;
@@ -58,18 +58,18 @@ impl ErrorKind {
 
     /// The kind that a process without the channel's code reads from a row. Each name is kept until the process ends, so
     /// there is a limit to how many are read.
-    fn stored(name: &str) -> Option<&'static Self> {
-        const MOST: usize = 1_000;
-        static READ: Mutex<Vec<&'static ErrorKind>> = Mutex::new(Vec::new());
-        let mut read = lock(&READ);
-        if let Some(kind) = read.iter().find(|kind| kind.name == name) {
+    fn intern(name: &str) -> Option<&'static Self> {
+        const MAX_INTERNED_KINDS: usize = 1_000;
+        static INTERNED_KINDS: Mutex<Vec<&'static ErrorKind>> = Mutex::new(Vec::new());
+        let mut interned = lock(&INTERNED_KINDS);
+        if let Some(kind) = interned.iter().find(|kind| kind.name == name) {
             return Some(kind);
         }
-        if !Self::is_name(name) || read.len() >= MOST {
+        if !Self::is_valid_name(name) || interned.len() >= MAX_INTERNED_KINDS {
             return None;
         }
         let kind: &'static Self = Box::leak(Box::new(Self { name: name.to_owned().leak(), meaning: "" }));
-        read.push(kind);
+        interned.push(kind);
         Some(kind)
     }
 
@@ -220,7 +220,7 @@ impl Reason {
          find the cause in the log, and fix the effect",
     ));
 
-    const KINDS: [(Self, &'static str); 41] = [
+    const STORED_NAMES: [(Self, &'static str); 41] = [
         (Self::Dns, "dns"),
         (Self::Connection, "connection"),
         (Self::Timeout, "timeout"),
@@ -275,7 +275,7 @@ impl Reason {
     /// # Errors
     /// `text` cannot be a stored error.
     pub fn stored(text: &str) -> Result<Self, UnknownReason> {
-        text.parse().or_else(|unknown| ErrorKind::stored(text).map(Self::declared).ok_or(unknown))
+        text.parse().or_else(|unknown| ErrorKind::intern(text).map(Self::declared).ok_or(unknown))
     }
 }
 
@@ -287,7 +287,7 @@ impl fmt::Display for Reason {
                 None => write!(f, "{}", code.number),
             };
         }
-        let kind = Self::KINDS.iter().find(|(reason, _)| reason == self);
+        let kind = Self::STORED_NAMES.iter().find(|(reason, _)| reason == self);
         f.write_str(kind.map_or("unknown", |(_, name)| name))
     }
 }
@@ -301,7 +301,7 @@ impl FromStr for Reason {
     type Err = UnknownReason;
 
     fn from_str(text: &str) -> Result<Self, UnknownReason> {
-        if let Some((reason, _)) = Self::KINDS.iter().find(|(_, name)| *name == text) {
+        if let Some((reason, _)) = Self::STORED_NAMES.iter().find(|(_, name)| *name == text) {
             return Ok(*reason);
         }
         let code = text.parse().ok().and_then(ReplyCode::new).ok_or(UnknownReason)?;
@@ -314,13 +314,13 @@ impl FromStr for Reason {
 mod tests {
     use super::*;
 
-    const FULL: ErrorKind = ErrorKind::new("mailbox_full", "the mailbox is full");
+    const MAILBOX_FULL: ErrorKind = ErrorKind::new("mailbox_full", "the mailbox is full");
 
     #[test]
     fn a_declared_kind_is_stored_by_its_name_and_keeps_the_code_of_the_answer() {
-        let reason = Reason::Code(ReplyCode::new(552).unwrap().with_kind(&FULL));
+        let reason = Reason::Code(ReplyCode::new(552).unwrap().with_kind(&MAILBOX_FULL));
         assert_eq!(reason.to_string(), "mailbox_full");
-        assert!(matches!(reason, Reason::Code(code) if code.get() == 552 && code.kind() == Some(&FULL)));
+        assert!(matches!(reason, Reason::Code(code) if code.get() == 552 && code.kind() == Some(&MAILBOX_FULL)));
     }
 
     #[test]

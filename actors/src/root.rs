@@ -14,49 +14,49 @@ use crate::child::ChildId;
 use crate::health::{ActorState, RestartReason};
 use crate::messages::{ShutdownReport, SupervisorMsg};
 use crate::ports::Queue;
-use crate::restarts::{Restart, RestartWindow};
+use crate::restarts::{RestartDecision, RestartWindow};
 use crate::supervisor::Supervisor;
 
 /// How long a dead supervisor's children have to end. One that takes longer is blocking its thread.
-const ORPHANS_END: Duration = Duration::from_secs(1);
+const ORPHAN_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const NOTHING_ABORTED: ShutdownReport = ShutdownReport { aborted_attempts: 0 };
 
 /// The host's request to the tree. A later variant overrides an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Request {
+enum LifecycleRequest {
     Run,
     /// A shutdown without a deadline.
-    Retire,
+    Drain,
     ShutDown,
-    EndAtOnce,
+    Kill,
 }
 
 /// The life of a tree, over all of its supervisors.
 #[derive(Clone)]
-pub(crate) struct Root {
-    request: watch::Sender<Request>,
+pub(crate) struct TreeHandle {
+    request: watch::Sender<LifecycleRequest>,
     /// Closed when the tree has ended for good.
     report: watch::Receiver<ShutdownReport>,
     /// Under a parent, the first supervisor is the only one.
     pub(crate) linked: Option<ActorCell>,
 }
 
-impl Root {
+impl TreeHandle {
     pub(crate) async fn start<Q: Queue>(tree: Supervisor<Q>, parent: Option<ActorCell>) -> Result<Self, SpawnErr> {
-        let (request, (ended, report)) = (watch::Sender::new(Request::Run), watch::channel(NOTHING_ABORTED));
-        let guard = Guard { tree, parent, request: request.clone() };
-        let first = guard.spawn().await?;
-        let linked = guard.parent.as_ref().map(|_| first.clone());
+        let (request, (ended, report)) = (watch::Sender::new(LifecycleRequest::Run), watch::channel(NOTHING_ABORTED));
+        let restarter = SupervisorRestarter { tree, parent, request: request.clone() };
+        let first = restarter.spawn().await?;
+        let linked = restarter.parent.as_ref().map(|_| first.clone());
         tokio::spawn(async move {
-            let report = guard.keep_running(first).await;
-            guard.tree.channels.iter().for_each(|channel| channel.calls.abort());
-            drop(guard);
+            let report = restarter.keep_running(first).await;
+            restarter.tree.channels.iter().for_each(|channel| channel.calls.abort());
+            drop(restarter);
             ended.send_replace(report);
         });
         Ok(Self { request, report, linked })
     }
 
-    fn ask(&self, request: Request) {
+    fn send_request(&self, request: LifecycleRequest) {
         self.request.send_modify(|earlier| *earlier = request.max(*earlier));
     }
 
@@ -64,7 +64,7 @@ impl Root {
         self.report.has_changed().is_err()
     }
 
-    pub(crate) async fn ended(&self) {
+    pub(crate) async fn wait_until_ended(&self) {
         let mut report = self.report.clone();
         while report.changed().await.is_ok() {}
     }
@@ -73,40 +73,40 @@ impl Root {
         if self.has_ended() {
             return NOTHING_ABORTED;
         }
-        self.ask(Request::ShutDown);
-        self.ended().await;
+        self.send_request(LifecycleRequest::ShutDown);
+        self.wait_until_ended().await;
         *self.report.borrow()
     }
 
-    pub(crate) fn retire(&self) {
-        self.ask(Request::Retire);
+    pub(crate) fn begin_drain(&self) {
+        self.send_request(LifecycleRequest::Drain);
     }
 
-    pub(crate) fn end_at_once(&self) {
-        self.ask(Request::EndAtOnce);
+    pub(crate) fn kill(&self) {
+        self.send_request(LifecycleRequest::Kill);
     }
 }
 
-struct Guard<Q: Queue> {
+struct SupervisorRestarter<Q: Queue> {
     tree: Supervisor<Q>,
     parent: Option<ActorCell>,
-    request: watch::Sender<Request>,
+    request: watch::Sender<LifecycleRequest>,
 }
 
-impl<Q: Queue> Guard<Q> {
+impl<Q: Queue> SupervisorRestarter<Q> {
     async fn spawn(&self) -> Result<ActorCell, SpawnErr> {
         let (actor, _) = match &self.parent {
-            Some(parent) => Actor::spawn_linked(None, self.tree.renewed(), (), parent.clone()).await?,
-            None => Actor::spawn(None, self.tree.renewed(), ()).await?,
+            Some(parent) => Actor::spawn_linked(None, self.tree.clone_for_restart(), (), parent.clone()).await?,
+            None => Actor::spawn(None, self.tree.clone_for_restart(), ()).await?,
         };
         Ok(actor.get_cell())
     }
 
-    fn is_asked(&self, request: Request) -> bool {
+    fn is_requested(&self, request: LifecycleRequest) -> bool {
         *self.request.borrow() >= request
     }
 
-    async fn asked(&self, request: Request) {
+    async fn wait_for_request(&self, request: LifecycleRequest) {
         let _ = self.request.subscribe().wait_for(|asked| *asked >= request).await;
     }
 
@@ -114,43 +114,44 @@ impl<Q: Queue> Guard<Q> {
         let (mut supervisor, mut window) = (Some(first), RestartWindow::default());
         loop {
             if let Some(supervisor) = supervisor.take()
-                && let Some(report) = self.watch(&supervisor).await
+                && let Some(report) = self.forward_requests_until_exit(&supervisor).await
             {
                 return report;
             }
-            let (reason, orphans) = self.tree.current.take_remains();
-            if let Some(report) = self.final_end(reason) {
+            let (reason, orphans) = self.tree.registry.take_exit_reason_and_orphans();
+            if let Some(report) = self.report_if_final_exit(reason) {
                 return report;
             }
-            let wait = self.announce(reason, window.ended(&self.tree.config.restart_intensity));
+            let wait = self.report_restart(reason, window.on_exit(&self.tree.config.restart_intensity));
             // Two claimers of one channel must not work at the same time.
             let all_ended = async {
                 for orphan in orphans {
                     let _ = orphan.wait(None).await;
                 }
             };
-            let _ = timeout(ORPHANS_END, all_ended).await;
+            let _ = timeout(ORPHAN_EXIT_TIMEOUT, all_ended).await;
             // A shutdown skips the wait. It still needs a tree, to record the outcomes that the dead one left.
-            let _ = timeout(wait, self.asked(Request::Retire)).await;
-            if !self.is_asked(Request::EndAtOnce) {
+            let _ = timeout(wait, self.wait_for_request(LifecycleRequest::Drain)).await;
+            if !self.is_requested(LifecycleRequest::Kill) {
                 supervisor = self.spawn().await.ok();
             }
         }
     }
 
     /// Passes the host's requests on until the supervisor ends. Returns a report if it ended in order.
-    async fn watch(&self, supervisor: &ActorCell) -> Option<ShutdownReport> {
-        let (answer, mut report) = oneshot::channel();
+    async fn forward_requests_until_exit(&self, supervisor: &ActorCell) -> Option<ShutdownReport> {
+        let (reply, mut report) = oneshot::channel();
         let requests = async {
-            self.asked(Request::Retire).await;
-            if !self.is_asked(Request::EndAtOnce) {
-                self.tree.current.send(SupervisorMsg::ShutDown(answer));
+            self.wait_for_request(LifecycleRequest::Drain).await;
+            if !self.is_requested(LifecycleRequest::Kill) {
+                self.tree.registry.send_to_supervisor(SupervisorMsg::ShutDown(reply));
             }
-            self.asked(Request::ShutDown).await;
-            if timeout(self.tree.config.shutdown_deadline, self.asked(Request::EndAtOnce)).await.is_err() {
-                self.tree.current.send(SupervisorMsg::ShutdownDeadline);
+            self.wait_for_request(LifecycleRequest::ShutDown).await;
+            if timeout(self.tree.config.shutdown_deadline, self.wait_for_request(LifecycleRequest::Kill)).await.is_err()
+            {
+                self.tree.registry.send_to_supervisor(SupervisorMsg::ShutdownDeadline);
             }
-            self.asked(Request::EndAtOnce).await;
+            self.wait_for_request(LifecycleRequest::Kill).await;
             supervisor.kill();
             std::future::pending::<()>().await;
         };
@@ -163,11 +164,11 @@ impl<Q: Queue> Guard<Q> {
     }
 
     /// Logs a death that ends the tree for good. `None` for any other.
-    fn final_end(&self, reason: RestartReason) -> Option<ShutdownReport> {
+    fn report_if_final_exit(&self, reason: RestartReason) -> Option<ShutdownReport> {
         let reason = reason.as_str();
-        if self.is_asked(Request::EndAtOnce) {
+        if self.is_requested(LifecycleRequest::Kill) {
             tracing::error!("the host killed the supervisor; nothing is sent here until the host starts new actors");
-        } else if self.is_asked(Request::Retire) {
+        } else if self.is_requested(LifecycleRequest::Drain) {
             let aborted_attempts = self.tree.open_leases();
             tracing::error!(
                 reason,
@@ -182,10 +183,10 @@ impl<Q: Queue> Guard<Q> {
     }
 
     /// Shows the death in health and in the log, and returns the wait before the restart.
-    fn announce(&self, reason: RestartReason, Restart { wait, past_limit }: Restart) -> Duration {
+    fn report_restart(&self, reason: RestartReason, RestartDecision { wait, past_limit }: RestartDecision) -> Duration {
         let state = if past_limit { ActorState::Down } else { ActorState::Restarting };
-        self.tree.board.set_all(state);
-        self.tree.board.ended(&ChildId::Supervisor, reason, state);
+        self.tree.board.set_all_states(state);
+        self.tree.board.mark_exited(&ChildId::Supervisor, reason, state);
         let reason = reason.as_str();
         // A panic in the host's subscriber may be what ended the supervisor.
         let _ = catch_unwind(AssertUnwindSafe(|| {

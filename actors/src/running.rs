@@ -10,25 +10,25 @@ use tokio::time::{Instant, sleep_until};
 use crate::config::EngineConfig;
 use crate::mutex::lock;
 
-/// An attempt that is under way, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to clone.
+/// An attempt that is in flight, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct RunningAttempt(Arc<Shared>);
+pub struct RunningAttempt(Arc<AttemptState>);
 
 #[derive(Debug)]
-struct Shared {
+struct AttemptState {
     recording_margin: Duration,
-    longest_backoff: Duration,
-    term: Mutex<Term>,
+    max_backoff: Duration,
+    deadlines: Mutex<AttemptDeadlines>,
     extended: Notify,
     keeps_slot: AtomicBool,
-    least_wait: Mutex<Duration>,
+    min_retry_wait: Mutex<Duration>,
     /// The time that the attempt has waited for its own process.
-    discounted: Mutex<Duration>,
+    local_wait: Mutex<Duration>,
     expires: OnceLock<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Term {
+struct AttemptDeadlines {
     /// The attempt is ended at this time.
     limit: Instant,
     lease_ends: Instant,
@@ -37,15 +37,16 @@ struct Term {
 impl RunningAttempt {
     /// An attempt that begins now, under a lease of `config` that was claimed at `claimed_at`.
     pub(crate) fn begin(config: &EngineConfig, claimed_at: Instant) -> Self {
-        let term = Term { limit: Instant::now() + config.send_timeout, lease_ends: claimed_at + config.lease };
-        Self(Arc::new(Shared {
+        let deadlines =
+            AttemptDeadlines { limit: Instant::now() + config.send_timeout, lease_ends: claimed_at + config.lease };
+        Self(Arc::new(AttemptState {
             recording_margin: config.recording_margin,
-            longest_backoff: config.backoff.cap,
-            term: Mutex::new(term),
+            max_backoff: config.backoff.cap,
+            deadlines: Mutex::new(deadlines),
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
-            least_wait: Mutex::default(),
-            discounted: Mutex::default(),
+            min_retry_wait: Mutex::default(),
+            local_wait: Mutex::default(),
             expires: OnceLock::new(),
         }))
     }
@@ -60,9 +61,9 @@ impl RunningAttempt {
     pub fn extend(&self, asked_at: Instant, lease: Duration) {
         let lease_ends = asked_at + lease;
         let limit = asked_at + lease.saturating_sub(self.0.recording_margin);
-        let mut term = lock(&self.0.term);
-        if limit > term.limit {
-            *term = Term { limit, lease_ends };
+        let mut deadlines = lock(&self.0.deadlines);
+        if limit > deadlines.limit {
+            *deadlines = AttemptDeadlines { limit, lease_ends };
             self.0.extended.notify_one();
         }
     }
@@ -75,48 +76,48 @@ impl RunningAttempt {
     /// Sets the least wait before a retry, whatever the backoff. Unlike a Retry-After, it applies to this delivery
     /// alone. It also counts if the attempt is ended at its time limit, or dies with its sender.
     pub fn retry_no_sooner_than(&self, wait: Duration) {
-        *lock(&self.0.least_wait) = wait;
+        *lock(&self.0.min_retry_wait) = wait;
     }
 
     /// The largest bound of the channel's backoff.
     pub fn longest_backoff(&self) -> Duration {
-        self.0.longest_backoff
+        self.0.max_backoff
     }
 
-    pub(crate) fn least_wait(&self) -> Duration {
-        *lock(&self.0.least_wait)
+    pub(crate) fn min_retry_wait(&self) -> Duration {
+        *lock(&self.0.min_retry_wait)
     }
 
-    pub(crate) fn discounted(&self) -> Duration {
-        *lock(&self.0.discounted)
+    pub(crate) fn local_wait(&self) -> Duration {
+        *lock(&self.0.local_wait)
     }
 
     /// Shortens the wait before the next attempt, if the transport has said when the delivery expires.
-    pub(crate) fn in_time(&self, wait: Duration) -> Duration {
-        self.0.expires.get().map_or(wait, |expires| in_time(wait, *expires - Instant::now()))
+    pub(crate) fn cap_wait_before_expiry(&self, wait: Duration) -> Duration {
+        self.0.expires.get().map_or(wait, |expires| cap_wait_before_expiry(wait, *expires - Instant::now()))
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        lock(&self.0.term).limit
+        lock(&self.0.deadlines).limit
     }
 
     pub(crate) fn lease_ends(&self) -> Instant {
-        lock(&self.0.term).lease_ends
+        lock(&self.0.deadlines).lease_ends
     }
 
     /// Runs `send` up to the time limit, and calls `extended` when that is moved and the slot is not kept. `None`
     /// if the limit came first.
-    pub(crate) async fn limit<T>(&self, send: impl Future<Output = T>, extended: impl Fn()) -> Option<T> {
+    pub(crate) async fn run_until_deadline<T>(&self, send: impl Future<Output = T>, extended: impl Fn()) -> Option<T> {
         let mut send = std::pin::pin!(send);
         loop {
-            let limit = lock(&self.0.term).limit;
+            let limit = lock(&self.0.deadlines).limit;
             tokio::select! {
                 biased;
                 done = &mut send => return Some(done),
                 () = self.0.extended.notified() => if !self.0.keeps_slot.load(Ordering::Relaxed) {
                     extended();
                 },
-                // `discount_wait` may have moved the limit meanwhile.
+                // `exclude_local_wait` may have moved the limit meanwhile.
                 () = sleep_until(limit) => if self.deadline() <= limit {
                     return None;
                 },
@@ -126,41 +127,41 @@ impl RunningAttempt {
 }
 
 /// An attempt without a sender, for the tests of a transport.
-pub fn begin_attempt(config: &EngineConfig) -> RunningAttempt {
+pub fn begin_test_attempt(config: &EngineConfig) -> RunningAttempt {
     RunningAttempt::begin(config, Instant::now())
 }
 
 /// Takes a wait for the process itself out of the attempt's duration, by which the receiver is judged. The time limit moves by as
 /// much, as far as the lease allows.
-pub fn discount_wait(running: &RunningAttempt, waited: Duration) {
-    *lock(&running.0.discounted) += waited;
-    let mut term = lock(&running.0.term);
-    let spare = (term.lease_ends - term.limit).saturating_sub(running.0.recording_margin);
-    term.limit += waited.min(spare);
+pub fn exclude_local_wait(running: &RunningAttempt, waited: Duration) {
+    *lock(&running.0.local_wait) += waited;
+    let mut deadlines = lock(&running.0.deadlines);
+    let spare = (deadlines.lease_ends - deadlines.limit).saturating_sub(running.0.recording_margin);
+    deadlines.limit += waited.min(spare);
 }
 
 /// Lets no backoff or deferral after this attempt outlast its delivery.
-pub fn end_waits_before(running: &RunningAttempt, expires: Instant) {
+pub fn set_delivery_expiry(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
 }
 
 /// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].
-pub fn least_wait(running: &RunningAttempt) -> Duration {
-    running.least_wait()
+pub fn min_retry_wait(running: &RunningAttempt) -> Duration {
+    running.min_retry_wait()
 }
 
 /// The time at which the sender drops the attempt.
-pub fn time_limit(running: &RunningAttempt) -> Instant {
+pub fn attempt_deadline(running: &RunningAttempt) -> Instant {
     running.deadline()
 }
 
 /// The end of a delivery's life that is too short for a wait, a poll and an attempt.
-pub const LAST_SECONDS: Duration = Duration::from_secs(2);
+pub const MIN_TIME_LEFT_FOR_RETRY: Duration = Duration::from_secs(2);
 
 /// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails with
 /// its own error.
-pub fn in_time(wait: Duration, left: Duration) -> Duration {
-    if left > LAST_SECONDS { wait.min(left / 2) } else { wait }
+pub fn cap_wait_before_expiry(wait: Duration, left: Duration) -> Duration {
+    if left > MIN_TIME_LEFT_FOR_RETRY { wait.min(left / 2) } else { wait }
 }
 
 #[cfg(test)]
@@ -170,7 +171,7 @@ mod tests {
     #[test]
     fn a_wait_takes_at_most_half_of_the_time_left_until_the_last_seconds() {
         let wait = Duration::from_secs(60);
-        let waits = [600, 100, 10, 2].map(|left| in_time(wait, Duration::from_secs(left)).as_secs());
+        let waits = [600, 100, 10, 2].map(|left| cap_wait_before_expiry(wait, Duration::from_secs(left)).as_secs());
         assert_eq!(waits, [60, 50, 5, 60]);
     }
 
@@ -178,12 +179,12 @@ mod tests {
     async fn a_discounted_wait_moves_the_time_limit_but_not_into_the_recording_margin() {
         for (waited, ends_after) in [(0, 10), (3, 13), (100, 50)] {
             let began = Instant::now();
-            let running = begin_attempt(&EngineConfig::default());
+            let running = begin_test_attempt(&EngineConfig::default());
             let send = async {
-                discount_wait(&running, Duration::from_secs(waited));
+                exclude_local_wait(&running, Duration::from_secs(waited));
                 std::future::pending::<()>().await;
             };
-            assert_eq!(running.limit(send, || ()).await, None);
+            assert_eq!(running.run_until_deadline(send, || ()).await, None);
             assert_eq!(began.elapsed().as_secs(), ends_after);
         }
     }

@@ -15,17 +15,17 @@ use tracing::Instrument;
 use crate::child::SenderIndex;
 use crate::config::EngineConfig;
 use crate::ids::ClaimToken;
-use crate::ledger::{Granted, Ledger, Unrecorded};
+use crate::ledger::{LeaseGuard, LeaseLedger, UnwrittenOutcome};
 use crate::messages::{ClaimerMsg, SenderMsg};
 use crate::outcome::{Attempted, Outcome, Verdict};
 use crate::policy::ChannelPolicy;
 use crate::ports::{Ended, Lease, Timing, Transport};
 use crate::reason::Reason;
 use crate::running::RunningAttempt;
-use crate::stats::{ActorStats, Inbox};
+use crate::stats::{ActorHandle, ActorStats};
 
 /// The most attempts with more time than usual that a sender has beside its slots. Each may hold a connection.
-const MOST_EXTENDED: usize = 25;
+const MAX_EXTENDED_ATTEMPTS: usize = 25;
 
 pub(crate) struct Sender<E: Send + Sync + 'static> {
     pub(crate) index: SenderIndex,
@@ -36,8 +36,8 @@ pub(crate) struct Sender<E: Send + Sync + 'static> {
 }
 
 pub(crate) struct SenderState<E: Send + Sync + 'static> {
-    me: Arc<Inbox<SenderMsg<E>>>,
-    claimer: Option<Inbox<ClaimerMsg<E>>>,
+    me: Arc<ActorHandle<SenderMsg<E>>>,
+    claimer: Option<ActorHandle<ClaimerMsg<E>>>,
     attempts: JoinSet<()>,
     // By token, not by delivery: a delivery that an operator retried during an attempt can be here twice.
     unsettled: BTreeSet<ClaimToken>,
@@ -55,7 +55,7 @@ impl<E: Send + Sync + 'static> SenderState<E> {
 impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
     type Msg = SenderMsg<E>;
     type State = SenderState<E>;
-    type Arguments = Option<Inbox<ClaimerMsg<E>>>;
+    type Arguments = Option<ActorHandle<ClaimerMsg<E>>>;
 
     async fn pre_start(
         &self,
@@ -63,7 +63,7 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
         claimer: Self::Arguments,
     ) -> Result<Self::State, ActorProcessingErr> {
         let state = SenderState {
-            me: Arc::new(Inbox::new(me, Arc::clone(&self.stats))),
+            me: Arc::new(ActorHandle::new(me, Arc::clone(&self.stats))),
             claimer,
             attempts: JoinSet::new(),
             unsettled: BTreeSet::new(),
@@ -79,16 +79,16 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
         message: Self::Msg,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _handling = self.stats.handling();
+        let _handling = self.stats.track_message();
         match message {
-            SenderMsg::Grant(granted) => self.fill(granted.len(), granted, state),
+            SenderMsg::Grant(granted) => self.fill_slots(granted.len(), granted, state),
             SenderMsg::AttemptExtended(token) => {
-                let gives_slot = state.unsettled.contains(&token) && state.slotless.len() < MOST_EXTENDED;
+                let gives_slot = state.unsettled.contains(&token) && state.slotless.len() < MAX_EXTENDED_ATTEMPTS;
                 if gives_slot && state.slotless.insert(token) {
-                    self.ask(state, 1);
+                    self.request_leases(state, 1);
                 }
             }
-            SenderMsg::Settled { tokens, successors } => self.settled(&tokens, successors, state),
+            SenderMsg::Settled { tokens, successors } => self.on_settled(&tokens, successors, state),
             SenderMsg::NewClaimer(claimer) => {
                 state.claimer = Some(claimer);
                 self.register(state);
@@ -102,73 +102,73 @@ impl<E: Clone + Send + Sync + 'static> Actor for Sender<E> {
 impl<E: Clone + Send + Sync + 'static> Sender<E> {
     fn register(&self, state: &SenderState<E>) {
         let free_slots = self.config.slots_per_sender.get().saturating_sub(state.taken_slots());
-        self.tell_claimer(
+        self.send_to_claimer(
             state,
-            ClaimerMsg::Register { sender: self.index, inbox: Inbox::clone(&state.me), free_slots },
+            ClaimerMsg::Register { sender: self.index, inbox: ActorHandle::clone(&state.me), free_slots },
         );
     }
 
-    fn ask(&self, state: &SenderState<E>, free_slots: usize) {
+    fn request_leases(&self, state: &SenderState<E>, free_slots: usize) {
         if free_slots > 0 {
             let actor = state.me.actor().get_id();
-            self.tell_claimer(state, ClaimerMsg::Ask { sender: self.index, actor, free_slots });
+            self.send_to_claimer(state, ClaimerMsg::Ask { sender: self.index, actor, free_slots });
         }
     }
 
     /// Sends a message to the claimer. If the claimer is dead, the message is lost, but its successor gets the whole
     /// state again.
-    fn tell_claimer(&self, state: &SenderState<E>, message: ClaimerMsg<E>) {
+    fn send_to_claimer(&self, state: &SenderState<E>, message: ClaimerMsg<E>) {
         if let Some(claimer) = &state.claimer {
             claimer.send(message);
         }
     }
 
-    fn settled(&self, tokens: &[ClaimToken], successors: Vec<Granted<E>>, state: &mut SenderState<E>) {
+    fn on_settled(&self, tokens: &[ClaimToken], successors: Vec<LeaseGuard<E>>, state: &mut SenderState<E>) {
         let taken = state.taken_slots();
         for token in tokens {
             state.unsettled.remove(token);
             state.slotless.remove(token);
         }
         while state.attempts.try_join_next().is_some() {}
-        self.fill(taken - state.taken_slots(), successors, state);
+        self.fill_slots(taken - state.taken_slots(), successors, state);
     }
 
-    /// Begins `leases` in `free` slots, and asks for leases for the rest. A lease that is not begun is given back.
-    fn fill(&self, mut free: usize, leases: Vec<Granted<E>>, state: &mut SenderState<E>) {
+    /// Begins `leases` in `free` slots, and asks for leases for the rest. A lease that is not begun is released.
+    fn fill_slots(&self, mut free: usize, leases: Vec<LeaseGuard<E>>, state: &mut SenderState<E>) {
         for granted in leases {
             // A successor finds no slot if the attempt before it gave its own away. The lease is checked a last time, by
             // elapsed time, because a process that stood still must not send after its lease.
-            if free > 0 && granted.claimed_at.elapsed() <= self.config.latest_start() {
+            if free > 0 && granted.claimed_at.elapsed() <= self.config.max_lease_age_at_start() {
                 free -= 1;
-                self.begin(granted, state);
+                self.spawn_attempt(granted, state);
             }
         }
-        self.ask(state, free);
+        self.request_leases(state, free);
     }
 
-    fn begin(&self, mut granted: Granted<E>, state: &mut SenderState<E>) {
+    fn spawn_attempt(&self, mut granted: LeaseGuard<E>, state: &mut SenderState<E>) {
         state.unsettled.insert(granted.lease.token);
         let picked_up_after = granted.lease.waited.saturating_add(granted.claimed_at.elapsed());
-        let slot = Slot {
+        let guard = AttemptGuard {
             me: Arc::clone(&state.me),
             running: RunningAttempt::begin(&self.config, granted.claimed_at),
-            ledger: granted.attempt(),
+            ledger: granted.begin_attempt(),
             granted,
             config: Arc::clone(&self.config),
             attempted: None,
             picked_up_after,
             sending_since: None,
         };
-        // This runs the host's subscriber. If that kills the sender, the slot already counts the attempt.
-        let span = span_of(&slot.granted.lease);
+        // This runs the host's subscriber. If that kills the sender, the guard already counts the attempt.
+        let span = attempt_span(&guard.granted.lease);
         let (transport, max_age) = (Arc::clone(&self.transport), self.channel.max_age);
-        state.attempts.spawn(attempt(Box::new(slot), transport, max_age).instrument(span));
+        state.attempts.spawn(run_attempt(Box::new(guard), transport, max_age).instrument(span));
     }
 }
 
 /// The tracing span of one attempt. With the events of the same target it follows a delivery from `record` to its
 /// receipt.
-fn span_of(lease: &Lease) -> tracing::Span {
+fn attempt_span(lease: &Lease) -> tracing::Span {
     let Lease { delivery, attempt, .. } = lease;
     tracing::debug_span!(
         target: "postrider::delivery",
@@ -181,32 +181,32 @@ fn span_of(lease: &Lease) -> tracing::Span {
 }
 
 /// Makes one attempt within its time limit. A delivery past its maximum age fails without a send.
-async fn attempt<E: Send + Sync + 'static>(
-    mut slot: Box<Slot<E>>, // boxed, because the runtime copies a task several times
+async fn run_attempt<E: Send + Sync + 'static>(
+    mut guard: Box<AttemptGuard<E>>, // boxed, because the runtime copies a task several times
     transport: Arc<dyn Transport<E>>,
     max_age: Duration,
 ) {
-    if slot.granted.lease.age > max_age {
-        slot.attempted = Some(Outcome::failed(Reason::Expired).into());
+    if guard.granted.lease.age > max_age {
+        guard.attempted = Some(Outcome::failed(Reason::Expired).into());
         return;
     }
-    slot.sending_since = Some(Instant::now());
+    guard.sending_since = Some(Instant::now());
     let extended = || {
-        slot.me.send(SenderMsg::AttemptExtended(slot.granted.lease.token));
+        guard.me.send(SenderMsg::AttemptExtended(guard.granted.lease.token));
     };
-    let send = transport.attempt_with(&slot.granted.lease, &slot.running);
-    let attempted = slot.running.limit(send, extended).await;
+    let send = transport.attempt_with(&guard.granted.lease, &guard.running);
+    let attempted = guard.running.run_until_deadline(send, extended).await;
     let attempted = attempted.unwrap_or_else(|| Outcome::retry(Reason::Timeout).into());
     tracing::debug!(target: "postrider::delivery", outcome = ?attempted.outcome, "attempt ended");
-    slot.attempted = Some(attempted);
+    guard.attempted = Some(attempted);
 }
 
 /// Enters the end of the attempt in the ledger when it drops, also after a panic or an abort. The transport's future
 /// borrows from it, so that has been dropped by then.
-struct Slot<E: Send + Sync + 'static> {
-    me: Arc<Inbox<SenderMsg<E>>>,
-    ledger: Arc<Ledger<E>>,
-    granted: Granted<E>,
+struct AttemptGuard<E: Send + Sync + 'static> {
+    me: Arc<ActorHandle<SenderMsg<E>>>,
+    ledger: Arc<LeaseLedger<E>>,
+    granted: LeaseGuard<E>,
     running: RunningAttempt,
     config: Arc<EngineConfig>,
     attempted: Option<Attempted<E>>,
@@ -214,50 +214,57 @@ struct Slot<E: Send + Sync + 'static> {
     sending_since: Option<Instant>,
 }
 
-impl<E: Send + Sync + 'static> Slot<E> {
-    fn end(&self, attempted: Attempted<E>) {
+impl<E: Send + Sync + 'static> AttemptGuard<E> {
+    fn finish(&self, attempted: Attempted<E>) {
         let lease = &self.granted.lease;
         if lease.attempt > 1 {
-            self.ledger.deaths.survived(lease.delivery.id);
+            self.ledger.deaths.reset_streak(lease.delivery.id);
         }
         let verdict = self.config.backoff.verdict(attempted.outcome, lease.attempt_since_retry, &self.config.jitter);
-        self.ledger.ended(self.unrecorded(verdict, attempted.effect));
+        self.ledger.push_outcome(self.build_outcome(verdict, attempted.effect));
     }
 
     fn abort(&self) {
         let delivery = &self.granted.lease.delivery;
-        let wait = self.ledger.deaths.count(delivery.id, &self.config);
+        let wait = self.ledger.deaths.count_and_back_off(delivery.id, &self.config);
         let verdict = Verdict::Retry { reason: Reason::SENDER_DIED, wait, owner_waits: None };
-        let outcome = self.unrecorded(verdict, None);
+        let outcome = self.build_outcome(verdict, None);
         match delivery.ordering_key {
             // The receiver may still work on the request. Only the lease keeps the key waiting for that: a cancel, a newer
             // delivery or an operator's "send now" would skip the wait before a retry.
-            Some(_) => self.ledger.aborted(outcome, self.running.deadline()),
-            None => self.ledger.ended(outcome),
+            Some(_) => self.ledger.push_aborted(outcome, self.running.deadline()),
+            None => self.ledger.push_outcome(outcome),
         }
     }
 
-    fn unrecorded(&self, mut verdict: Verdict, effect: Option<E>) -> Unrecorded<E> {
+    fn build_outcome(&self, mut verdict: Verdict, effect: Option<E>) -> UnwrittenOutcome<E> {
         match &mut verdict {
-            Verdict::Retry { wait, .. } => *wait = self.running.in_time(*wait).max(self.running.least_wait()),
-            Verdict::Defer { wait, .. } => *wait = self.running.in_time(*wait),
+            Verdict::Retry { wait, .. } => {
+                *wait = self.running.cap_wait_before_expiry(*wait).max(self.running.min_retry_wait())
+            }
+            Verdict::Defer { wait, .. } => *wait = self.running.cap_wait_before_expiry(*wait),
             _ => {}
         }
-        let discounted = self.running.discounted();
-        let sent_in = self.sending_since.map(|since| since.elapsed().saturating_sub(discounted));
-        let timing = Timing { picked_up_after: self.picked_up_after.saturating_add(discounted), sent_in };
+        let local_wait = self.running.local_wait();
+        let sent_in = self.sending_since.map(|since| since.elapsed().saturating_sub(local_wait));
+        let timing = Timing { picked_up_after: self.picked_up_after.saturating_add(local_wait), sent_in };
         let ended = Ended { effect, timing, ..self.granted.lease.ended(verdict) };
-        Unrecorded { ended, lease_ends: self.running.lease_ends(), sender: Arc::clone(&self.me) as _, record_at: None }
+        UnwrittenOutcome {
+            ended,
+            lease_ends: self.running.lease_ends(),
+            sender: Arc::clone(&self.me) as _,
+            write_at: None,
+        }
     }
 }
 
-impl<E: Send + Sync + 'static> Drop for Slot<E> {
+impl<E: Send + Sync + 'static> Drop for AttemptGuard<E> {
     fn drop(&mut self) {
         match self.attempted.take() {
-            Some(attempted) => self.end(attempted),
+            Some(attempted) => self.finish(attempted),
             // A transport can also panic while it is being aborted.
             None if std::thread::panicking() && self.me.actor().get_status() == ActorStatus::Running => {
-                self.end(Outcome::retry(Reason::Panicked).into());
+                self.finish(Outcome::retry(Reason::Panicked).into());
             }
             None => self.abort(),
         }

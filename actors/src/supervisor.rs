@@ -16,19 +16,19 @@ use tokio::time::Instant;
 use crate::child::{ChildId, SenderIndex};
 use crate::claimer::Claimer;
 use crate::config::EngineConfig;
-use crate::current::Current;
 use crate::engine::ConfiguredChannel;
-use crate::health::{ActorState, Board, RestartReason};
+use crate::health::{ActorState, HealthBoard, RestartReason};
 use crate::ids::ChannelName;
 use crate::messages::{ClaimerMsg, SenderMsg, ShutdownReport, SupervisorMsg};
-use crate::periodic::{Cleanup, Gauge};
+use crate::periodic::{CleanupActor, GaugeActor};
 use crate::ports::Queue;
+use crate::registry::ActorRegistry;
 use crate::restarts::RestartWindow;
 use crate::sender::Sender;
-use crate::stats::{ActorStats, Inbox, Timer};
-use crate::store::{DatabaseState, SharedStory};
+use crate::stats::{ActorHandle, ActorStats, Timer};
+use crate::store::{DatabaseHealth, SharedOutageLog};
 
-const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+const STUCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long children have to end by themselves at the end of a shutdown.
 const STOP_GRACE: Duration = Duration::from_secs(1);
 
@@ -37,24 +37,24 @@ pub(crate) struct Supervisor<Q: Queue> {
     pub(crate) channels: Arc<[ConfiguredChannel<Q::Effect>]>,
     pub(crate) config: Arc<EngineConfig>,
     pub(crate) stats: Arc<ActorStats>,
-    pub(crate) board: Board,
-    pub(crate) hints: Hints,
-    pub(crate) current: Current,
+    pub(crate) board: HealthBoard,
+    pub(crate) hints: PendingHints,
+    pub(crate) registry: ActorRegistry,
     pub(crate) started: Instant,
-    pub(crate) unreachable: SharedStory,
+    pub(crate) outage_log: SharedOutageLog,
 }
 
 /// One flag for each channel, set while a hint is on its way to the claimer.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Hints(pub(crate) Arc<HashMap<ChannelName, Arc<AtomicBool>>>);
+pub(crate) struct PendingHints(pub(crate) Arc<HashMap<ChannelName, Arc<AtomicBool>>>);
 
-impl Hints {
+impl PendingHints {
     pub(crate) fn new<'a>(channels: impl Iterator<Item = &'a ChannelName>) -> Self {
         Self(Arc::new(channels.map(|name| (name.clone(), Arc::new(AtomicBool::new(false)))).collect()))
     }
 
     /// Sets the channel's flag. True if the caller should send a hint: the channel exists, and no hint is on its way.
-    pub(crate) fn raise(&self, channel: &ChannelName) -> bool {
+    pub(crate) fn try_set(&self, channel: &ChannelName) -> bool {
         self.0.get(channel).is_some_and(|flag| !flag.swap(true, Ordering::AcqRel))
     }
 
@@ -63,26 +63,26 @@ impl Hints {
     }
 }
 
-struct Child {
+struct ChildEntry {
     cell: Option<ActorCell>,
     stats: Arc<ActorStats>,
     window: RestartWindow,
     /// Set if the supervisor itself ended the actor.
-    ended_as: Option<RestartReason>,
+    kill_reason: Option<RestartReason>,
     _respawn: Option<Timer>,
 }
 
 pub(crate) struct SupervisorState<E: Send + Sync + 'static> {
-    me: Inbox<SupervisorMsg>,
-    children: BTreeMap<ChildId, Child>,
-    claimers: BTreeMap<ChannelName, Inbox<ClaimerMsg<E>>>,
-    senders: BTreeMap<(ChannelName, SenderIndex), Inbox<SenderMsg<E>>>,
-    shutdown: Option<Shutdown>,
+    me: ActorHandle<SupervisorMsg>,
+    children: BTreeMap<ChildId, ChildEntry>,
+    claimers: BTreeMap<ChannelName, ActorHandle<ClaimerMsg<E>>>,
+    senders: BTreeMap<(ChannelName, SenderIndex), ActorHandle<SenderMsg<E>>>,
+    shutdown: Option<PendingShutdown>,
     _watch: Option<Timer>,
 }
 
-struct Shutdown {
-    answer: oneshot::Sender<ShutdownReport>,
+struct PendingShutdown {
+    reply: oneshot::Sender<ShutdownReport>,
     undrained: Vec<ChildId>,
 }
 
@@ -93,16 +93,16 @@ impl<Q: Queue> Actor for Supervisor<Q> {
     type Arguments = ();
 
     async fn pre_start(&self, me: ActorRef<SupervisorMsg>, (): ()) -> Result<Self::State, ActorProcessingErr> {
-        self.board.started(&ChildId::Supervisor, &self.stats);
+        self.board.mark_started(&ChildId::Supervisor, &self.stats);
         // The host may read health before `post_start` has run. Children cannot start here: the link to a parent may
         // still fail.
-        for child in self.every_child() {
-            self.board.started(&child, &self.new_stats(&child));
+        for child in self.child_ids() {
+            self.board.mark_started(&child, &self.new_stats(&child));
         }
-        let me = Inbox::new(me, Arc::clone(&self.stats));
+        let me = ActorHandle::new(me, Arc::clone(&self.stats));
         // This comes before the claimers clear their flags, or a hint to the last supervisor would block all later ones.
-        self.current.set_supervisor(me.clone());
-        let watch = me.send_after(WATCH_INTERVAL, SupervisorMsg::Watch);
+        self.registry.set_supervisor(me.clone());
+        let watch = me.send_after(STUCK_CHECK_INTERVAL, SupervisorMsg::CheckStuck);
         Ok(SupervisorState {
             me,
             children: BTreeMap::new(),
@@ -118,8 +118,8 @@ impl<Q: Queue> Actor for Supervisor<Q> {
         _me: ActorRef<SupervisorMsg>,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        for child in self.every_child() {
-            self.start(child, state).await;
+        for child in self.child_ids() {
+            self.start_child(child, state).await;
         }
         Ok(())
     }
@@ -130,11 +130,11 @@ impl<Q: Queue> Actor for Supervisor<Q> {
         message: SupervisorMsg,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _handling = self.stats.handling();
+        let _handling = self.stats.track_message();
         match message {
             SupervisorMsg::Hint(channel) => {
-                let heard = state.claimers.get(&channel).is_some_and(|claimer| claimer.send(ClaimerMsg::Hint));
-                if !heard {
+                let was_sent = state.claimers.get(&channel).is_some_and(|claimer| claimer.send(ClaimerMsg::Hint));
+                if !was_sent {
                     // A claimer looks for due deliveries when it starts, so this hint is not needed. Later ones must
                     // get through.
                     self.hints.flag(&channel).store(false, Ordering::Release);
@@ -142,25 +142,25 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             }
             SupervisorMsg::Respawn(child) => {
                 if state.children.get(&child).is_some_and(|entry| entry.cell.is_none()) {
-                    self.start(child, state).await;
+                    self.start_child(child, state).await;
                 }
             }
-            SupervisorMsg::Watch => {
-                self.restart_the_stuck(state);
-                state._watch = Some(state.me.send_after(WATCH_INTERVAL, SupervisorMsg::Watch));
+            SupervisorMsg::CheckStuck => {
+                self.kill_stuck_children(state);
+                state._watch = Some(state.me.send_after(STUCK_CHECK_INTERVAL, SupervisorMsg::CheckStuck));
             }
             SupervisorMsg::Drained { child, actor } => {
                 let current = state.children.get(&child).and_then(|entry| entry.cell.as_ref());
                 if current.is_some_and(|cell| cell.get_id() == actor) {
-                    self.drained(&child, state).await;
+                    self.on_drained(&child, state).await;
                 }
             }
-            SupervisorMsg::ShutDown(answer) => self.begin_shutdown(answer, state).await,
+            SupervisorMsg::ShutDown(reply) => self.begin_shutdown(reply, state).await,
             SupervisorMsg::ShutdownDeadline => self.finish_shutdown(state).await,
             SupervisorMsg::Kill(child) => match state.children.get(&child).and_then(|entry| entry.cell.as_ref()) {
                 Some(cell) => cell.kill(),
                 None if child == ChildId::Supervisor => {
-                    self.current.note_kill();
+                    self.registry.mark_killed();
                     me.kill();
                 }
                 None => {}
@@ -189,7 +189,7 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             .find(|(_, entry)| entry.cell.as_ref().is_some_and(|cell| cell.get_id() == id))
             .map(|(child, _)| child.clone());
         if let Some(child) = child {
-            self.ended(child, id, reason, state);
+            self.on_child_exit(child, id, reason, state);
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ impl<Q: Queue> Actor for Supervisor<Q> {
 
 impl<Q: Queue> Supervisor<Q> {
     /// A supervisor for the same tree, with an empty mailbox.
-    pub(crate) fn renewed(&self) -> Self {
+    pub(crate) fn clone_for_restart(&self) -> Self {
         Self {
             queue: Arc::clone(&self.queue),
             channels: Arc::clone(&self.channels),
@@ -205,9 +205,9 @@ impl<Q: Queue> Supervisor<Q> {
             stats: self.new_stats(&ChildId::Supervisor),
             board: self.board.clone(),
             hints: self.hints.clone(),
-            current: self.current.clone(),
+            registry: self.registry.clone(),
             started: self.started,
-            unreachable: self.unreachable.clone(),
+            outage_log: self.outage_log.clone(),
         }
     }
 
@@ -216,10 +216,10 @@ impl<Q: Queue> Supervisor<Q> {
     }
 
     fn new_stats(&self, child: &ChildId) -> Arc<ActorStats> {
-        ActorStats::new(DatabaseState::of(child, &self.queue, &self.unreachable))
+        ActorStats::new(DatabaseHealth::new(child, &self.queue, &self.outage_log))
     }
 
-    fn every_child(&self) -> Vec<ChildId> {
+    fn child_ids(&self) -> Vec<ChildId> {
         let mut children = Vec::new();
         for channel in self.channels.iter() {
             let name = &channel.policy.name;
@@ -230,25 +230,25 @@ impl<Q: Queue> Supervisor<Q> {
         children
     }
 
-    async fn start(&self, child: ChildId, state: &mut SupervisorState<Q::Effect>) {
+    async fn start_child(&self, child: ChildId, state: &mut SupervisorState<Q::Effect>) {
         let stats = self.new_stats(&child);
-        let started = self.spawn(&child, &stats, state).await;
+        let started = self.spawn_actor(&child, &stats, state).await;
         if let Some(cell) = &started {
-            self.current.set_child(child.clone(), cell.clone());
+            self.registry.set_child(child.clone(), cell.clone());
         }
         let failed = started.is_none();
         let window = state.children.remove(&child).map(|earlier| earlier.window).unwrap_or_default();
-        let entry = Child { cell: started, stats: Arc::clone(&stats), window, ended_as: None, _respawn: None };
+        let entry = ChildEntry { cell: started, stats: Arc::clone(&stats), window, kill_reason: None, _respawn: None };
         state.children.insert(child.clone(), entry);
-        self.board.started(&child, &stats);
+        self.board.mark_started(&child, &stats);
         if failed {
-            self.start_again_later(child, RestartReason::Failed, state);
+            self.schedule_restart(child, RestartReason::Failed, state);
         } else if state.shutdown.is_some() {
             self.board.set_state(&child, ActorState::Draining);
         }
     }
 
-    async fn spawn(
+    async fn spawn_actor(
         &self,
         child: &ChildId,
         stats: &Arc<ActorStats>,
@@ -260,8 +260,8 @@ impl<Q: Queue> Supervisor<Q> {
             ChildId::Claimer(name) => {
                 let configured = self.channel(name)?;
                 let (channel, config) = (configured.policy.clone(), Arc::clone(&configured.config));
-                let hinted = self.hints.flag(name);
-                hinted.store(false, Ordering::Release);
+                let hint_pending = self.hints.flag(name);
+                hint_pending.store(false, Ordering::Release);
                 let claimer = Claimer {
                     queue,
                     channel,
@@ -269,12 +269,12 @@ impl<Q: Queue> Supervisor<Q> {
                     stats: Arc::clone(&stats),
                     calls: Arc::clone(&configured.calls),
                     supervisor: state.me.clone(),
-                    hinted,
-                    polls_from: self.started,
+                    hint_pending,
+                    poll_epoch: self.started,
                 };
                 let (actor, _) = Actor::spawn_linked(None, claimer, (), root).await.ok()?;
                 let cell = actor.get_cell();
-                let inbox = Inbox::new(actor, stats);
+                let inbox = ActorHandle::new(actor, stats);
                 if state.shutdown.is_some() {
                     inbox.send(ClaimerMsg::Drain);
                 }
@@ -298,16 +298,17 @@ impl<Q: Queue> Supervisor<Q> {
                 let claimer = state.claimers.get(name).cloned();
                 let (actor, _) = Actor::spawn_linked(None, sender, claimer, root).await.ok()?;
                 let cell = actor.get_cell();
-                state.senders.insert((name.clone(), *index), Inbox::new(actor, stats));
+                state.senders.insert((name.clone(), *index), ActorHandle::new(actor, stats));
                 Some(cell)
             }
             ChildId::Cleanup => {
-                let (actor, _) = Actor::spawn_linked(None, Cleanup { queue, config, stats }, (), root).await.ok()?;
+                let (actor, _) =
+                    Actor::spawn_linked(None, CleanupActor { queue, config, stats }, (), root).await.ok()?;
                 Some(actor.get_cell())
             }
             ChildId::Gauge => {
                 let channels = self.channels.iter().map(|channel| channel.policy.clone()).collect();
-                let gauge = Gauge { queue, channels, config, stats, board: self.board.clone() };
+                let gauge = GaugeActor { queue, channels, config, stats, board: self.board.clone() };
                 let (actor, _) = Actor::spawn_linked(None, gauge, (), root).await.ok()?;
                 Some(actor.get_cell())
             }
@@ -319,7 +320,13 @@ impl<Q: Queue> Supervisor<Q> {
         self.channels.iter().find(|channel| channel.policy.name == *name)
     }
 
-    fn ended(&self, child: ChildId, id: ActorId, reason: RestartReason, state: &mut SupervisorState<Q::Effect>) {
+    fn on_child_exit(
+        &self,
+        child: ChildId,
+        id: ActorId,
+        reason: RestartReason,
+        state: &mut SupervisorState<Q::Effect>,
+    ) {
         if let ChildId::Sender(channel, sender) = &child
             && let Some(claimer) = state.claimers.get(channel)
         {
@@ -328,18 +335,18 @@ impl<Q: Queue> Supervisor<Q> {
         let needed = state.shutdown.is_none() || matches!(child, ChildId::Claimer(_));
         if let Some(entry) = state.children.get_mut(&child) {
             entry.cell = None;
-            let reason = entry.ended_as.take().unwrap_or(reason);
+            let reason = entry.kill_reason.take().unwrap_or(reason);
             if needed {
-                self.start_again_later(child, reason, state);
+                self.schedule_restart(child, reason, state);
             }
         }
     }
 
-    fn start_again_later(&self, child: ChildId, reason: RestartReason, state: &mut SupervisorState<Q::Effect>) {
+    fn schedule_restart(&self, child: ChildId, reason: RestartReason, state: &mut SupervisorState<Q::Effect>) {
         let Some(entry) = state.children.get_mut(&child) else { return };
-        let restart = entry.window.ended(&self.config.restart_intensity);
-        let shown = if restart.past_limit { ActorState::Down } else { ActorState::Restarting };
-        self.board.ended(&child, reason, shown);
+        let restart = entry.window.on_exit(&self.config.restart_intensity);
+        let actor_state = if restart.past_limit { ActorState::Down } else { ActorState::Restarting };
+        self.board.mark_exited(&child, reason, actor_state);
         let (channel, actor) = (child.channel().map(ChannelName::as_str), child.kind());
         let (reason, wait) = (reason.as_str(), restart.wait);
         if restart.past_limit {
@@ -351,20 +358,20 @@ impl<Q: Queue> Supervisor<Q> {
     }
 
     /// The longest that one step may take: the deadline of a call to the queue, and 5 s.
-    fn longest_step(&self, child: &ChildId) -> Duration {
+    fn step_timeout(&self, child: &ChildId) -> Duration {
         let call = if *child == ChildId::Cleanup { self.config.cleanup_timeout } else { self.config.queue_timeout };
         call.saturating_add(Duration::from_secs(5))
     }
 
-    fn restart_the_stuck(&self, state: &mut SupervisorState<Q::Effect>) {
+    fn kill_stuck_children(&self, state: &mut SupervisorState<Q::Effect>) {
         for (child, entry) in &mut state.children {
             if let Some(cell) = &entry.cell
-                && entry.stats.busy_for().is_some_and(|busy| busy > self.longest_step(child))
+                && entry.stats.busy_for().is_some_and(|busy| busy > self.step_timeout(child))
             {
                 // Log this once. The actor ends only when its thread is free again.
-                if entry.ended_as.replace(RestartReason::Stuck).is_none() {
+                if entry.kill_reason.replace(RestartReason::Stuck).is_none() {
                     let (channel, actor) = (child.channel().map(ChannelName::as_str), child.kind());
-                    let longest = self.longest_step(child);
+                    let longest = self.step_timeout(child);
                     tracing::error!(channel, actor, ?longest, "an actor hangs in one step; replacing it");
                 }
                 cell.kill();
@@ -372,13 +379,13 @@ impl<Q: Queue> Supervisor<Q> {
         }
     }
 
-    async fn begin_shutdown(&self, answer: oneshot::Sender<ShutdownReport>, state: &mut SupervisorState<Q::Effect>) {
+    async fn begin_shutdown(&self, reply: oneshot::Sender<ShutdownReport>, state: &mut SupervisorState<Q::Effect>) {
         tracing::info!("stopping these actors: finishing the attempts in progress, claiming no more");
         for claimer in state.claimers.values() {
             // A claimer that is being restarted is told when it starts.
             claimer.send(ClaimerMsg::Drain);
         }
-        self.board.set_all(ActorState::Draining);
+        self.board.set_all_states(ActorState::Draining);
         let undrained: Vec<_> =
             self.channels.iter().map(|channel| ChildId::Claimer(channel.policy.name.clone())).collect();
         for claimer in &undrained {
@@ -386,13 +393,13 @@ impl<Q: Queue> Supervisor<Q> {
             state.me.send(SupervisorMsg::Respawn(claimer.clone()));
         }
         let all_idle = undrained.is_empty();
-        state.shutdown = Some(Shutdown { answer, undrained });
+        state.shutdown = Some(PendingShutdown { reply, undrained });
         if all_idle {
             self.finish_shutdown(state).await;
         }
     }
 
-    async fn drained(&self, child: &ChildId, state: &mut SupervisorState<Q::Effect>) {
+    async fn on_drained(&self, child: &ChildId, state: &mut SupervisorState<Q::Effect>) {
         let Some(shutdown) = &mut state.shutdown else { return };
         shutdown.undrained.retain(|waited_for| waited_for != child);
         if shutdown.undrained.is_empty() {
@@ -412,8 +419,8 @@ impl<Q: Queue> Supervisor<Q> {
         // Clear the children first, so that their ends cause no restarts.
         state.children.clear();
         state.me.actor().stop_children_and_wait(None, Some(STOP_GRACE)).await;
-        self.board.set_all(ActorState::Stopped);
-        let _ = shutdown.answer.send(ShutdownReport { aborted_attempts });
+        self.board.set_all_states(ActorState::Stopped);
+        let _ = shutdown.reply.send(ShutdownReport { aborted_attempts });
         state.me.actor().stop(Some("shut down".into()));
     }
 }

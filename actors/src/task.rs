@@ -16,10 +16,10 @@ use tokio::time::{Instant, timeout};
 use crate::config::RestartIntensity;
 use crate::health::{ActorState, RestartReason};
 use crate::mutex::lock;
-use crate::restarts::{Restart, RestartWindow};
+use crate::restarts::{RestartDecision, RestartWindow};
 
 /// One run of a task. It is boxed, so that the compiler checks and builds the supervision once for all tasks.
-pub type Work<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+pub type TaskFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// The health of a task that works beside the actors, when it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,12 +37,12 @@ pub struct TaskHealth {
     pub since_restart: Option<Duration>,
 }
 
-/// The place of a task, which stays the same over its restarts. Clones share it.
+/// The handle of a task, which stays the same over its restarts. Clones share it.
 #[derive(Debug, Clone)]
-pub struct SupervisedTask(Arc<Mutex<Place>>);
+pub struct SupervisedTask(Arc<Mutex<TaskState>>);
 
 #[derive(Debug)]
-struct Place {
+struct TaskState {
     name: String,
     intensity: RestartIntensity,
     window: RestartWindow,
@@ -54,10 +54,10 @@ struct Place {
 }
 
 impl SupervisedTask {
-    /// Creates the place. Nothing runs before [`keep_running`](Self::keep_running).
+    /// Creates the handle. Nothing runs before [`keep_running`](Self::keep_running).
     pub fn new(name: impl Into<String>, intensity: RestartIntensity) -> Self {
         let (name, window, state) = (name.into(), RestartWindow::default(), ActorState::Running);
-        Self(Arc::new(Mutex::new(Place {
+        Self(Arc::new(Mutex::new(TaskState {
             name,
             intensity,
             window,
@@ -68,17 +68,17 @@ impl SupervisedTask {
         })))
     }
 
-    fn place(&self) -> MutexGuard<'_, Place> {
+    fn lock_state(&self) -> MutexGuard<'_, TaskState> {
         lock(&self.0)
     }
 
     /// Runs `work` until it returns, and starts it again after a panic or a kill. After `end`, it is started once more at most,
     /// without a wait, so that it can do its last step.
-    pub async fn keep_running<'a>(&self, mut end: Work<'_>, work: &(dyn Fn() -> Work<'a> + Sync)) {
-        let mut unless_done = MarkStopped(Some(self));
+    pub async fn keep_running<'a>(&self, mut end: TaskFuture<'_>, work: &(dyn Fn() -> TaskFuture<'a> + Sync)) {
+        let mut unless_done = MarkStoppedOnDrop(Some(self));
         let mut is_last = false;
-        while let Some(reason) = self.run(work).await {
-            let wait = self.announce(reason);
+        while let Some(reason) = self.run_once(work).await {
+            let wait = self.report_restart(reason);
             if is_last {
                 return;
             }
@@ -88,11 +88,11 @@ impl SupervisedTask {
     }
 
     /// Returns the reason if the work did not come to its end.
-    async fn run<'a>(&self, work: &(dyn Fn() -> Work<'a> + Sync)) -> Option<RestartReason> {
+    async fn run_once<'a>(&self, work: &(dyn Fn() -> TaskFuture<'a> + Sync)) -> Option<RestartReason> {
         let (kill, killed) = oneshot::channel();
         {
-            let mut place = self.place();
-            (place.state, place.kill) = (ActorState::Running, Some(kill));
+            let mut inner = self.lock_state();
+            (inner.state, inner.kill) = (ActorState::Running, Some(kill));
         }
         let mut running = pin!(async { work().await });
         let caught = poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| running.as_mut().poll(context))) {
@@ -106,14 +106,14 @@ impl SupervisedTask {
     }
 
     /// Shows the death in health and in the log, and returns the wait before the restart.
-    fn announce(&self, reason: RestartReason) -> Duration {
-        let (task, Restart { wait, past_limit }) = {
-            let place = &mut *self.place();
-            let restart = place.window.ended(&place.intensity);
-            place.state = if restart.past_limit { ActorState::Down } else { ActorState::Restarting };
-            place.restarts += 1;
-            place.last_restart = Some((reason, Instant::now()));
-            (place.name.clone(), restart)
+    fn report_restart(&self, reason: RestartReason) -> Duration {
+        let (task, RestartDecision { wait, past_limit }) = {
+            let inner = &mut *self.lock_state();
+            let restart = inner.window.on_exit(&inner.intensity);
+            inner.state = if restart.past_limit { ActorState::Down } else { ActorState::Restarting };
+            inner.restarts += 1;
+            inner.last_restart = Some((reason, Instant::now()));
+            (inner.name.clone(), restart)
         };
         let reason = reason.as_str();
         // A panic in the host's subscriber may be what ended the task.
@@ -129,29 +129,29 @@ impl SupervisedTask {
 
     /// Ends the present run as a crash would. False if there is none.
     pub fn crash(&self) -> bool {
-        self.place().kill.take().is_some_and(|kill| kill.send(()).is_ok())
+        self.lock_state().kill.take().is_some_and(|kill| kill.send(()).is_ok())
     }
 
     /// The task's health now.
     pub fn health(&self) -> TaskHealth {
-        let place = self.place();
+        let inner = self.lock_state();
         TaskHealth {
-            name: place.name.clone(),
-            state: place.state,
-            restarts: place.restarts,
-            last_restart: place.last_restart.map(|(reason, _)| reason),
-            since_restart: place.last_restart.map(|(_, at)| at.elapsed()),
+            name: inner.name.clone(),
+            state: inner.state,
+            restarts: inner.restarts,
+            last_restart: inner.last_restart.map(|(reason, _)| reason),
+            since_restart: inner.last_restart.map(|(_, at)| at.elapsed()),
         }
     }
 }
 
 /// Shows a task as stopped if its supervision is dropped, as at the end of a runtime.
-struct MarkStopped<'a>(Option<&'a SupervisedTask>);
+struct MarkStoppedOnDrop<'a>(Option<&'a SupervisedTask>);
 
-impl Drop for MarkStopped<'_> {
+impl Drop for MarkStoppedOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(task) = self.0 {
-            task.place().state = ActorState::Stopped;
+            task.lock_state().state = ActorState::Stopped;
         }
     }
 }
@@ -165,9 +165,9 @@ mod tests {
     use super::*;
 
     /// A task whose first `panics` runs panic, and whose next one ends.
-    async fn panicking(task: &SupervisedTask, panics: u64, end: Work<'_>) -> u64 {
+    async fn run_with_panics(task: &SupervisedTask, panics: u64, end: TaskFuture<'_>) -> u64 {
         let runs = AtomicU64::new(0);
-        let work = || -> Work<'_> { Box::pin(async { assert!(runs.fetch_add(1, Ordering::Relaxed) >= panics) }) };
+        let work = || -> TaskFuture<'_> { Box::pin(async { assert!(runs.fetch_add(1, Ordering::Relaxed) >= panics) }) };
         task.keep_running(end, &work).await;
         runs.into_inner()
     }
@@ -175,7 +175,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_task_that_panics_is_restarted_and_is_down_past_the_limit() {
         let task = SupervisedTask::new("a", RestartIntensity::default());
-        let mut running = pin!(panicking(&task, 6, Box::pin(pending())));
+        let mut running = pin!(run_with_panics(&task, 6, Box::pin(pending())));
         timeout(Duration::from_secs(5), &mut running).await.unwrap_err();
         assert_eq!((task.health().state, task.health().last_restart), (ActorState::Down, Some(RestartReason::Failed)));
         assert_eq!(running.await, 7);
@@ -185,7 +185,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn after_the_end_a_task_gets_one_more_run_without_a_wait() {
         let (task, began) = (SupervisedTask::new("a", RestartIntensity::default()), Instant::now());
-        assert_eq!(panicking(&task, u64::MAX, Box::pin(async {})).await, 2);
+        assert_eq!(run_with_panics(&task, u64::MAX, Box::pin(async {})).await, 2);
         assert_eq!((task.health().state, began.elapsed()), (ActorState::Stopped, Duration::ZERO));
     }
 

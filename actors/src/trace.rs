@@ -14,11 +14,11 @@ pub struct TraceParent {
 
 impl TraceParent {
     /// The flags with a defined meaning: sampled, and random trace id. All others are sent as zero.
-    const FLAGS: u8 = 0b11;
+    const KNOWN_FLAGS_MASK: u8 = 0b11;
 
     /// Takes the trace's id, the id of a span in it, and the trace's flags.
     pub const fn new(trace: NonZeroU128, span: NonZeroU64, flags: u8) -> Self {
-        Self { trace, span, flags: flags & Self::FLAGS }
+        Self { trace, span, flags: flags & Self::KNOWN_FLAGS_MASK }
     }
 
     /// The trace's id. It is written as 32 hex digits.
@@ -73,26 +73,26 @@ impl FromStr for TraceParent {
 mod tests {
     use super::*;
 
-    const GIVEN: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+    const SAMPLE_TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
     #[test]
-    fn it_is_read_and_written_as_the_standard_says() {
+    fn a_traceparent_is_parsed_and_formatted_as_the_standard_says() {
         let read = |text: &str| text.parse::<TraceParent>().map(|parent| parent.to_string());
-        assert_eq!(read(GIVEN).as_deref(), Ok(GIVEN));
-        let later = GIVEN.replacen("00", "cc", 1);
-        assert_eq!(read(&later).as_deref(), Ok(GIVEN));
-        assert_eq!(read(&format!("{later}-what-will-be")).as_deref(), Ok(GIVEN));
-        assert_eq!(read(&GIVEN.replace("-01", "-ff")), Ok(GIVEN.replace("-01", "-03")));
+        assert_eq!(read(SAMPLE_TRACEPARENT).as_deref(), Ok(SAMPLE_TRACEPARENT));
+        let later = SAMPLE_TRACEPARENT.replacen("00", "cc", 1);
+        assert_eq!(read(&later).as_deref(), Ok(SAMPLE_TRACEPARENT));
+        assert_eq!(read(&format!("{later}-what-will-be")).as_deref(), Ok(SAMPLE_TRACEPARENT));
+        assert_eq!(read(&SAMPLE_TRACEPARENT.replace("-01", "-ff")), Ok(SAMPLE_TRACEPARENT.replace("-01", "-03")));
         for wrong in [
             "",
             "00",
-            &GIVEN.to_uppercase(),
-            &GIVEN.replacen("00", "ff", 1),
-            &format!("{GIVEN}-"),
-            &GIVEN[..54],
-            &GIVEN.replace("0af7651916cd43dd8448eb211c80319c", &"0".repeat(32)),
-            &GIVEN.replace("b7ad6b7169203331", &"0".repeat(16)),
-            &GIVEN.replace("b7ad", "+7ad"),
+            &SAMPLE_TRACEPARENT.to_uppercase(),
+            &SAMPLE_TRACEPARENT.replacen("00", "ff", 1),
+            &format!("{SAMPLE_TRACEPARENT}-"),
+            &SAMPLE_TRACEPARENT[..54],
+            &SAMPLE_TRACEPARENT.replace("0af7651916cd43dd8448eb211c80319c", &"0".repeat(32)),
+            &SAMPLE_TRACEPARENT.replace("b7ad6b7169203331", &"0".repeat(16)),
+            &SAMPLE_TRACEPARENT.replace("b7ad", "+7ad"),
         ] {
             assert_eq!(read(wrong), Err(MalformedTraceParent), "{wrong}");
         }

@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use postrider_actors::internal::{discount_wait, time_limit};
+use postrider_actors::internal::{attempt_deadline, exclude_local_wait};
 use postrider_actors::{ErrorKind, Outcome, Reason, RunningAttempt};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
@@ -95,14 +95,14 @@ impl SigningThreads {
             return timeout(SIGNING_TIMEOUT, self.run(sign)).await.map_err(|_| deferral);
         };
         let began = Instant::now();
-        let time = time_limit(running) - began;
+        let time = attempt_deadline(running) - began;
         // The thread gives up sooner than its caller. In an overload, it would otherwise make only signatures that come too late.
         let sign_if_in_time = move || (began.elapsed() < time / 2).then(sign);
         let signed = timeout(time * 3 / 4, self.run(sign_if_in_time)).await;
-        discount_wait(running, began.elapsed());
+        exclude_local_wait(running, began.elapsed());
         match signed {
             // A process that stood still meanwhile must not send after its lease.
-            Ok(Some(signed)) if Instant::now() < time_limit(running) => Ok(signed),
+            Ok(Some(signed)) if Instant::now() < attempt_deadline(running) => Ok(signed),
             _ => Err(deferral),
         }
     }
@@ -159,7 +159,7 @@ mod tests {
     use std::thread::{self, ThreadId};
 
     use postrider_actors::EngineConfig;
-    use postrider_actors::internal::begin_attempt;
+    use postrider_actors::internal::begin_test_attempt;
     use tokio::runtime::Builder;
 
     use super::*;
@@ -179,9 +179,9 @@ mod tests {
             freed.free_threads().add_permits(1);
             freed.start_batch();
         });
-        let running = begin_attempt(&EngineConfig::default());
+        let running = begin_test_attempt(&EngineConfig::default());
         let signed = threads.sign_token(Some(&running), SigningAlgorithm::Rs256, || thread::current().id()).await;
-        (signed, time_limit(&running) - Instant::now())
+        (signed, attempt_deadline(&running) - Instant::now())
     }
 
     #[tokio::test(start_paused = true)]

@@ -490,7 +490,7 @@ impl Queue for PgQueue {
     fn fault(&self, error: &QueueError) -> DatabaseFault {
         match error {
             QueueError::TimedOut { deadline, .. } if self.pool.has_recent_response() => {
-                postrider_actors::internal::too_slow(*deadline)
+                postrider_actors::internal::slow_call_fault(*deadline)
             }
             // A call that has waited for its turn ends before the connect can say so.
             QueueError::TimedOut { .. } if self.pool.is_connecting() => {

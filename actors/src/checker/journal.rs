@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use super::Rules;
 use super::history::{Act, ActResult, DatabaseTime, RowState, Transition};
 use super::report::{Report, Violation};
-use super::view::View;
+use super::view::HistoryByDelivery;
 use crate::ids::{ChannelName, ClaimToken, DeliveryId};
 use crate::outcome::{Settled, Status};
 
 /// The meaning of one change of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum TransitionKind {
     Inserted,
     Claimed,
     /// Pending again, because the outcome asks for a retry.
-    Returned,
-    /// Deferred, or given back before the attempt began. The attempt does not count.
-    GivenBack,
+    RetryScheduled,
+    /// Deferred, or released before the attempt began. The attempt does not count.
+    LeaseReleased,
     /// Became the first unfinished delivery of its key.
-    Released,
+    Unblocked,
     Ended(Status),
     Cancelled,
     RetriedByOperator,
@@ -27,73 +27,75 @@ pub(super) enum Step {
     Illegal,
 }
 
-pub(super) fn step(transition: &Transition) -> Step {
+pub(super) fn classify_transition(transition: &Transition) -> TransitionKind {
     let (before, after) = match (transition.before, transition.after) {
         (None, Some(after)) => {
             let fresh = after.status == Status::Pending && after.token.is_none() && after.attempt == 0;
-            return if fresh { Step::Inserted } else { Step::Illegal };
+            return if fresh { TransitionKind::Inserted } else { TransitionKind::Illegal };
         }
-        (Some(before), None) if before.status != Status::Pending => return Step::Deleted,
+        (Some(before), None) if before.status != Status::Pending => return TransitionKind::Deleted,
         (Some(before), Some(after)) => (before, after),
-        _ => return Step::Illegal,
+        _ => return TransitionKind::Illegal,
     };
     match (before.status, after.status) {
-        (Status::Pending, Status::Pending) => pending_step(before, after),
+        (Status::Pending, Status::Pending) => classify_pending_transition(before, after),
         (Status::Pending, Status::Succeeded | Status::Failed)
             if before.token.is_some() && after.token.is_none() && before.attempt == after.attempt =>
         {
-            Step::Ended(after.status)
+            TransitionKind::Ended(after.status)
         }
-        (Status::Pending | Status::Failed, Status::Cancelled) if after.token.is_none() => Step::Cancelled,
-        (Status::Failed | Status::Cancelled, Status::Pending) if after.token.is_none() => Step::RetriedByOperator,
-        _ => Step::Illegal,
+        (Status::Pending | Status::Failed, Status::Cancelled) if after.token.is_none() => TransitionKind::Cancelled,
+        (Status::Failed | Status::Cancelled, Status::Pending) if after.token.is_none() => {
+            TransitionKind::RetriedByOperator
+        }
+        _ => TransitionKind::Illegal,
     }
 }
 
-fn pending_step(before: RowState, after: RowState) -> Step {
+fn classify_pending_transition(before: RowState, after: RowState) -> TransitionKind {
     let counted = i64::from(after.attempt) - i64::from(before.attempt);
     match (before.token, after.token) {
-        (old, Some(new)) if old != Some(new) && counted == 1 => Step::Claimed,
-        (Some(_), None) if counted == 0 => Step::Returned,
-        (Some(_), None) if counted == -1 => Step::GivenBack,
-        (None, None) if counted == 0 && after.claimable && !before.claimable => Step::Released,
-        _ => Step::Illegal,
+        (old, Some(new)) if old != Some(new) && counted == 1 => TransitionKind::Claimed,
+        (Some(_), None) if counted == 0 => TransitionKind::RetryScheduled,
+        (Some(_), None) if counted == -1 => TransitionKind::LeaseReleased,
+        (None, None) if counted == 0 && after.claimable && !before.claimable => TransitionKind::Unblocked,
+        _ => TransitionKind::Illegal,
     }
 }
 
 /// Checks that each change is legal and continues from the state before it.
-pub(super) fn legality(view: &View<'_>, rules: &Rules, report: &mut Report) {
+pub(super) fn check_transitions(view: &HistoryByDelivery<'_>, rules: &Rules, report: &mut Report) {
     let mut tokens: HashSet<ClaimToken> = HashSet::new();
-    let mut acts = acts(view);
-    for (&delivery, life) in &view.lives {
+    let mut actions = count_operator_actions(view);
+    for (&delivery, log) in &view.deliveries {
         let mut last: Option<RowState> = None;
-        for transition in &life.transitions {
-            let step = step(transition);
-            if step == Step::Illegal || transition.before != last {
+        for transition in &log.transitions {
+            let kind = classify_transition(transition);
+            if kind == TransitionKind::Illegal || transition.before != last {
                 report.violations.push(Violation::IllegalChange { delivery, change: **transition });
             }
             last = transition.after;
-            match step {
-                Step::Claimed => claim(transition, &mut tokens, report),
-                Step::Cancelled => {
-                    let by_operator = acts.take(delivery, Act::Cancel);
+            match kind {
+                TransitionKind::Claimed => check_claim(transition, &mut tokens, report),
+                TransitionKind::Cancelled => {
+                    let by_operator = actions.take(delivery, Act::Cancel);
                     if !by_operator && !rules.abandons {
                         report.violations.push(Violation::NobodyAskedForIt { delivery, act: Act::Cancel });
                     }
                 }
-                Step::RetriedByOperator if !acts.take(delivery, Act::Retry) => {
+                TransitionKind::RetriedByOperator if !actions.take(delivery, Act::Retry) => {
                     report.violations.push(Violation::NobodyAskedForIt { delivery, act: Act::Retry });
                 }
                 _ => {}
             }
         }
     }
-    for (delivery, act) in acts.done_yet_unseen() {
+    for (delivery, act) in actions.into_confirmed_without_effect() {
         report.violations.push(Violation::ActWithoutEffect { delivery, act });
     }
 }
 
-fn claim(transition: &Transition, tokens: &mut HashSet<ClaimToken>, report: &mut Report) {
+fn check_claim(transition: &Transition, tokens: &mut HashSet<ClaimToken>, report: &mut Report) {
     let (Some(before), Some(after)) = (transition.before, transition.after) else { return };
     let delivery = transition.delivery;
     if transition.at < before.due {
@@ -111,29 +113,29 @@ fn claim(transition: &Transition, tokens: &mut HashSet<ClaimToken>, report: &mut
     }
 }
 
-struct Acts {
+struct UnmatchedOperatorActions {
     done: BTreeMap<(DeliveryId, u8), usize>,
     unknown: BTreeMap<(DeliveryId, u8), usize>,
 }
 
-fn acts(view: &View<'_>) -> Acts {
-    let mut acts = Acts { done: BTreeMap::new(), unknown: BTreeMap::new() };
+fn count_operator_actions(view: &HistoryByDelivery<'_>) -> UnmatchedOperatorActions {
+    let mut actions = UnmatchedOperatorActions { done: BTreeMap::new(), unknown: BTreeMap::new() };
     for act in &view.history.acts {
         let counted = match act.result {
-            ActResult::Done => &mut acts.done,
-            ActResult::Unknown => &mut acts.unknown,
+            ActResult::Done => &mut actions.done,
+            ActResult::Unknown => &mut actions.unknown,
             ActResult::Refused => continue,
         };
         *counted.entry((act.delivery, act.act as u8)).or_default() += 1;
     }
-    acts
+    actions
 }
 
-impl Acts {
-    /// Takes one operator's act that can have made the change. False if none is left.
+impl UnmatchedOperatorActions {
+    /// Takes one operator's action that can have made the change. False if none is left.
     fn take(&mut self, delivery: DeliveryId, act: Act) -> bool {
-        [&mut self.done, &mut self.unknown].into_iter().any(|acts| {
-            let left = acts.get_mut(&(delivery, act as u8)).filter(|left| **left > 0);
+        [&mut self.done, &mut self.unknown].into_iter().any(|actions| {
+            let left = actions.get_mut(&(delivery, act as u8)).filter(|left| **left > 0);
             left.is_some_and(|left| {
                 *left -= 1;
                 true
@@ -141,7 +143,7 @@ impl Acts {
         })
     }
 
-    fn done_yet_unseen(self) -> impl Iterator<Item = (DeliveryId, Act)> {
+    fn into_confirmed_without_effect(self) -> impl Iterator<Item = (DeliveryId, Act)> {
         let left = self.done.into_iter().filter(|(_, left)| *left > 0);
         left.map(|((delivery, act), _)| (delivery, if act == Act::Retry as u8 { Act::Retry } else { Act::Cancel }))
     }
@@ -149,47 +151,47 @@ impl Acts {
 
 /// The state of one ordering key while the journal is read.
 #[derive(Default)]
-struct Key {
+struct OrderingKeyState {
     unfinished: BTreeSet<(u64, DeliveryId)>,
-    held_until: DatabaseTime,
+    blocked_until: DatabaseTime,
 }
 
 /// Checks that a delivery is claimed only after all earlier ones of its key have ended, and after the lease of a
 /// cancelled attempt has ended.
-pub(super) fn order(view: &View<'_>, report: &mut Report) {
-    let mut keys: HashMap<(&ChannelName, &str), Key> = HashMap::new();
+pub(super) fn check_claim_order(view: &HistoryByDelivery<'_>, report: &mut Report) {
+    let mut keys: HashMap<(&ChannelName, &str), OrderingKeyState> = HashMap::new();
     for transition in &view.history.transitions {
         let delivery = transition.delivery;
-        let Some(commit) = view.lives.get(&delivery).and_then(|life| life.commit) else { continue };
+        let Some(commit) = view.deliveries.get(&delivery).and_then(|log| log.commit) else { continue };
         let Some(name) = &commit.key else { continue };
         let key = keys.entry((&commit.channel, name)).or_default();
         let own = (commit.place, delivery);
-        match step(transition) {
-            Step::Inserted => {
+        match classify_transition(transition) {
+            TransitionKind::Inserted => {
                 if key.unfinished.last().is_some_and(|last| last.0 > commit.place) {
                     report.violations.push(Violation::InsertedOutOfOrder { delivery });
                 }
                 key.unfinished.insert(own);
             }
-            Step::Claimed => {
+            TransitionKind::Claimed => {
                 if key.unfinished.first().is_some_and(|head| *head < own) {
                     report.violations.push(Violation::ClaimedOutOfTurn { delivery });
                 }
-                if transition.at < key.held_until {
-                    let early_by = key.held_until.saturating_sub(transition.at);
+                if transition.at < key.blocked_until {
+                    let early_by = key.blocked_until.saturating_sub(transition.at);
                     report.violations.push(Violation::ClaimedUnderAnothersLease { delivery, early_by });
                 }
             }
-            Step::Ended(Status::Succeeded) | Step::Deleted => {
+            TransitionKind::Ended(Status::Succeeded) | TransitionKind::Deleted => {
                 key.unfinished.remove(&own);
             }
-            Step::Cancelled => {
+            TransitionKind::Cancelled => {
                 key.unfinished.remove(&own);
                 if let Some(before) = transition.before.filter(|before| before.token.is_some()) {
-                    key.held_until = key.held_until.max(before.due);
+                    key.blocked_until = key.blocked_until.max(before.due);
                 }
             }
-            Step::RetriedByOperator => {
+            TransitionKind::RetriedByOperator => {
                 key.unfinished.insert(own);
             }
             _ => {}
@@ -198,13 +200,16 @@ pub(super) fn order(view: &View<'_>, report: &mut Report) {
 }
 
 /// Checks that an outcome was written under its token if the worker was told so.
-pub(super) fn settlements(view: &View<'_>, report: &mut Report) {
+pub(super) fn check_settlements(view: &HistoryByDelivery<'_>, report: &mut Report) {
     let mut written: HashMap<ClaimToken, (DeliveryId, Status)> = HashMap::new();
     for transition in &view.history.transitions {
         let (Some(before), Some(after)) = (transition.before, transition.after) else { continue };
-        if let Some(token) =
-            before.token.filter(|_| matches!(step(transition), Step::Ended(_) | Step::Returned | Step::GivenBack))
-        {
+        if let Some(token) = before.token.filter(|_| {
+            matches!(
+                classify_transition(transition),
+                TransitionKind::Ended(_) | TransitionKind::RetryScheduled | TransitionKind::LeaseReleased
+            )
+        }) {
             written.insert(token, (transition.delivery, after.status));
         }
     }
@@ -222,11 +227,11 @@ pub(super) fn settlements(view: &View<'_>, report: &mut Report) {
 }
 
 /// Checks that every delivery has ended, or has a reason to wait, at the end of the run.
-pub(super) fn endings(view: &View<'_>, rules: &Rules, report: &mut Report) {
+pub(super) fn check_final_states(view: &HistoryByDelivery<'_>, rules: &Rules, report: &mut Report) {
     let mut heads: HashMap<(&ChannelName, &str), u64> = HashMap::new();
-    let states = view.lives.values().filter_map(|life| {
-        let state = life.transitions.last().and_then(|last| last.after)?;
-        Some((life.commit?, state))
+    let states = view.deliveries.values().filter_map(|log| {
+        let state = log.transitions.last().and_then(|last| last.after)?;
+        Some((log.commit?, state))
     });
     for (commit, state) in states.clone() {
         if let (Some(key), Status::Pending | Status::Failed) = (&commit.key, state.status) {

@@ -22,7 +22,7 @@ pub use history::{
 };
 pub use report::{Cause, Report, Violation};
 
-use view::View;
+use view::HistoryByDelivery;
 
 /// The limits and exceptions that apply to a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,15 +41,15 @@ pub struct Rules {
 
 /// Reports every promise that the run broke, with its counts.
 pub fn check(history: &History, rules: &Rules) -> Report {
-    let view = View::new(history);
+    let view = HistoryByDelivery::new(history);
     let mut report = Report::new(history);
-    view::existence(&view, &mut report);
-    journal::legality(&view, rules, &mut report);
-    journal::order(&view, &mut report);
-    journal::settlements(&view, &mut report);
-    journal::endings(&view, rules, &mut report);
-    repeats::receipts(&view, rules, &mut report);
-    repeats::first_arrivals(&view, &mut report);
+    view::check_existence(&view, &mut report);
+    journal::check_transitions(&view, rules, &mut report);
+    journal::check_claim_order(&view, &mut report);
+    journal::check_settlements(&view, &mut report);
+    journal::check_final_states(&view, rules, &mut report);
+    repeats::check_receipts(&view, rules, &mut report);
+    repeats::check_first_arrival_order(&view, &mut report);
     for (kind, wanted) in &rules.wanted_faults {
         let hits = report.faults.get(kind).copied().unwrap_or(0);
         if hits < *wanted {

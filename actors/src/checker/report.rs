@@ -134,7 +134,7 @@ impl Report {
         self.violations.is_empty()
     }
 
-    fn count(&self, kinds: &[&str]) -> usize {
+    fn count_violations(&self, kinds: &[&str]) -> usize {
         self.violations.iter().filter(|violation| kinds.contains(&violation.kind().as_str())).count()
     }
 }
@@ -155,14 +155,15 @@ impl fmt::Display for Report {
         )?;
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         writeln!(f, "faults        {}", faults.join(", "))?;
-        let lost = self.count(&["Lost", "Stuck", "WaitsBehindNothing", "SucceededUnsent"]);
-        let disorder = self.count(&[
+        let lost = self.count_violations(&["Lost", "Stuck", "WaitsBehindNothing", "SucceededUnsent"]);
+        let disorder = self.count_violations(&[
             "FirstArrivalOutOfOrder",
             "ClaimedOutOfTurn",
             "ClaimedUnderAnothersLease",
             "InsertedOutOfOrder",
         ]);
-        let unexplained = self.count(&["UnexplainedRepeat", "UnexplainedLateRepeat", "SentTwiceInOneAttempt"]);
+        let unexplained =
+            self.count_violations(&["UnexplainedRepeat", "UnexplainedLateRepeat", "SentTwiceInOneAttempt"]);
         let other = self.violations.len() - lost - disorder - unexplained;
         writeln!(f, "losses {lost}, disorder {disorder}, unexplained repeats {unexplained}, other violations {other}")?;
         for violation in self.violations.iter().take(20) {

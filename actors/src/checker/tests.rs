@@ -26,48 +26,51 @@ fn row(status: Status, claim: Option<u128>, attempt: u32, due: u64) -> Option<Ro
 }
 
 impl History {
-    fn commit(mut self, delivery: u128, key: Option<&str>, fate: Fate) -> Self {
+    fn with_commit(mut self, delivery: u128, key: Option<&str>, fate: Fate) -> Self {
         let (delivery, channel, place) = (id(delivery), "c".parse().unwrap(), self.commits.len() as u64);
         self.commits.push(Commit { delivery, channel, key: key.map(Into::into), place, fate });
         self
     }
 
-    fn write(mut self, delivery: u128, at: u64, after: Option<RowState>) -> Self {
+    fn with_transition(mut self, delivery: u128, at: u64, after: Option<RowState>) -> Self {
         let delivery = id(delivery);
-        let before = self.transitions.iter().rev().find(|one| one.delivery == delivery).and_then(|one| one.after);
+        let before = self
+            .transitions
+            .iter()
+            .rev()
+            .find(|transition| transition.delivery == delivery)
+            .and_then(|transition| transition.after);
         self.transitions.push(Transition { delivery, at: secs(at), before, after });
         self
     }
 
-    fn recorded(self, delivery: u128, key: Option<&str>) -> Self {
-        self.commit(delivery, key, Fate::Committed).write(delivery, 0, row(Status::Pending, None, 0, 0))
+    fn with_delivery(self, delivery: u128, key: Option<&str>) -> Self {
+        self.with_commit(delivery, key, Fate::Committed).with_transition(delivery, 0, row(Status::Pending, None, 0, 0))
     }
 
-    fn claim(self, delivery: u128, at: u64, claim: u128, attempt: u32) -> Self {
-        self.write(delivery, at, row(Status::Pending, Some(claim), attempt, at + 60))
+    fn with_claim(self, delivery: u128, at: u64, claim: u128, attempt: u32) -> Self {
+        self.with_transition(delivery, at, row(Status::Pending, Some(claim), attempt, at + 60))
     }
 
-    fn receipt(mut self, delivery: u128, attempt: u32, at: u64, answer: Answer) -> Self {
+    fn with_receipt(mut self, delivery: u128, attempt: u32, at: u64, answer: Answer) -> Self {
         let delivery = id(delivery);
         self.receipts.push(Receipt { delivery, attempt, worker: WORKER, content: 7, at: secs(at), answer });
         self
     }
 
-    fn sent(self, delivery: u128, at: u64, claim: u128, attempt: u32) -> Self {
-        self.claim(delivery, at, claim, attempt).receipt(delivery, attempt, at + 1, Answer::Success).write(
-            delivery,
-            at + 2,
-            row(Status::Succeeded, None, attempt, at + 60),
-        )
+    fn with_successful_attempt(self, delivery: u128, at: u64, claim: u128, attempt: u32) -> Self {
+        self.with_claim(delivery, at, claim, attempt)
+            .with_receipt(delivery, attempt, at + 1, Answer::Success)
+            .with_transition(delivery, at + 2, row(Status::Succeeded, None, attempt, at + 60))
     }
 
-    fn fault(mut self, scope: Scope, from: u64, until: u64) -> Self {
+    fn with_fault(mut self, scope: Scope, from: u64, until: u64) -> Self {
         self.faults.push(Fault { kind: "test".into(), scope, from: secs(from), until: secs(until) });
         self
     }
 
     #[track_caller]
-    fn shows(mut self, kinds: &[&str]) {
+    fn assert_violations(mut self, kinds: &[&str]) {
         self.ended = secs(1000);
         let report = check(&self, &rules());
         let found: Vec<String> = report.violations.iter().map(Violation::kind).collect();
@@ -85,88 +88,126 @@ fn rules() -> Rules {
     }
 }
 
-fn one() -> History {
-    History::default().recorded(1, None)
+fn history_with_one_delivery() -> History {
+    History::default().with_delivery(1, None)
 }
 
 #[test]
-fn what_is_sent_once_and_recorded_is_clean() {
-    one().sent(1, 1, 1, 1).shows(&[]);
-    History::default().commit(1, None, Fate::RolledBack).commit(2, None, Fate::Unknown).shows(&[]);
+fn a_delivery_sent_once_has_no_violations() {
+    history_with_one_delivery().with_successful_attempt(1, 1, 1, 1).assert_violations(&[]);
+    History::default()
+        .with_commit(1, None, Fate::RolledBack)
+        .with_commit(2, None, Fate::Unknown)
+        .assert_violations(&[]);
 }
 
 #[test]
-fn what_is_lost_left_or_from_nowhere_is_found() {
-    History::default().commit(1, None, Fate::Committed).shows(&["Lost"]);
-    one().shows(&["Stuck"]);
-    one().claim(1, 1, 1, 1).shows(&["Stuck"]);
-    History::default().receipt(1, 1, 1, Answer::Success).shows(&["Phantom", "SentWithoutClaim"]);
-    let rolled_back = History::default().commit(1, None, Fate::RolledBack);
-    rolled_back.write(1, 1, row(Status::Pending, None, 0, 2000)).shows(&["RolledBackYetThere"]);
+fn lost_stuck_and_phantom_deliveries_are_found() {
+    History::default().with_commit(1, None, Fate::Committed).assert_violations(&["Lost"]);
+    history_with_one_delivery().assert_violations(&["Stuck"]);
+    history_with_one_delivery().with_claim(1, 1, 1, 1).assert_violations(&["Stuck"]);
+    History::default().with_receipt(1, 1, 1, Answer::Success).assert_violations(&["Phantom", "SentWithoutClaim"]);
+    let rolled_back = History::default().with_commit(1, None, Fate::RolledBack);
+    rolled_back.with_transition(1, 1, row(Status::Pending, None, 0, 2000)).assert_violations(&["RolledBackYetThere"]);
     let asleep = RowState { claimable: false, due: secs(999), ..row(Status::Pending, None, 0, 0).unwrap() };
-    History::default().commit(1, Some("k"), Fate::Committed).write(1, 0, Some(asleep)).shows(&["WaitsBehindNothing"]);
+    History::default()
+        .with_commit(1, Some("k"), Fate::Committed)
+        .with_transition(1, 0, Some(asleep))
+        .assert_violations(&["WaitsBehindNothing"]);
 }
 
 #[test]
 fn order_within_a_key_is_that_of_commits() {
-    let two = || History::default().recorded(1, Some("k")).recorded(2, Some("k"));
-    two().sent(1, 1, 1, 1).sent(2, 10, 2, 1).shows(&[]);
-    two().sent(2, 1, 2, 1).sent(1, 10, 1, 1).shows(&["ClaimedOutOfTurn", "FirstArrivalOutOfOrder"]);
+    let two = || History::default().with_delivery(1, Some("k")).with_delivery(2, Some("k"));
+    two().with_successful_attempt(1, 1, 1, 1).with_successful_attempt(2, 10, 2, 1).assert_violations(&[]);
+    two()
+        .with_successful_attempt(2, 1, 2, 1)
+        .with_successful_attempt(1, 10, 1, 1)
+        .assert_violations(&["ClaimedOutOfTurn", "FirstArrivalOutOfOrder"]);
 }
 
 #[test]
 fn a_repeat_needs_a_cause_that_covers_its_worker() {
-    let first = |answer| one().claim(1, 1, 1, 1).receipt(1, 1, 2, answer);
-    first(Answer::Success).sent(1, 61, 2, 2).shows(&["UnexplainedRepeat"]);
-    first(Answer::Nothing).sent(1, 61, 2, 2).shows(&[]);
-    first(Answer::Success).fault(Scope::Replica(1), 3, 4).sent(1, 61, 2, 2).shows(&[]);
-    first(Answer::Success).fault(Scope::Replica(2), 3, 4).sent(1, 61, 2, 2).shows(&["UnexplainedRepeat"]);
-    let late = || one().claim(1, 1, 1, 1).sent(1, 61, 2, 2).receipt(1, 1, 70, Answer::Success);
-    late().shows(&["UnexplainedLateRepeat"]);
-    late().fault(Scope::Replica(1), 2, 69).shows(&[]);
+    let first = |answer| history_with_one_delivery().with_claim(1, 1, 1, 1).with_receipt(1, 1, 2, answer);
+    first(Answer::Success).with_successful_attempt(1, 61, 2, 2).assert_violations(&["UnexplainedRepeat"]);
+    first(Answer::Nothing).with_successful_attempt(1, 61, 2, 2).assert_violations(&[]);
+    first(Answer::Success)
+        .with_fault(Scope::Replica(1), 3, 4)
+        .with_successful_attempt(1, 61, 2, 2)
+        .assert_violations(&[]);
+    first(Answer::Success)
+        .with_fault(Scope::Replica(2), 3, 4)
+        .with_successful_attempt(1, 61, 2, 2)
+        .assert_violations(&["UnexplainedRepeat"]);
+    let late = || {
+        history_with_one_delivery().with_claim(1, 1, 1, 1).with_successful_attempt(1, 61, 2, 2).with_receipt(
+            1,
+            1,
+            70,
+            Answer::Success,
+        )
+    };
+    late().assert_violations(&["UnexplainedLateRepeat"]);
+    late().with_fault(Scope::Replica(1), 2, 69).assert_violations(&[]);
 }
 
 #[test]
 fn a_crash_of_the_database_may_forget_a_claim_of_what_has_no_order() {
-    let twice = |key| History::default().recorded(1, key).receipt(1, 1, 2, Answer::Success).sent(1, 4, 1, 1);
-    twice(None).shows(&["SentTwiceInOneAttempt", "UnexplainedRepeat"]);
-    twice(None).fault(Scope::Database, 2, 3).shows(&[]);
-    twice(Some("k")).fault(Scope::Database, 2, 3).shows(&["SentTwiceInOneAttempt"]);
+    let twice = |key| {
+        History::default()
+            .with_delivery(1, key)
+            .with_receipt(1, 1, 2, Answer::Success)
+            .with_successful_attempt(1, 4, 1, 1)
+    };
+    twice(None).assert_violations(&["SentTwiceInOneAttempt", "UnexplainedRepeat"]);
+    twice(None).with_fault(Scope::Database, 2, 3).assert_violations(&[]);
+    twice(Some("k")).with_fault(Scope::Database, 2, 3).assert_violations(&["SentTwiceInOneAttempt"]);
 }
 
 #[test]
 fn a_claim_respects_leases_tokens_and_counts() {
-    let held = || one().claim(1, 1, 1, 1);
-    held().sent(1, 60, 2, 2).shows(&["ClaimedWhileHeld"]);
-    held().claim(1, 61, 2, 2).sent(1, 121, 1, 3).shows(&["TokenUsedTwice"]);
-    held().sent(1, 61, 2, 1).shows(&["IllegalChange"]);
+    let held = || history_with_one_delivery().with_claim(1, 1, 1, 1);
+    held().with_successful_attempt(1, 60, 2, 2).assert_violations(&["ClaimedWhileHeld"]);
+    held().with_claim(1, 61, 2, 2).with_successful_attempt(1, 121, 1, 3).assert_violations(&["TokenUsedTwice"]);
+    held().with_successful_attempt(1, 61, 2, 1).assert_violations(&["IllegalChange"]);
 }
 
 #[test]
-fn what_has_ended_stays_so_and_was_sent() {
-    one().sent(1, 1, 1, 1).write(1, 5, row(Status::Cancelled, None, 1, 61)).shows(&["IllegalChange"]);
-    one().write(1, 5, row(Status::Cancelled, None, 0, 0)).shows(&["NobodyAskedForIt"]);
-    one().claim(1, 1, 1, 1).write(1, 2, row(Status::Succeeded, None, 1, 61)).shows(&["SucceededUnsent"]);
-    let mut changed = one().claim(1, 1, 1, 1).receipt(1, 1, 2, Answer::Nothing).sent(1, 61, 2, 2);
+fn illegal_endings_and_changed_content_are_found() {
+    history_with_one_delivery()
+        .with_successful_attempt(1, 1, 1, 1)
+        .with_transition(1, 5, row(Status::Cancelled, None, 1, 61))
+        .assert_violations(&["IllegalChange"]);
+    history_with_one_delivery()
+        .with_transition(1, 5, row(Status::Cancelled, None, 0, 0))
+        .assert_violations(&["NobodyAskedForIt"]);
+    history_with_one_delivery()
+        .with_claim(1, 1, 1, 1)
+        .with_transition(1, 2, row(Status::Succeeded, None, 1, 61))
+        .assert_violations(&["SucceededUnsent"]);
+    let mut changed = history_with_one_delivery()
+        .with_claim(1, 1, 1, 1)
+        .with_receipt(1, 1, 2, Answer::Nothing)
+        .with_successful_attempt(1, 61, 2, 2);
     changed.receipts[1].content = 8;
-    changed.shows(&["ContentChanged"]);
+    changed.assert_violations(&["ContentChanged"]);
 }
 
 #[test]
-fn workers_and_operators_are_told_what_is_so() {
-    let mut told = one().sent(1, 1, 1, 1);
+fn a_confirmed_write_without_a_change_is_found() {
+    let mut history = history_with_one_delivery().with_successful_attempt(1, 1, 1, 1);
     let settled = Settled::Recorded(Status::Succeeded);
-    told.settlements.push(Settlement { delivery: id(1), token: token(9), settled });
-    told.shows(&["RecordedWithoutHolding"]);
-    let mut told = one().sent(1, 1, 1, 1);
-    told.acts.push(OperatorAct { delivery: id(1), act: Act::Cancel, result: ActResult::Done });
-    told.shows(&["ActWithoutEffect"]);
+    history.settlements.push(Settlement { delivery: id(1), token: token(9), settled });
+    history.assert_violations(&["RecordedWithoutHolding"]);
+    let mut history = history_with_one_delivery().with_successful_attempt(1, 1, 1, 1);
+    history.acts.push(OperatorAct { delivery: id(1), act: Act::Cancel, result: ActResult::Done });
+    history.assert_violations(&["ActWithoutEffect"]);
 }
 
 #[test]
-fn a_run_without_its_faults_shows_nothing() {
+fn a_run_without_its_faults_is_vacuous() {
     let rules = Rules { wanted_faults: BTreeMap::from([("kill".into(), 1)]), ..rules() };
-    let mut history = one().sent(1, 1, 1, 1);
+    let mut history = history_with_one_delivery().with_successful_attempt(1, 1, 1, 1);
     history.ended = secs(1000);
     assert_eq!(check(&history, &rules).violations[0].kind(), "Vacuous");
 }

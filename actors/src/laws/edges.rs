@@ -4,7 +4,10 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::tree::{Act, Receiver, SHORT_TIMEOUT, becomes, config, ended_with, eventually, restarts, start};
+use super::tree::{
+    ReceiverAction, SHORT_SEND_TIMEOUT, ScriptedReceiver, config, eventually, start_engine, total_restarts,
+    wait_for_last_error, wait_for_status,
+};
 use super::{Harness, channel, wishes};
 use crate::config::EngineConfig;
 use crate::engine::Engine;
@@ -13,7 +16,7 @@ use crate::reason::Reason;
 
 /// A fault in the transport's code during an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Poison {
+pub(super) enum TransportBug {
     PanicsWithANumber,
     PanicsHoldingALock,
     PanicsInDrop,
@@ -21,7 +24,7 @@ pub(super) enum Poison {
     NeverEnds,
 }
 
-static SHARED: Mutex<()> = Mutex::new(());
+static POISONED_LOCK: Mutex<()> = Mutex::new(());
 
 struct PanicsInDrop;
 
@@ -31,7 +34,7 @@ impl Drop for PanicsInDrop {
     }
 }
 
-impl Poison {
+impl TransportBug {
     const ALL: [Self; 5] = [
         Self::PanicsWithANumber,
         Self::PanicsHoldingALock,
@@ -40,15 +43,15 @@ impl Poison {
         Self::NeverEnds,
     ];
 
-    fn reason(self) -> Reason {
+    fn expected_reason(self) -> Reason {
         if self == Self::NeverEnds { Reason::Timeout } else { Reason::Panicked }
     }
 
-    pub(super) async fn act(self) -> Outcome {
+    pub(super) async fn trigger(self) -> Outcome {
         match self {
             Self::PanicsWithANumber => std::panic::panic_any(7_u64),
             Self::PanicsHoldingALock => {
-                let _held = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+                let _held = POISONED_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
                 panic!("holding a lock")
             }
             Self::PanicsInDrop => {
@@ -70,36 +73,41 @@ fn in_flight(engine: &Engine) -> usize {
 
 /// C50: two slots get three deliveries of each poison, then a hundred good ones.
 pub async fn c50_poison_of_every_kind_costs_its_own_attempts_alone<H: Harness>(harness: H) {
-    let poison = harness.record(wishes(3 * Poison::ALL.len(), None)).await;
+    let poison = harness.record(wishes(3 * TransportBug::ALL.len(), None)).await;
     let kind_of = {
         let poison = poison.clone();
-        move |id| poison.iter().position(|one| *one == id).map(|place| Poison::ALL[place % Poison::ALL.len()])
+        move |id| {
+            poison
+                .iter()
+                .position(|poison_id| *poison_id == id)
+                .map(|index| TransportBug::ALL[index % TransportBug::ALL.len()])
+        }
     };
-    let receiver = Receiver::new({
+    let receiver = ScriptedReceiver::new({
         let kind_of = kind_of.clone();
         move |lease| match kind_of(lease.delivery.id) {
-            Some(kind) => Act::Poison(kind),
-            None => Act::Answer(Outcome::Succeeded),
+            Some(kind) => ReceiverAction::Poison(kind),
+            None => ReceiverAction::Respond(Outcome::Succeeded),
         }
     });
-    let engine = start(&harness, &receiver, EngineConfig { send_timeout: SHORT_TIMEOUT, ..config() }).await;
+    let engine = start_engine(&harness, &receiver, EngineConfig { send_timeout: SHORT_SEND_TIMEOUT, ..config() }).await;
     let good = harness.record(wishes(100, None)).await;
-    becomes(&harness, &good, Status::Succeeded).await;
-    assert!(good.iter().all(|id| receiver.sent(*id) == 1));
+    wait_for_status(&harness, &good, Status::Succeeded).await;
+    assert!(good.iter().all(|id| receiver.attempt_count(*id) == 1));
     for id in &poison {
-        ended_with(&harness, *id, kind_of(*id).unwrap().reason()).await;
+        wait_for_last_error(&harness, *id, kind_of(*id).unwrap().expected_reason()).await;
         assert_eq!(harness.look(*id).await.unwrap().status, Status::Pending, "worth another attempt");
     }
     eventually("every slot is free", async || in_flight(&engine) == 0).await;
-    assert_eq!(restarts(&engine), 0, "no actor pays for it");
+    assert_eq!(total_restarts(&engine), 0, "no actor pays for it");
     engine.shut_down().await;
 }
 
 /// Pending hints are merged into one message, and still every delivery is claimed.
 pub async fn a_flood_of_hints_waits_as_one_and_deliveries_go_on<H: Harness>(harness: H) {
-    let receiver = Receiver::new(|_| Act::Answer(Outcome::Succeeded));
+    let receiver = ScriptedReceiver::new(|_| ReceiverAction::Respond(Outcome::Succeeded));
     let rarely = EngineConfig { poll_interval: Duration::from_secs(3600), ..config() };
-    let engine = start(&harness, &receiver, rarely).await;
+    let engine = start_engine(&harness, &receiver, rarely).await;
     let mut ids = Vec::new();
     let mut deepest = 0;
     for _ in 0..20 {
@@ -112,7 +120,7 @@ pub async fn a_flood_of_hints_waits_as_one_and_deliveries_go_on<H: Harness>(harn
         tokio::task::yield_now().await;
     }
     assert!(deepest <= 20, "{deepest} messages wait");
-    becomes(&harness, &ids, Status::Succeeded).await;
-    assert!(ids.iter().all(|id| receiver.sent(*id) == 1));
+    wait_for_status(&harness, &ids, Status::Succeeded).await;
+    assert!(ids.iter().all(|id| receiver.attempt_count(*id) == 1));
     engine.shut_down().await;
 }

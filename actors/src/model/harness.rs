@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::store::Row;
+use super::store::ModelRow;
 use super::{Defect, MarkEffect, ModelQueue};
 use crate::ids::DeliveryId;
 use crate::laws::{Harness, Look, Wish};
@@ -22,35 +22,35 @@ impl Harness for Model {
     }
 
     async fn record(&self, wishes: Vec<Wish>) -> Vec<DeliveryId> {
-        let (mut store, now) = self.0.store();
+        let (mut store, now) = self.0.lock_store_with_time();
         let ids = wishes
             .into_iter()
             .map(|wish| {
-                let (id, place) = (DeliveryId::from_uuid(self.0.next_id()), store.next_place);
-                store.next_place += 1;
-                let row = Row::new(id, place, wish, now);
-                store.rows.insert(place, row);
+                let (id, position) = (DeliveryId::from_uuid(self.0.next_id()), store.next_position);
+                store.next_position += 1;
+                let row = ModelRow::new(id, position, wish, now);
+                store.rows.insert(position, row);
                 id
             })
             .collect();
-        store.note(now);
+        store.journal_changes(now);
         ids
     }
 
     async fn let_pass(&self, time: Duration) {
-        self.0.store().0.passed += time;
+        self.0.lock_store_with_time().0.clock_offset += time;
     }
 
     async fn look(&self, delivery: DeliveryId) -> Option<Look> {
-        let (mut store, _) = self.0.store();
+        let (mut store, _) = self.0.lock_store_with_time();
         let row = store.find(delivery)?;
         Some(Look { status: row.status, attempts: row.attempt, last_error: row.last_error })
     }
 
     async fn retry(&self, delivery: DeliveryId) -> bool {
-        let (mut store, now) = self.0.store();
+        let (mut store, now) = self.0.lock_store_with_time();
         let defect = store.defect;
-        let moved_to = store.next_place;
+        let moved_to = store.next_position;
         let Some(row) = store.find(delivery) else { return false };
         let unordered = row.delivery.ordering_key.is_none();
         let allowed = row.status == Status::Failed || (row.status == Status::Cancelled && unordered);
@@ -58,16 +58,16 @@ impl Harness for Model {
             (row.status, row.status_since, row.due) = (Status::Pending, now, now);
             row.attempts_at_retry = row.attempt;
             if defect == Some(Defect::RetryMovesToTheEnd) {
-                let from = std::mem::replace(&mut row.place, moved_to);
+                let from = std::mem::replace(&mut row.position, moved_to);
                 store.move_row(from, moved_to);
             }
         }
-        store.note(now);
+        store.journal_changes(now);
         allowed
     }
 
     async fn cancel(&self, delivery: DeliveryId) -> bool {
-        let (mut store, now) = self.0.store();
+        let (mut store, now) = self.0.lock_store_with_time();
         let defect = store.defect;
         let Some(row) = store.find(delivery) else { return false };
         let allowed = matches!(row.status, Status::Pending | Status::Failed);
@@ -79,11 +79,11 @@ impl Harness for Model {
             }
             let (due, channel) = (row.due, row.delivery.channel.clone());
             if let Some(key) = row.delivery.ordering_key.clone().filter(|_| leased) {
-                let held = store.held_until.entry((channel, key)).or_default();
+                let held = store.key_blocked_until.entry((channel, key)).or_default();
                 *held = due.max(*held);
             }
         }
-        store.note(now);
+        store.journal_changes(now);
         allowed
     }
 

@@ -12,9 +12,9 @@ use crate::ports::Delivery;
 use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
-pub(super) struct Row {
+pub(super) struct ModelRow {
     pub(super) delivery: Delivery,
-    pub(super) place: u64,
+    pub(super) position: u64,
     pub(super) status: Status,
     pub(super) status_since: Duration,
     pub(super) due: Duration,
@@ -27,8 +27,8 @@ pub(super) struct Row {
     pub(super) last_error: Option<Reason>,
 }
 
-impl Row {
-    pub(super) fn new(id: DeliveryId, place: u64, wish: Wish, now: Duration) -> Self {
+impl ModelRow {
+    pub(super) fn new(id: DeliveryId, position: u64, wish: Wish, now: Duration) -> Self {
         let delivery = Delivery {
             id,
             channel: wish.channel,
@@ -41,7 +41,7 @@ impl Row {
         };
         Self {
             delivery,
-            place,
+            position,
             status: Status::Pending,
             status_since: now,
             due: now,
@@ -56,12 +56,12 @@ impl Row {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Store {
-    pub(super) rows: BTreeMap<u64, Row>,
-    pub(super) next_place: u64,
+pub(super) struct RowStore {
+    pub(super) rows: BTreeMap<u64, ModelRow>,
+    pub(super) next_position: u64,
     /// Time that tests have added to tokio's clock.
-    pub(super) passed: Duration,
-    pub(super) held_until: HashMap<(ChannelName, String), Duration>,
+    pub(super) clock_offset: Duration,
+    pub(super) key_blocked_until: HashMap<(ChannelName, String), Duration>,
     /// Every change of every row. `journalled` is the state of each row at its last entry.
     pub(super) journal: Vec<Transition>,
     pub(super) journalled: BTreeMap<u64, (DeliveryId, RowState)>,
@@ -70,35 +70,35 @@ pub(super) struct Store {
     pub(super) defect: Option<Defect>,
 }
 
-impl Store {
-    pub(super) fn find(&mut self, id: DeliveryId) -> Option<&mut Row> {
+impl RowStore {
+    pub(super) fn find(&mut self, id: DeliveryId) -> Option<&mut ModelRow> {
         self.rows.values_mut().find(|row| row.delivery.id == id)
     }
 
     /// Whether the row waits for its key: an earlier delivery is unfinished, or the key is held by a cancelled attempt.
-    pub(super) fn waits(&self, row: &Row, now: Duration) -> bool {
+    pub(super) fn is_blocked_by_key(&self, row: &ModelRow, now: Duration) -> bool {
         let Some(key) = &row.delivery.ordering_key else { return false };
         let key = (row.delivery.channel.clone(), key.clone());
-        let held = self.held_until.get(&key).is_some_and(|until| *until > now);
-        (held && self.defect != Some(Defect::HeldKeyIgnored)) || self.behind_head(row)
+        let held = self.key_blocked_until.get(&key).is_some_and(|until| *until > now);
+        (held && self.defect != Some(Defect::HeldKeyIgnored)) || self.is_behind_head(row)
     }
 
-    fn behind_head(&self, row: &Row) -> bool {
+    fn is_behind_head(&self, row: &ModelRow) -> bool {
         let Some(key) = &row.delivery.ordering_key else { return false };
         if self.defect == Some(Defect::ClaimPastHead) {
             return false;
         }
         let failed_holds = self.defect != Some(Defect::FailureReleasesKey);
-        self.never_woken.contains(&row.place)
+        self.never_woken.contains(&row.position)
             || self.rows.values().any(|other| {
                 other.delivery.channel == row.delivery.channel
                     && other.delivery.ordering_key.as_ref() == Some(key)
-                    && other.place < row.place
+                    && other.position < row.position
                     && (other.status == Status::Pending || (other.status == Status::Failed && failed_holds))
             })
     }
 
-    pub(super) fn may_be_claimed(&self, row: &Row, now: Duration) -> bool {
+    pub(super) fn is_claimable(&self, row: &ModelRow, now: Duration) -> bool {
         let defect = self.defect;
         let due = match row.token {
             Some(_) if defect == Some(Defect::LapsedNeverReclaimed) => return false,
@@ -108,29 +108,30 @@ impl Store {
         };
         let open = row.status == Status::Pending
             || (row.status == Status::Succeeded && defect == Some(Defect::SucceededClaimedAgain));
-        open && due && !self.waits(row, now)
+        open && due && !self.is_blocked_by_key(row, now)
     }
 
     pub(super) fn move_row(&mut self, from: u64, to: u64) {
-        self.next_place = to + 1;
+        self.next_position = to + 1;
         let (row, journalled) = (self.rows.remove(&from), self.journalled.remove(&from));
         self.rows.extend(row.map(|row| (to, row)));
         self.journalled.extend(journalled.map(|row| (to, row)));
     }
 
     /// Adds the changes since the last call to the journal.
-    pub(super) fn note(&mut self, at: Duration) {
-        let gone: Vec<u64> = self.journalled.keys().filter(|place| !self.rows.contains_key(place)).copied().collect();
-        for place in gone {
-            if let Some((delivery, before)) = self.journalled.remove(&place) {
+    pub(super) fn journal_changes(&mut self, at: Duration) {
+        let gone: Vec<u64> =
+            self.journalled.keys().filter(|position| !self.rows.contains_key(position)).copied().collect();
+        for position in gone {
+            if let Some((delivery, before)) = self.journalled.remove(&position) {
                 self.journal.push(Transition { delivery, at, before: Some(before), after: None });
             }
         }
-        for (place, row) in &self.rows {
+        for (position, row) in &self.rows {
             let (status, token, attempt, due) = (row.status, row.token, row.attempt, row.due);
-            let claimable = status != Status::Pending || !self.behind_head(row);
+            let claimable = status != Status::Pending || !self.is_behind_head(row);
             let (delivery, after) = (row.delivery.id, RowState { status, token, attempt, due, claimable });
-            let before = self.journalled.insert(*place, (delivery, after)).map(|(_, before)| before);
+            let before = self.journalled.insert(*position, (delivery, after)).map(|(_, before)| before);
             if before != Some(after) {
                 self.journal.push(Transition { delivery, at, before, after: Some(after) });
             }

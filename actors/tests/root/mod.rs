@@ -211,7 +211,7 @@ async fn a_retired_tree_claims_nothing_more_and_reports_no_aborted_attempts() {
     let _logging = logging(loud.clone());
     let model = model().await;
     let engine = start(&model).await;
-    postrider_actors::internal::retire(&engine);
+    postrider_actors::internal::begin_drain(&engine);
     pass(100).await;
     let id = model.record(wishes(1, None)).await[0];
     pass(5000).await;

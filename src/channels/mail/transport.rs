@@ -227,7 +227,7 @@ async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildM
                 running.keep_slot();
             }
             if let Some((running, expires)) = attempt.running.zip(attempt.info().expires_at) {
-                postrider_actors::internal::end_waits_before(running, expires);
+                postrider_actors::internal::set_delivery_expiry(running, expires);
             }
             let sending: BoxFuture<'_, Outcome> = Box::pin(mailer.send_with_context(&message, attempt));
             sending.await

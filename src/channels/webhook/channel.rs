@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::internal::time_limit;
+use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
@@ -126,7 +126,7 @@ impl Transport<Effect> for WebhookTransport {
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, running.longest_backoff(), time_limit(running) - Instant::now()).await
+        self.send(lease, running.longest_backoff(), attempt_deadline(running) - Instant::now()).await
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider_actors::internal::{SupervisedTask, Work};
+use postrider_actors::internal::{SupervisedTask, TaskFuture};
 use postrider_actors::{Engine, RestartIntensity};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -75,10 +75,15 @@ impl Tasks {
     }
 
     /// `own` is the state that the task keeps over its restarts.
-    fn spawn<T: Send + Sync + 'static>(&mut self, name: &str, own: T, work: for<'a> fn(&'a T, &'a Shared) -> Work<'a>) {
+    fn spawn<T: Send + Sync + 'static>(
+        &mut self,
+        name: &str,
+        own: T,
+        work: for<'a> fn(&'a T, &'a Shared) -> TaskFuture<'a>,
+    ) {
         let (task, shared) = (SupervisedTask::new(name, self.intensity), Arc::clone(&self.shared));
         self.all.push(task.clone());
-        let supervised: Work<'_> =
+        let supervised: TaskFuture<'_> =
             Box::pin(async move { task.keep_running(Box::pin(shared.end.cancelled()), &|| work(&own, &shared)).await });
         self.running.spawn(supervised);
     }

@@ -41,7 +41,7 @@ struct LeastWait<'a> {
 
 impl Drop for LeastWait<'_> {
     fn drop(&mut self) {
-        let wait = postrider_actors::internal::least_wait(self.running);
+        let wait = postrider_actors::internal::min_retry_wait(self.running);
         if !wait.is_zero() {
             self.reads.set_min_retry_delay(self.lease, wait);
         }

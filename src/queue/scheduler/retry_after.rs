@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use postrider_actors::internal::{LAST_SECONDS, in_time};
+use postrider_actors::internal::{MIN_TIME_LEFT_FOR_RETRY, cap_wait_before_expiry};
 
 use super::lane::{MAX_OWNER_WAIT, PROBE_INTERVAL};
 
@@ -13,9 +13,9 @@ const MIN_TIME_LEFT_TO_CAP_BACKOFF: Duration = Duration::from_secs(10);
 /// The wait of the delivery that got the response. `wait` is the longer of its backoff and `retry_after`.
 pub(in crate::queue) fn cap_delivery_wait(wait: Duration, retry_after: Duration, time_left: Duration) -> Duration {
     if retry_after > time_left {
-        in_time(wait, time_left)
+        cap_wait_before_expiry(wait, time_left)
     } else if time_left > MIN_TIME_LEFT_TO_CAP_BACKOFF {
-        in_time(wait, time_left).max(retry_after)
+        cap_wait_before_expiry(wait, time_left).max(retry_after)
     } else {
         wait
     }
@@ -24,11 +24,11 @@ pub(in crate::queue) fn cap_delivery_wait(wait: Duration, retry_after: Duration,
 /// The wait of all deliveries of the owner, if the first of them expires after `time_left`.
 pub(in crate::queue) fn cap_owner_wait(retry_after: Duration, time_left: Duration) -> Duration {
     let retry_after = retry_after.min(MAX_OWNER_WAIT);
-    if time_left <= LAST_SECONDS {
+    if time_left <= MIN_TIME_LEFT_FOR_RETRY {
         // That delivery is beyond help, but it hides the next one.
         retry_after.min(PROBE_INTERVAL)
-    } else if retry_after + LAST_SECONDS > time_left {
-        in_time(retry_after, time_left)
+    } else if retry_after + MIN_TIME_LEFT_FOR_RETRY > time_left {
+        cap_wait_before_expiry(retry_after, time_left)
     } else {
         retry_after
     }

@@ -230,7 +230,7 @@ impl SimulatedQueue {
                 claimed_at: timestamp(began),
             };
             let left = if self.replicas.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
-            let in_time = |wait| postrider_actors::internal::in_time(wait, left);
+            let in_time = |wait| postrider_actors::internal::cap_wait_before_expiry(wait, left);
             wait = match outcome {
                 Outcome::Deferred { wait, .. } => in_time(wait),
                 Outcome::Retry { .. } => {

@@ -9,21 +9,21 @@ use crate::child::ChildId;
 use crate::health::RestartReason;
 use crate::messages::SupervisorMsg;
 use crate::mutex::lock;
-use crate::stats::Inbox;
+use crate::stats::ActorHandle;
 
 #[derive(Clone, Default)]
-pub(crate) struct Current(Arc<Mutex<Actors>>);
+pub(crate) struct ActorRegistry(Arc<Mutex<RunningActors>>);
 
 #[derive(Default)]
-struct Actors {
-    supervisor: Option<Inbox<SupervisorMsg>>,
+struct RunningActors {
+    supervisor: Option<ActorHandle<SupervisorMsg>>,
     children: BTreeMap<ChildId, ActorCell>,
     /// The supervisor was killed. ractor tells the cause of an end only to a parent actor.
     is_killed: bool,
 }
 
-impl Current {
-    pub(crate) fn set_supervisor(&self, inbox: Inbox<SupervisorMsg>) {
+impl ActorRegistry {
+    pub(crate) fn set_supervisor(&self, inbox: ActorHandle<SupervisorMsg>) {
         lock(&self.0).supervisor = Some(inbox);
     }
 
@@ -31,18 +31,18 @@ impl Current {
         lock(&self.0).children.insert(child, cell);
     }
 
-    /// Sends to the supervisor. False if none runs.
-    pub(crate) fn send(&self, message: SupervisorMsg) -> bool {
+    /// False if no supervisor runs.
+    pub(crate) fn send_to_supervisor(&self, message: SupervisorMsg) -> bool {
         lock(&self.0).supervisor.as_ref().is_some_and(|inbox| inbox.send(message))
     }
 
-    pub(crate) fn note_kill(&self) {
+    pub(crate) fn mark_killed(&self) {
         lock(&self.0).is_killed = true;
     }
 
     /// Forgets a dead supervisor. Returns the cause of its end, and its children.
-    pub(crate) fn take_remains(&self) -> (RestartReason, Vec<ActorCell>) {
-        let Actors { children, is_killed, .. } = std::mem::take(&mut *lock(&self.0));
+    pub(crate) fn take_exit_reason_and_orphans(&self) -> (RestartReason, Vec<ActorCell>) {
+        let RunningActors { children, is_killed, .. } = std::mem::take(&mut *lock(&self.0));
         (if is_killed { RestartReason::Killed } else { RestartReason::Failed }, children.into_values().collect())
     }
 }
