@@ -31,7 +31,7 @@ pub mod database {
 
 /// Why deliveries wait or have ended, in the words that all views share.
 pub mod diagnosis {
-    pub use crate::identity::sent_announcements::{SentAnnouncement, going_out};
+    pub use crate::identity::sent_announcements::{SentAnnouncement, announcements_in_progress};
     pub use crate::model::diagnosis::{
         Diagnosis, Party, Remedy, Severity, StateLabel, UnservedChannel, describe_error, how_to_read_refusal,
         split_advice,

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::identity::lookups;
+use crate::identity::reference_lookups;
 use crate::model::boxed::BoxFuture;
 use crate::model::delivery::metadata::Metadata;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
@@ -114,7 +114,7 @@ pub(super) async fn needs_other_directory<T>(
     if own == DirectoryTables::Reference {
         return needs_host_directory(connection, lease).await;
     }
-    if lookups::has_looked() || has_mark(connection, lease, host_directory_mark()).await? {
+    if reference_lookups::has_lookup() || has_mark(connection, lease, host_directory_mark()).await? {
         return Ok(false);
     }
     if !was_ever_served_from(connection, &lease.delivery.channel, DirectoryTables::Reference).await? {

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::model::mutex::IgnorePoison;
-use crate::primary::Server;
+use crate::primary::PrimaryTracker;
 use crate::queue::{CallPriority, PgQueue};
 
 const NOTIFICATION: &str = "postrider_wake";
@@ -119,7 +119,7 @@ impl Waker {
     pub(crate) async fn listen(
         &self,
         queue: &PgQueue,
-        server: &Server,
+        server: &PrimaryTracker,
         channels: &[ChannelName],
         check_interval: Duration,
         end: &CancellationToken,
@@ -131,7 +131,7 @@ impl Waker {
                 let mut listener = None;
                 let error = tokio::select! {
                     Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
-                    () = server.moved() => "the primary has moved".into(),
+                    () = server.wait_for_failover() => "the primary has moved".into(),
                 };
                 let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
                 if heard_before || !told {

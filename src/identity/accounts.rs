@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 
 use super::AccountId;
-use super::acts::{ActError, Missing};
+use super::action_result::{ActError, Missing};
 use crate::queue::pooler::statement;
 
 /// The state of an account.
@@ -55,7 +55,7 @@ pub async fn set_state(
     account: AccountId,
     state: AccountState,
 ) -> Result<bool, ActError> {
-    let before = lock_any(connection, account).await?;
+    let before = lock_account(connection, account).await?;
     statement::query("update postrider_identity.accounts set state = $2 where id = $1")
         .bind(account)
         .bind(state.as_str())
@@ -66,7 +66,7 @@ pub async fn set_state(
 
 /// Locks the account until the caller's transaction ends and returns its state. Callers lock the account before they
 /// change anything that belongs to it.
-pub(super) async fn lock_any(connection: &mut PgConnection, account: AccountId) -> Result<String, ActError> {
+pub(super) async fn lock_account(connection: &mut PgConnection, account: AccountId) -> Result<String, ActError> {
     statement::query_scalar("select a.state from postrider_identity.accounts a where a.id = $1 for no key update")
         .bind(account)
         .fetch_optional(connection)
@@ -74,9 +74,9 @@ pub(super) async fn lock_any(connection: &mut PgConnection, account: AccountId) 
         .ok_or(ActError::NoSuch(Missing::Account))
 }
 
-/// Locks the account like [`lock_any`] and returns an error if it is not active.
-pub(super) async fn lock_active(connection: &mut PgConnection, account: AccountId) -> Result<(), ActError> {
-    if lock_any(connection, account).await? == AccountState::Active.as_str() {
+/// Locks the account like [`lock_account`] and returns an error if it is not active.
+pub(super) async fn lock_active_account(connection: &mut PgConnection, account: AccountId) -> Result<(), ActError> {
+    if lock_account(connection, account).await? == AccountState::Active.as_str() {
         Ok(())
     } else {
         Err(ActError::NotActive)

@@ -3,10 +3,10 @@
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
-use super::accounts::{lock_active, lock_any};
-use super::acts::{ActError, Acted, Missing};
-use super::notify::{self, To};
-use super::recovery::cancel_open;
+use super::accounts::{lock_account, lock_active_account};
+use super::action_result::{ActError, Acted, Missing};
+use super::notify::{self, AddressSelection};
+use super::recovery::cancel_open_recoveries;
 use super::{AccountId, AddressId};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::Notice;
@@ -49,11 +49,15 @@ pub async fn add_address(
     address: &str,
 ) -> Result<Acted<AddressId>, ActError> {
     let (_, address) = EmailAddress::parse_with_name(address)?;
-    lock_active(connection, account).await?;
+    lock_active_account(connection, account).await?;
     let id = insert(connection, account, &address).await?;
     let has_primary = primary(connection, account).await?.is_some();
     let recorded = match has_primary {
-        true => notify::write(connection, recorder, account, &Notice::AddressAdded, To::Primary).await?.recorded,
+        true => {
+            notify::write_notification(connection, recorder, account, &Notice::AddressAdded, AddressSelection::Primary)
+                .await?
+                .recorded
+        }
         false => Vec::new(),
     };
     Ok(Acted::new(id, recorded))
@@ -100,7 +104,7 @@ pub(super) async fn set_primary(
     account: AccountId,
     address: AddressId,
 ) -> Result<(), sqlx::Error> {
-    cancel_open(connection, account).await?;
+    cancel_open_recoveries(connection, account).await?;
     for statement in [
         "update postrider_identity.email_addresses set is_primary = false
           where account_id = $1 and is_primary and id <> $2",
@@ -147,7 +151,7 @@ pub(super) async fn lock_address(connection: &mut PgConnection, address: Address
     let account: Option<AccountId> =
         statement::query_scalar(find).bind(address).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Address))?;
-    lock_any(connection, account).await?;
+    lock_account(connection, account).await?;
     let found = addresses(connection, account).await?.into_iter().find(|found| found.id == address);
     found.ok_or(ActError::NoSuch(Missing::Address))
 }

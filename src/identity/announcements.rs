@@ -6,16 +6,14 @@
 use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use super::acts::{ActError, Acted, Missing};
+use super::action_result::{ActError, Acted, Missing};
 use super::{AnnouncementId, AnnouncementSent};
 use crate::host::recorder::Recorder;
 use crate::queue::log_action;
 use crate::queue::pooler::statement;
 
-/// The longest subject, in characters.
-const MAX_SUBJECT: usize = 200;
-/// The longest text, in bytes.
-const MAX_TEXT: usize = 64 * 1024;
+const MAX_SUBJECT_CHARS: usize = 200;
+const MAX_TEXT_BYTES: usize = 64 * 1024;
 
 /// The content of a new announcement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,11 +41,12 @@ impl AnnouncementDraft<'_> {
         self.text.split('\n').enumerate().find_map(|(index, line)| Some((index + 1, refused(line)?)))
     }
 
-    fn check(&self) -> Result<(), ActError> {
+    fn validate(&self) -> Result<(), ActError> {
         let subject = !self.subject.trim().is_empty()
-            && self.subject.chars().count() <= MAX_SUBJECT
+            && self.subject.chars().count() <= MAX_SUBJECT_CHARS
             && self.refused_in_subject().is_none();
-        let text = !self.text.trim().is_empty() && self.text.len() <= MAX_TEXT && self.refused_in_text().is_none();
+        let text =
+            !self.text.trim().is_empty() && self.text.len() <= MAX_TEXT_BYTES && self.refused_in_text().is_none();
         let by = !self.created_by.is_empty() && !self.created_by.contains(char::is_control);
         if subject && text && by { Ok(()) } else { Err(ActError::Unfit) }
     }
@@ -61,7 +60,7 @@ pub async fn draft_announcement(
     connection: &mut PgConnection,
     draft: &AnnouncementDraft<'_>,
 ) -> Result<AnnouncementId, ActError> {
-    draft.check()?;
+    draft.validate()?;
     let announcement = AnnouncementId::generate();
     statement::query(
         "insert into postrider_identity.announcements (id, subject, text, essential, created_by)
@@ -104,15 +103,16 @@ pub async fn preview_announcement(
     announcement: AnnouncementId,
 ) -> Result<Reach, ActError> {
     let find = "select an.essential, an.sent_at is not null from postrider_identity.announcements an where an.id = $1";
-    let essential = unsent(statement::query_as(find).bind(announcement).fetch_optional(&mut *connection).await?)?;
+    let essential =
+        essential_flag_if_unsent(statement::query_as(find).bind(announcement).fetch_optional(&mut *connection).await?)?;
     let active = "select a.id from postrider_identity.accounts a where a.state = 'active'";
-    Ok(reach(connection, active, announcement, essential).await?)
+    Ok(count_recipients(connection, active, announcement, essential).await?)
 }
 
 /// Sends an announcement. This is possible once.
 ///
 /// The function writes the announcement to the inbox of each active account and records [`AnnouncementSent`]. It calls
-/// `progress` with the number of e-mail deliveries written so far. The history of acts names the draft's author.
+/// `progress` with the number of e-mail deliveries written so far. The history of actions names the draft's author.
 ///
 /// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other changes
 /// go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
@@ -127,7 +127,8 @@ pub async fn send_announcement(
 ) -> Result<Acted<Reach>, ActError> {
     let lock = "select an.essential, an.sent_at is not null from postrider_identity.announcements an
                  where an.id = $1 for update";
-    let essential = unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
+    let essential =
+        essential_flag_if_unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
     write_to_inboxes(connection, announcement).await?;
     let (subject, author): (String, String) = statement::query_as(
         "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1
@@ -137,12 +138,12 @@ pub async fn send_announcement(
     .fetch_one(&mut *connection)
     .await?;
     let written = "select n.account_id from postrider_identity.notifications n where n.announcement_id = $1";
-    let reach = reach(connection, written, announcement, essential).await?;
-    let act = json!({
+    let reach = count_recipients(connection, written, announcement, essential).await?;
+    let action = json!({
         "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
     });
-    log_action(connection, "announced", &act).await?;
+    log_action(connection, "announced", &action).await?;
     let recorded = recorder
         .of_reference_domain()
         .record_reporting(connection, &AnnouncementSent { announcement }, progress)
@@ -174,7 +175,7 @@ async fn write_to_inboxes(connection: &mut PgConnection, announcement: Announcem
 }
 
 /// Counts the accounts whose ids the statement `accounts` selects. That statement may use the announcement as `$1`.
-async fn reach(
+async fn count_recipients(
     connection: &mut PgConnection,
     accounts: &'static str,
     announcement: AnnouncementId,
@@ -197,7 +198,7 @@ async fn reach(
 }
 
 /// Returns whether the announcement is essential, or an error if it does not exist or was already sent.
-fn unsent(found: Option<(bool, bool)>) -> Result<bool, ActError> {
+fn essential_flag_if_unsent(found: Option<(bool, bool)>) -> Result<bool, ActError> {
     match found {
         None => Err(ActError::NoSuch(Missing::Announcement)),
         Some((_, true)) => Err(ActError::AlreadySent),

@@ -4,7 +4,7 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::SessionId;
-use super::stream_directory::read;
+use super::stream_directory::parse_column;
 use crate::identity::directory::{LogoutOptions, SessionClient};
 use crate::keys::signing::SigningAlgorithm;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
@@ -146,7 +146,7 @@ pub async fn set_logout_options(
 }
 
 /// Returns the clients that received tokens from the session and have a logout URI.
-pub(super) async fn of_session(
+pub(super) async fn list_for_session(
     connection: &mut PgConnection,
     session: SessionId,
 ) -> Result<Vec<(SessionClient, LogoutOptions)>, sqlx::Error> {
@@ -163,7 +163,8 @@ pub(super) async fn of_session(
     .await?;
     let mut clients = Vec::new();
     for (client_id, backchannel_logout_uri, sub, sid, algorithm, jti_per_attempt, omit_typ, retry_400) in rows {
-        let client = SessionClient { client_id, backchannel_logout_uri, sub, sid, algorithm: read(&algorithm)? };
+        let client =
+            SessionClient { client_id, backchannel_logout_uri, sub, sid, algorithm: parse_column(&algorithm)? };
         clients.push((client, LogoutOptions { jti_per_attempt, omit_typ, retry_400 }));
     }
     Ok(clients)

@@ -6,7 +6,7 @@ use crate::identity::directory::signals::{Credential, CredentialChange, Initiato
 use crate::identity::directory::{Notice, SecuringStep};
 
 /// Returns the change of credentials that a notice reports, if it reports one.
-pub(super) fn told_by(account: AccountId, notice: &Notice) -> Option<CredentialChanged> {
+pub(super) fn change_from_notice(account: AccountId, notice: &Notice) -> Option<CredentialChanged> {
     let (change, by) = match notice {
         Notice::PasskeyAdded { .. } => (CredentialChange::Create, Initiator::User),
         Notice::PasskeyRemoved { .. } => (CredentialChange::Delete, Initiator::User),

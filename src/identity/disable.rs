@@ -4,7 +4,7 @@ use sqlx::PgConnection;
 
 use super::AccountId;
 use super::accounts::{AccountState, set_state};
-use super::acts::{ActError, Acted};
+use super::action_result::{ActError, Acted};
 use super::sessions::{Sessions, revoke_sessions};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountEnabled, RevokedBy};

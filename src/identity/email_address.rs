@@ -8,11 +8,11 @@ use idna::uts46::{DnsLength, Hyphens, Uts46};
 use postrider_actors::Reason;
 
 /// The local part's limit in octets (RFC 5321 4.5.3.1.1).
-const MAX_LOCAL_PART: usize = 64;
+const MAX_LOCAL_PART_BYTES: usize = 64;
 /// The domain's limit in octets (RFC 5321 4.5.3.1.2).
-const MAX_DOMAIN: usize = 255;
+const MAX_DOMAIN_BYTES: usize = 255;
 /// The limit of a path in octets: the address with its `<` and `>` (RFC 5321 4.5.3.1.3).
-const MAX_PATH: usize = 256;
+const MAX_PATH_BYTES: usize = 256;
 
 /// An address that a mail system accepts: `local-part@domain`, without a name, comments or white space around it.
 ///
@@ -73,13 +73,13 @@ impl EmailAddress {
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
-        if text.chars().any(is_never_allowed) {
+        if text.chars().any(is_forbidden_char) {
             return Err(AddressError::Character);
         }
-        let (local_part, domain) = split(text)?;
-        let local_part = checked_local_part(local_part)?;
-        let domain = checked_domain(domain)?;
-        if local_part.len() + "@".len() + domain.len() + "<>".len() > MAX_PATH {
+        let (local_part, domain) = split_local_and_domain(text)?;
+        let local_part = parse_local_part(local_part)?;
+        let domain = parse_domain(domain)?;
+        if local_part.len() + "@".len() + domain.len() + "<>".len() > MAX_PATH_BYTES {
             return Err(AddressError::TooLong);
         }
         Ok(Self { local_part, domain })
@@ -96,10 +96,10 @@ impl EmailAddress {
         };
         let name = name.trim_end_matches(' ');
         let is_quoted = name.starts_with('"') && end_of_quotes(name) == Some(name.len());
-        if name.chars().any(breaks_a_line) || !is_quoted && name.contains(['@', '<', '>']) {
+        if name.chars().any(is_control_or_line_break) || !is_quoted && name.contains(['@', '<', '>']) {
             return Err(AddressError::Character);
         }
-        let name = if is_quoted { unescaped(&name[1..name.len() - 1]) } else { name.to_owned() };
+        let name = if is_quoted { unescape(&name[1..name.len() - 1]) } else { name.to_owned() };
         Ok((Some(name).filter(|name| !name.is_empty()), Self::parse(address)?))
     }
 
@@ -119,12 +119,12 @@ impl EmailAddress {
     }
 }
 
-fn is_never_allowed(character: char) -> bool {
-    breaks_a_line(character) || matches!(character, '<' | '>')
+fn is_forbidden_char(character: char) -> bool {
+    is_control_or_line_break(character) || matches!(character, '<' | '>')
 }
 
 /// Splits the address at the `@` outside quotes.
-fn split(text: &str) -> Result<(&str, &str), AddressError> {
+fn split_local_and_domain(text: &str) -> Result<(&str, &str), AddressError> {
     let at = if text.starts_with('"') { end_of_quotes(text) } else { text.find('@') };
     let (local_part, rest) = text.split_at_checked(at.ok_or(AddressError::Syntax)?).ok_or(AddressError::Syntax)?;
     let domain = rest.strip_prefix('@').ok_or(AddressError::Syntax)?;
@@ -149,14 +149,14 @@ fn end_of_quotes(text: &str) -> Option<usize> {
 }
 
 /// The content of a quoted string without the backslashes that escape.
-fn unescaped(content: &str) -> String {
+fn unescape(content: &str) -> String {
     let mut characters = content.chars();
     std::iter::from_fn(|| characters.next().and_then(|next| if next == '\\' { characters.next() } else { Some(next) }))
         .collect()
 }
 
 /// The local part as it is sent.
-fn checked_local_part(text: &str) -> Result<String, AddressError> {
+fn parse_local_part(text: &str) -> Result<String, AddressError> {
     let quoted = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     let is_valid = match quoted {
         Some(content) => is_quoted_content(content),
@@ -167,7 +167,7 @@ fn checked_local_part(text: &str) -> Result<String, AddressError> {
     }
     let needs_quotes = quoted.is_none() && text.split('.').any(str::is_empty);
     let local_part = if needs_quotes { format!("\"{text}\"") } else { text.to_owned() };
-    if local_part.len() > MAX_LOCAL_PART { Err(AddressError::LocalPartTooLong) } else { Ok(local_part) }
+    if local_part.len() > MAX_LOCAL_PART_BYTES { Err(AddressError::LocalPartTooLong) } else { Ok(local_part) }
 }
 
 /// `atext` (RFC 5322 3.2.3), extended by every non-ASCII character (RFC 6531 3.3) except white space.
@@ -177,7 +177,7 @@ fn is_atom_text(character: char) -> bool {
         || !character.is_ascii() && !character.is_whitespace()
 }
 
-/// At least one `QcontentSMTP` (RFC 5321 4.1.2), extended in the same way. [`split`] has checked that the closing `"`
+/// At least one `QcontentSMTP` (RFC 5321 4.1.2), extended in the same way. [`split_local_and_domain`] has checked that the closing `"`
 /// has no backslash before it.
 fn is_quoted_content(content: &str) -> bool {
     let mut escaped = false;
@@ -195,30 +195,30 @@ fn is_quoted_content(content: &str) -> bool {
     !content.is_empty() && !escaped
 }
 
-fn checked_domain(text: &str) -> Result<String, AddressError> {
+fn parse_domain(text: &str) -> Result<String, AddressError> {
     // In A-labels each character is one octet or more.
-    if text.chars().count() > MAX_DOMAIN {
+    if text.chars().count() > MAX_DOMAIN_BYTES {
         return Err(AddressError::TooLong);
     }
     if let Some(literal) = text.strip_prefix('[') {
-        return literal.strip_suffix(']').and_then(address_literal).ok_or(AddressError::Domain);
+        return literal.strip_suffix(']').and_then(normalize_address_literal).ok_or(AddressError::Domain);
     }
-    host_name(text).ok_or(AddressError::Domain)
+    normalize_host_name(text).ok_or(AddressError::Domain)
 }
 
 /// Converts a host name to lower case and A-labels (RFC 5321 4.1.2 `Domain`, RFC 5890 2.3.2.1): letters, digits and
 /// hyphens, at most 63 octets in a label and 253 in all.
-pub(crate) fn host_name(text: &str) -> Option<String> {
+pub(crate) fn normalize_host_name(text: &str) -> Option<String> {
     let name = Uts46::new().to_ascii(text.as_bytes(), AsciiDenyList::STD3, Hyphens::CheckFirstLast, DnsLength::Verify);
     name.map(String::from).ok()
 }
 
 /// Rewrites an IPv4 or IPv6 address literal (RFC 5321 4.1.3) in its usual spelling.
-fn address_literal(text: &str) -> Option<String> {
-    const TAG: &str = "IPv6:";
-    match text.split_at_checked(TAG.len()) {
-        Some((tag, address)) if tag.eq_ignore_ascii_case(TAG) => {
-            address.parse::<Ipv6Addr>().ok().map(|address| format!("[{TAG}{address}]"))
+fn normalize_address_literal(text: &str) -> Option<String> {
+    const IPV6_PREFIX: &str = "IPv6:";
+    match text.split_at_checked(IPV6_PREFIX.len()) {
+        Some((tag, address)) if tag.eq_ignore_ascii_case(IPV6_PREFIX) => {
+            address.parse::<Ipv6Addr>().ok().map(|address| format!("[{IPV6_PREFIX}{address}]"))
         }
         _ => text.parse::<Ipv4Addr>().ok().map(|address| format!("[{address}]")),
     }
@@ -237,6 +237,6 @@ impl fmt::Debug for EmailAddress {
 }
 
 /// Whether a character may not stand in an address or a header: a control character or a Unicode line or paragraph end.
-pub(crate) fn breaks_a_line(character: char) -> bool {
+pub(crate) fn is_control_or_line_break(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}' | '\u{2029}')
 }

@@ -2,7 +2,7 @@
 
 use sqlx::PgConnection;
 
-use super::acts::{ActError, Acted, Missing};
+use super::action_result::{ActError, Acted, Missing};
 use super::{AccountId, GroupId};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::GroupChanged;
@@ -20,7 +20,7 @@ pub async fn create_group(
     let group = GroupId::generate();
     let insert = "insert into postrider_identity.groups (id, name) values ($1, $2)";
     statement::query(insert).bind(group).bind(name).execute(&mut *connection).await?;
-    tell(connection, recorder, group, group).await
+    record_group_changed(connection, recorder, group, group).await
 }
 
 /// Renames a group.
@@ -37,7 +37,7 @@ pub async fn rename_group(
     if statement::query(update).bind(group).bind(name).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Group));
     }
-    tell(connection, recorder, group, ()).await
+    record_group_changed(connection, recorder, group, ()).await
 }
 
 /// Deletes a group. The accounts in it are not changed.
@@ -53,7 +53,7 @@ pub async fn delete_group(
     if statement::query(delete).bind(group).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Group));
     }
-    tell(connection, recorder, group, ()).await
+    record_group_changed(connection, recorder, group, ()).await
 }
 
 /// Adds an account to a group. Returns true if the account was not a member before.
@@ -66,7 +66,7 @@ pub async fn join_group(
     group: GroupId,
     account: AccountId,
 ) -> Result<Acted<bool>, ActError> {
-    super::accounts::lock_any(connection, account).await?;
+    super::accounts::lock_account(connection, account).await?;
     let exists = "select from postrider_identity.groups g where g.id = $1 for key share";
     if statement::query(exists).bind(group).fetch_optional(&mut *connection).await?.is_none() {
         return Err(ActError::NoSuch(Missing::Group));
@@ -75,7 +75,11 @@ pub async fn join_group(
                       on conflict (group_id, account_id) do nothing";
     let joined =
         statement::query(insert).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
-    if joined { tell(connection, recorder, group, true).await } else { Ok(Acted::new(false, Vec::new())) }
+    if joined {
+        record_group_changed(connection, recorder, group, true).await
+    } else {
+        Ok(Acted::new(false, Vec::new()))
+    }
 }
 
 /// Removes an account from a group. Returns true if the account was a member.
@@ -90,10 +94,10 @@ pub async fn leave_group(
 ) -> Result<Acted<bool>, ActError> {
     let delete = "delete from postrider_identity.group_members where group_id = $1 and account_id = $2";
     let left = statement::query(delete).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
-    if left { tell(connection, recorder, group, true).await } else { Ok(Acted::new(false, Vec::new())) }
+    if left { record_group_changed(connection, recorder, group, true).await } else { Ok(Acted::new(false, Vec::new())) }
 }
 
-async fn tell<T>(
+async fn record_group_changed<T>(
     connection: &mut PgConnection,
     recorder: &Recorder,
     group: GroupId,

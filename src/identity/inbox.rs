@@ -5,7 +5,7 @@ use serde_json::Value;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::notice::stored_notice;
+use super::notice::decode_notice;
 use super::{AccountId, AnnouncementId, NotificationId, RecoveryId};
 use crate::identity::directory::Notice;
 use crate::queue::pooler::statement;
@@ -55,10 +55,10 @@ struct EntryRow {
 }
 
 impl EntryRow {
-    fn entry(self) -> InboxEntry {
+    fn into_entry(self) -> InboxEntry {
         let says = match (self.announcement, self.subject, self.text) {
             (Some(announcement), Some(subject), Some(text)) => InboxText::Announcement { announcement, subject, text },
-            _ => stored_notice(&self.kind, &self.facts, self.undoable)
+            _ => decode_notice(&self.kind, &self.facts, self.undoable)
                 .map_or(InboxText::OfANewerRelease, InboxText::Notice),
         };
         InboxEntry { id: self.id, says, at: self.created_at, read_at: self.read_at }
@@ -92,7 +92,7 @@ pub async fn inbox(
     .bind(i64::from(limit))
     .fetch_all(connection)
     .await?;
-    Ok(rows.into_iter().map(EntryRow::entry).collect())
+    Ok(rows.into_iter().map(EntryRow::into_entry).collect())
 }
 
 /// Marks a notification of the account as read. Returns true if it was unread.

@@ -6,8 +6,8 @@
 //! so changes to one account run one after another. All times come from the database's clock.
 
 mod accounts;
-mod acts;
-mod address_ends;
+mod action_result;
+mod address_removal;
 mod addresses;
 mod announcements;
 mod clients;
@@ -18,7 +18,6 @@ pub(crate) mod email_address;
 mod groups;
 mod inbox;
 pub(crate) mod link_keys;
-pub(crate) mod lookups;
 mod notice;
 mod notify;
 mod preferences;
@@ -27,6 +26,7 @@ mod purge;
 mod recipient;
 mod recovery;
 mod reference_directory;
+pub(crate) mod reference_lookups;
 mod secure;
 #[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub(crate) mod sent_announcements;
@@ -48,8 +48,8 @@ pub use crate::identity::directory::ids::{
 };
 
 pub use self::accounts::{AccountState, create_account, set_state};
-pub use self::acts::{ActError, Acted, Missing};
-pub use self::address_ends::{remove_address, replace_address};
+pub use self::action_result::{ActError, Acted, Missing};
+pub use self::address_removal::{remove_address, replace_address};
 pub use self::addresses::{Address, add_address, addresses, make_primary, primary};
 pub use self::announcements::{AnnouncementDraft, Reach, draft_announcement, preview_announcement, send_announcement};
 pub use self::clients::{ListedClient, NewClient, RegistrationError, clients, register_client, set_logout_options};
@@ -61,7 +61,7 @@ pub use self::preferences::{set_announcements, wants_announcements};
 pub use self::provisioning::account_changed;
 pub use self::purge::delete_account;
 pub use self::recipient::owner_of_mail;
-pub(crate) use self::recipient::{MAIL_TO_ADDRESS, Recipient, may_read_accounts};
+pub(crate) use self::recipient::{MAIL_BY_ADDRESS_JOIN_SQL, RecipientIdentifiers, can_read_accounts};
 pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_recovery, use_recovery};
 pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;

@@ -7,7 +7,7 @@ use super::RecoveryId;
 use crate::identity::directory::{Notice, SecuringStep};
 
 /// Returns the kind and the facts to store for a notice. Never rename a kind, because rows of older releases hold it.
-pub(super) fn stored(notice: &Notice) -> (&'static str, Value) {
+pub(super) fn encode_notice(notice: &Notice) -> (&'static str, Value) {
     match notice {
         Notice::AccountSecured { done } => ("account_secured", json!({ "done": done })),
         Notice::AccountRecovered { undoable } => ("account_recovered", json!({ "recovery": undoable })),
@@ -23,13 +23,13 @@ pub(super) fn stored(notice: &Notice) -> (&'static str, Value) {
 
 /// Reads a notice from its row. `undoable` is the recovery that the notice reports, if it can still be undone. The
 /// caller passes it because it depends on the current time and not on the row.
-pub(super) fn stored_notice(kind: &str, facts: &Value, undoable: Option<RecoveryId>) -> Result<Notice, sqlx::Error> {
+pub(super) fn decode_notice(kind: &str, facts: &Value, undoable: Option<RecoveryId>) -> Result<Notice, sqlx::Error> {
     let fact = |name: &str| match facts.get(name) {
         Some(Value::String(text)) => Ok(text.clone()),
-        _ => Err(unreadable()),
+        _ => Err(decode_error()),
     };
     Ok(match kind {
-        "account_secured" => Notice::AccountSecured { done: steps(facts)? },
+        "account_secured" => Notice::AccountSecured { done: decode_securing_steps(facts)? },
         "account_recovered" => Notice::AccountRecovered { undoable },
         "address_replaced" => Notice::AddressReplaced,
         "address_removed" => Notice::AddressRemoved,
@@ -38,15 +38,15 @@ pub(super) fn stored_notice(kind: &str, facts: &Value, undoable: Option<Recovery
         "passkey_removed" => Notice::PasskeyRemoved { name: fact("name")? },
         "new_sign_in" => Notice::NewSignIn { device: fact("device")? },
         "alert" => Notice::Alert { title: fact("title")?, text: fact("text")? },
-        _ => return Err(unreadable()),
+        _ => return Err(decode_error()),
     })
 }
 
-fn steps(facts: &Value) -> Result<Vec<SecuringStep>, sqlx::Error> {
-    facts.get("done").and_then(|done| Vec::deserialize(done).ok()).ok_or_else(unreadable)
+fn decode_securing_steps(facts: &Value) -> Result<Vec<SecuringStep>, sqlx::Error> {
+    facts.get("done").and_then(|done| Vec::deserialize(done).ok()).ok_or_else(decode_error)
 }
 
-fn unreadable() -> sqlx::Error {
+fn decode_error() -> sqlx::Error {
     sqlx::Error::Decode("a notification of a kind that this release does not know".into())
 }
 
@@ -71,11 +71,11 @@ mod tests {
             Notice::NewSignIn { device: text() },
             Notice::Alert { title: text(), text: "b".into() },
         ] {
-            let (kind, facts) = stored(&notice);
+            let (kind, facts) = encode_notice(&notice);
             let undoable = if let Notice::AccountRecovered { undoable } = notice { undoable } else { None };
-            assert_eq!(stored_notice(kind, &facts, undoable).unwrap(), notice);
+            assert_eq!(decode_notice(kind, &facts, undoable).unwrap(), notice);
         }
-        assert!(stored_notice("of_a_newer_release", &json!({}), None).is_err());
-        assert!(stored_notice("passkey_added", &json!({ "name": 1 }), None).is_err());
+        assert!(decode_notice("of_a_newer_release", &json!({}), None).is_err());
+        assert!(decode_notice("passkey_added", &json!({ "name": 1 }), None).is_err());
     }
 }

@@ -2,8 +2,8 @@
 
 use sqlx::PgConnection;
 
-use super::acts::{ActError, Acted, Missing};
-use super::notice::stored;
+use super::action_result::{ActError, Acted, Missing};
+use super::notice::encode_notice;
 use super::{AccountId, AddressId, NotificationId, Notified, credentials};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::Notice;
@@ -11,7 +11,7 @@ use crate::queue::pooler::statement;
 
 /// The addresses of an account that a notification is mailed to.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum To {
+pub(super) enum AddressSelection {
     /// Every verified address.
     Verified,
     /// The primary address.
@@ -37,26 +37,26 @@ pub async fn notify(
     notice: &Notice,
 ) -> Result<Acted<NotificationId>, ActError> {
     let to = match notice {
-        Notice::AccountSecured { .. } | Notice::AccountRecovered { .. } => To::Verified,
+        Notice::AccountSecured { .. } | Notice::AccountRecovered { .. } => AddressSelection::Verified,
         Notice::AddressRemoved | Notice::AddressReplaced => return Err(ActError::OfAnAct),
         Notice::AddressAdded
         | Notice::PasskeyAdded { .. }
         | Notice::PasskeyRemoved { .. }
         | Notice::NewSignIn { .. }
-        | Notice::Alert { .. } => To::Primary,
+        | Notice::Alert { .. } => AddressSelection::Primary,
     };
-    write(connection, recorder, account, notice, to).await
+    write_notification(connection, recorder, account, notice, to).await
 }
 
-pub(super) async fn write(
+pub(super) async fn write_notification(
     connection: &mut PgConnection,
     recorder: &Recorder,
     account: AccountId,
     notice: &Notice,
-    to: To,
+    to: AddressSelection,
 ) -> Result<Acted<NotificationId>, ActError> {
     let notification = NotificationId::generate();
-    let (kind, facts) = stored(notice);
+    let (kind, facts) = encode_notice(notice);
     let written = statement::query(
         "insert into postrider_identity.notifications (id, account_id, kind, facts)
          select $1, a.id, $3, $4 from postrider_identity.accounts a where a.id = $2",
@@ -70,25 +70,25 @@ pub(super) async fn write(
     if written.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Account));
     }
-    address(connection, account, notification, to).await?;
+    insert_addressees(connection, account, notification, to).await?;
     let mut recorded = vec![recorder.record(connection, &Notified { account, notification }).await?];
-    if let Some(changed) = credentials::told_by(account, notice) {
+    if let Some(changed) = credentials::change_from_notice(account, notice) {
         recorded.push(recorder.record(connection, &changed).await?);
     }
     Ok(Acted::new(notification, recorded))
 }
 
-async fn address(
+async fn insert_addressees(
     connection: &mut PgConnection,
     account: AccountId,
     notification: NotificationId,
-    to: To,
+    to: AddressSelection,
 ) -> Result<(), sqlx::Error> {
-    let (one, primary_only) = match to {
-        To::Verified => (None, false),
-        To::Primary => (None, true),
-        To::One(address) => (Some(address), false),
-        To::Nobody => return Ok(()),
+    let (single_address, primary_only) = match to {
+        AddressSelection::Verified => (None, false),
+        AddressSelection::Primary => (None, true),
+        AddressSelection::One(address) => (Some(address), false),
+        AddressSelection::Nobody => return Ok(()),
     };
     statement::query(
         "insert into postrider_identity.notification_addressees (notification_id, address_id)
@@ -100,7 +100,7 @@ async fn address(
     )
     .bind(notification)
     .bind(account)
-    .bind(one)
+    .bind(single_address)
     .bind(primary_only)
     .execute(connection)
     .await?;

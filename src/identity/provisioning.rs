@@ -7,8 +7,8 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::acts::{ActError, Acted};
-use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory, lookups};
+use super::action_result::{ActError, Acted};
+use super::{AccountId, AccountState, DestinationId, GroupId, ReferenceDirectory, reference_lookups};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::events::AccountChanged;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
@@ -28,7 +28,10 @@ pub async fn account_changed(
 }
 
 /// Returns the groups that an account is a member of.
-pub(super) async fn groups_of(connection: &mut PgConnection, account: AccountId) -> Result<Vec<GroupId>, sqlx::Error> {
+pub(super) async fn lock_account_groups(
+    connection: &mut PgConnection,
+    account: AccountId,
+) -> Result<Vec<GroupId>, sqlx::Error> {
     // Memberships are locked before the groups' keys, as when an account leaves a group.
     let select = "select m.group_id from postrider_identity.group_members m where m.account_id = $1
                    order by m.group_id for update";
@@ -48,7 +51,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         _: DestinationId,
         account: AccountId,
     ) -> Result<Option<ProvisionedUser>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         // One statement, so that all values come from the same snapshot.
         let found: Option<(String, String, Vec<String>, Vec<bool>)> = statement::query_as(
             "select a.handle, a.state, coalesce(e.addresses, '{}'), coalesce(e.primaries, '{}')
@@ -123,7 +126,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         _: DestinationId,
         group: GroupId,
     ) -> Result<Option<ProvisionedGroup>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         let found: Option<(String, Vec<AccountId>)> = statement::query_as(
             "select g.name, array(select m.account_id from postrider_identity.group_members m
                                    where m.group_id = g.id order by m.account_id)

@@ -2,7 +2,7 @@
 
 use sqlx::PgConnection;
 
-use super::provisioning::groups_of;
+use super::provisioning::lock_account_groups;
 use super::sessions::{RevokeError, Revoked, Sessions, revoke_sessions};
 use super::{AccountId, AccountPurged};
 use crate::host::recorder::Recorder;
@@ -47,10 +47,10 @@ pub async fn delete_account(
     if !exists {
         return Ok(revoked);
     }
-    let groups = groups_of(connection, account).await?;
+    let groups = lock_account_groups(connection, account).await?;
     // Recorded first, because a receiver of security events may know the account by its address.
     let purged = recorder.of_reference_domain().record(connection, &AccountPurged { account, groups }).await?;
     let delete = "delete from postrider_identity.accounts where id = $1";
     statement::query(delete).bind(account).execute(connection).await?;
-    Ok(revoked.and(purged))
+    Ok(revoked.with_event(purged))
 }

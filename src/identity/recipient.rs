@@ -14,7 +14,7 @@ pub async fn owner_of_mail(
     address_or_handle: &str,
 ) -> Result<Option<String>, sqlx::Error> {
     let name = address_or_handle.trim();
-    if may_read_accounts(connection).await? {
+    if can_read_accounts(connection).await? {
         let account: Option<String> = sqlx::query_scalar(
             "select coalesce(
                  (select a.id::text from postrider_identity.accounts a where a.handle = $1),
@@ -32,14 +32,14 @@ pub async fn owner_of_mail(
     }
     // Services that record from SQL have their own accounts.
     let of_mail = format!(
-        "select d.owner from pg_catalog.unnest(postrider.lower_forms(words => $1)) as n (address), {MAIL_TO_ADDRESS}
+        "select d.owner from pg_catalog.unnest(postrider.lower_forms(words => $1)) as n (address), {MAIL_BY_ADDRESS_JOIN_SQL}
           where d.channel = 'email' and $1 like '%@%' limit 1"
     );
     sqlx::query_scalar(AssertSqlSafe(of_mail)).bind(name).fetch_optional(connection).await
 }
 
 /// Joins the stored mail `d` whose address in lower case is `n.address`. It is written for the index `deliveries_period_address`.
-pub(crate) const MAIL_TO_ADDRESS: &str = "postrider.periods() as p (id)
+pub(crate) const MAIL_BY_ADDRESS_JOIN_SQL: &str = "postrider.periods() as p (id)
       cross join lateral (
             select d.channel, d.owner, d.subject
               from postrider.deliveries d
@@ -53,21 +53,21 @@ pub(crate) const MAIL_TO_ADDRESS: &str = "postrider.periods() as p (id)
             offset 0) d";
 
 /// False without the identity schema, and for a role that may only use the queue.
-pub(crate) async fn may_read_accounts(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+pub(crate) async fn can_read_accounts(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     Ok(can_read_tables(connection, "postrider_identity", &["accounts", "email_addresses"]).await? == Some(true))
 }
 
 /// The names that a person has in deliveries.
-pub(crate) struct Recipient {
+pub(crate) struct RecipientIdentifiers {
     /// Addresses, and their ids. A link's delivery has only the id.
     pub(crate) addresses: Vec<String>,
     /// For an address, the account whose primary one it is. Otherwise the accounts that have the name.
     pub(crate) accounts: Vec<String>,
 }
 
-impl Recipient {
+impl RecipientIdentifiers {
     /// `name` is an address, or the handle or id of an account. The letter case of addresses and handles does not count.
-    pub(crate) async fn named(connection: &mut PgConnection, name: &str) -> Result<Self, sqlx::Error> {
+    pub(crate) async fn resolve(connection: &mut PgConnection, name: &str) -> Result<Self, sqlx::Error> {
         let account = sqlx::query_scalar("select postrider.account_id($1)::text").bind(name);
         let account: String = account.fetch_one(&mut *connection).await?;
         let is_address = name.contains('@');
@@ -75,10 +75,12 @@ impl Recipient {
             true => Self { addresses: vec![name.to_owned()], accounts: Vec::new() },
             false => Self { addresses: Vec::new(), accounts: vec![account] },
         };
-        if !may_read_accounts(connection).await? {
+        if !can_read_accounts(connection).await? {
             return Ok(found);
         }
-        let known = sqlx::query_as(if is_address { OF_ADDRESS } else { OF_ACCOUNT }).bind(name).bind(&found.accounts);
+        let known = sqlx::query_as(if is_address { FIND_BY_ADDRESS_SQL } else { FIND_BY_ACCOUNT_SQL })
+            .bind(name)
+            .bind(&found.accounts);
         let known: Vec<(Option<String>, Option<String>)> = known.fetch_all(connection).await?;
         for (address, account) in known {
             found.addresses.extend(address);
@@ -89,7 +91,7 @@ impl Recipient {
 }
 
 /// Each part has the condition of one index.
-const OF_ADDRESS: &str = "select e.id::text, case when e.is_primary then e.account_id::text end
+const FIND_BY_ADDRESS_SQL: &str = "select e.id::text, case when e.is_primary then e.account_id::text end
        from postrider_identity.email_addresses e
       where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $1)) and e.verified_at is not null and e.removed_at is null
       union all
@@ -98,7 +100,7 @@ const OF_ADDRESS: &str = "select e.id::text, case when e.is_primary then e.accou
       where pg_catalog.lower(e.address) = any (postrider.lower_forms(words => $1)) and (e.verified_at is null or e.removed_at is not null)";
 
 /// Anyone can add another person's address to an account, so only verified ones count.
-const OF_ACCOUNT: &str = "select e.address, a.id::text
+const FIND_BY_ACCOUNT_SQL: &str = "select e.address, a.id::text
        from postrider_identity.accounts a
        left join postrider_identity.email_addresses e
               on e.account_id = a.id and e.verified_at is not null and e.removed_at is null

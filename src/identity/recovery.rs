@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use sqlx::PgConnection;
 
-use super::accounts::{lock_active, lock_any};
-use super::acts::{ActError, Acted, Missing};
+use super::accounts::{lock_account, lock_active_account};
+use super::action_result::{ActError, Acted, Missing};
 use super::addresses::primary;
 use super::notify::notify;
 use super::secure::secure_account;
@@ -30,9 +30,9 @@ pub async fn request_recovery(
     keys: &LinkKeys,
     account: AccountId,
 ) -> Result<Acted<RecoveryId>, ActError> {
-    lock_active(connection, account).await?;
+    lock_active_account(connection, account).await?;
     let address = primary(connection, account).await?.ok_or(ActError::NoPrimary)?;
-    cancel_open(connection, account).await?;
+    cancel_open_recoveries(connection, account).await?;
     let recovery = RecoveryId::generate();
     statement::query(
         "insert into postrider_identity.recoveries (id, account_id, address_id, token_digest) values ($1, $2, $3, $4)",
@@ -78,7 +78,7 @@ pub async fn use_recovery(
     let found: Option<(RecoveryId, AccountId)> =
         statement::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let (recovery, account) = found.ok_or(ActError::NoSuch(Missing::Link))?;
-    lock_active(connection, account).await?;
+    lock_active_account(connection, account).await?;
     let used = statement::query(
         "update postrider_identity.recoveries r
             set used_at = pg_catalog.statement_timestamp(), undo_until = pg_catalog.statement_timestamp() + $2
@@ -92,7 +92,7 @@ pub async fn use_recovery(
     if used.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Recovery));
     }
-    cancel_open(connection, account).await?;
+    cancel_open_recoveries(connection, account).await?;
     let which = Sessions::OfAccount(account);
     let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
     let sessions = revoked.sessions();
@@ -150,12 +150,15 @@ async fn lock_account_of(connection: &mut PgConnection, recovery: RecoveryId) ->
     let account: Option<AccountId> =
         statement::query_scalar(find).bind(recovery).fetch_optional(&mut *connection).await?;
     let account = account.ok_or(ActError::NoSuch(Missing::Recovery))?;
-    lock_any(connection, account).await?;
+    lock_account(connection, account).await?;
     Ok(account)
 }
 
 /// Cancels the account's open recoveries and returns their number. The caller has locked the account.
-pub(super) async fn cancel_open(connection: &mut PgConnection, account: AccountId) -> Result<u64, sqlx::Error> {
+pub(super) async fn cancel_open_recoveries(
+    connection: &mut PgConnection,
+    account: AccountId,
+) -> Result<u64, sqlx::Error> {
     let cancelled = statement::query(
         "update postrider_identity.recoveries set cancelled_at = pg_catalog.statement_timestamp()
           where account_id = $1 and used_at is null and cancelled_at is null and expires_at > pg_catalog.statement_timestamp()",

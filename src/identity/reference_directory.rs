@@ -5,9 +5,10 @@ use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::notice::stored_notice;
+use super::notice::decode_notice;
 use super::{
-    AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, lookups, preferences,
+    AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, preferences,
+    reference_lookups,
 };
 use crate::identity::directory::TokenDigest;
 use crate::identity::directory::{
@@ -31,7 +32,7 @@ impl Directory for ReferenceDirectory {
         connection: &mut PgConnection,
         session: SessionId,
     ) -> Result<Vec<SessionClient>, sqlx::Error> {
-        let clients = clients::of_session(connection, session).await?;
+        let clients = clients::list_for_session(connection, session).await?;
         Ok(clients.into_iter().map(|(client, _)| client).collect())
     }
 
@@ -40,7 +41,7 @@ impl Directory for ReferenceDirectory {
         connection: &mut PgConnection,
         session: SessionId,
     ) -> Result<Vec<(SessionClient, LogoutOptions)>, sqlx::Error> {
-        clients::of_session(connection, session).await
+        clients::list_for_session(connection, session).await
     }
 
     async fn verification(
@@ -49,7 +50,7 @@ impl Directory for ReferenceDirectory {
         account: AccountId,
         address: AddressId,
     ) -> Result<Option<LinkRecipient>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         let found: Option<LinkRow> = statement::query_as(
             "select e.address, a.handle, e.verification_digest as digest
                from postrider_identity.email_addresses e
@@ -61,7 +62,7 @@ impl Directory for ReferenceDirectory {
         .bind(account)
         .fetch_optional(connection)
         .await?;
-        Ok(found.map(LinkRow::recipient))
+        Ok(found.map(LinkRow::into_recipient))
     }
 
     async fn recovery(
@@ -70,7 +71,7 @@ impl Directory for ReferenceDirectory {
         recovery: RecoveryId,
         address: AddressId,
     ) -> Result<Option<RecoveryRecipient>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         let found: Option<RecoveryRow> = statement::query_as(
             "select e.address, a.handle, r.token_digest as digest, r.expires_at
                from postrider_identity.recoveries r
@@ -84,7 +85,7 @@ impl Directory for ReferenceDirectory {
         .bind(address)
         .fetch_optional(connection)
         .await?;
-        Ok(found.map(|RecoveryRow { to, expires_at }| RecoveryRecipient { to: to.recipient(), expires_at }))
+        Ok(found.map(|RecoveryRow { to, expires_at }| RecoveryRecipient { to: to.into_recipient(), expires_at }))
     }
 
     async fn notification(
@@ -117,7 +118,7 @@ impl Directory for ReferenceDirectory {
         .await?;
         let addressees =
             addressees.into_iter().map(|(address_id, address)| Addressee { address_id, address }).collect();
-        let notice = stored_notice(&found.kind, &found.facts, found.undoable)?;
+        let notice = decode_notice(&found.kind, &found.facts, found.undoable)?;
         let (account, handle, at) = (found.account_id, found.handle, found.created_at);
         Ok(Some(NotificationMail { account, handle, at, notice, addressees }))
     }
@@ -167,7 +168,7 @@ impl Directory for ReferenceDirectory {
         announcement: AnnouncementId,
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         let found = statement::query_as(
             "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
                from postrider_identity.notifications n
@@ -210,7 +211,7 @@ struct LinkRow {
 }
 
 impl LinkRow {
-    fn recipient(self) -> LinkRecipient {
+    fn into_recipient(self) -> LinkRecipient {
         LinkRecipient { address: self.address, handle: self.handle, token_digest: TokenDigest(self.digest) }
     }
 }

@@ -2,10 +2,10 @@
 
 use sqlx::PgConnection;
 
-use super::accounts::lock_any;
-use super::acts::{ActError, Acted};
+use super::accounts::lock_account;
+use super::action_result::{ActError, Acted};
 use super::notify::notify;
-use super::recovery::cancel_open;
+use super::recovery::cancel_open_recoveries;
 use super::sessions::{Sessions, revoke_sessions};
 use super::{AccountId, NotificationId};
 use crate::host::recorder::Recorder;
@@ -23,17 +23,17 @@ pub async fn secure_account(
     account: AccountId,
     more: &[SecuringStep],
 ) -> Result<Acted<NotificationId>, ActError> {
-    lock_any(connection, account).await?;
+    lock_account(connection, account).await?;
     let which = Sessions::OfAccount(account);
     let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
     let mut done = vec![SecuringStep::SessionsEnded];
-    if cancel_open(connection, account).await? > 0 {
+    if cancel_open_recoveries(connection, account).await? > 0 {
         done.push(SecuringStep::RecoveriesCancelled);
     }
     done.extend(more.iter().filter(|step| !done.contains(step)).copied().collect::<Vec<_>>());
     let notice = Notice::AccountSecured { done };
-    let told = notify(connection, recorder, account, &notice).await?;
+    let notified = notify(connection, recorder, account, &notice).await?;
     let mut recorded = revoked.into_recorded();
-    recorded.extend(told.recorded);
-    Ok(Acted::new(told.value, recorded))
+    recorded.extend(notified.recorded);
+    Ok(Acted::new(notified.value, recorded))
 }

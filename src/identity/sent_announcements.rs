@@ -7,12 +7,12 @@ use uuid::Uuid;
 use crate::queue::Counted;
 use crate::receivers::can_read_tables;
 
-/// The number of latest announcements that may count as going out.
-const LATEST: i64 = 10;
-/// The most rows that are read to find a pending e-mail of an announcement, or its act.
-const LOOKED_AT: i64 = 1_000;
+/// The number of latest announcements that may count as in progress.
+const MAX_RECENT_ANNOUNCEMENTS: i64 = 10;
+/// At most this many rows are read to find a pending e-mail of an announcement, or its action.
+const MAX_SCANNED_ROWS: i64 = 1_000;
 /// Counts stop at this number, because the overview repeats them every few seconds.
-const COUNTED: i64 = 10_000;
+const MAX_COUNTED_MAILS: i64 = 10_000;
 
 /// An announcement that an operator has sent.
 #[derive(Debug, sqlx::FromRow)]
@@ -29,7 +29,7 @@ pub struct SentAnnouncement {
 
 /// `None` also if the host keeps its announcements in tables of its own.
 pub(crate) async fn find(connection: &mut PgConnection, id: Uuid) -> Result<Option<SentAnnouncement>, sqlx::Error> {
-    if !may_read(connection).await? {
+    if !can_read_announcements(connection).await? {
         return Ok(None);
     }
     let find = "select an.id, an.subject, an.text, an.created_by, an.sent_at from postrider_identity.announcements an
@@ -41,8 +41,8 @@ pub(crate) async fn find(connection: &mut PgConnection, id: Uuid) -> Result<Opti
 ///
 /// # Errors
 /// The database failed.
-pub async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentAnnouncement>, sqlx::Error> {
-    if !may_read(connection).await? {
+pub async fn announcements_in_progress(connection: &mut PgConnection) -> Result<Vec<SentAnnouncement>, sqlx::Error> {
+    if !can_read_announcements(connection).await? {
         return Ok(Vec::new());
     }
     // No index has the announcement. But its e-mails were recorded right after it, so they are the next in this one.
@@ -61,8 +61,8 @@ pub async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentAnnounce
                          where n.subject = an.id::text and n.payload ? 'announcement')
           order by an.sent_at desc",
     )
-    .bind(LATEST)
-    .bind(LOOKED_AT)
+    .bind(MAX_RECENT_ANNOUNCEMENTS)
+    .bind(MAX_SCANNED_ROWS)
     .persistent(false)
     .fetch_all(connection)
     .await
@@ -70,45 +70,45 @@ pub async fn going_out(connection: &mut PgConnection) -> Result<Vec<SentAnnounce
 
 /// The numbers of an announcement's e-mails in each state.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
-    /// The number that was recorded. `None` if the history no longer has the act.
+pub(crate) struct AnnouncementProgress {
+    /// The number that was recorded. `None` if the history no longer has the action.
     pub(crate) total: Option<u64>,
     pub(crate) sent: Counted,
     pub(crate) waiting: Counted,
     pub(crate) withdrawn: Counted,
     pub(crate) failed: Counted,
     /// Not sent, because the account has opted out or was disabled meanwhile.
-    pub(crate) needless: Counted,
+    pub(crate) skipped: Counted,
 }
 
-impl Progress {
+impl AnnouncementProgress {
     /// The number of e-mails that are still stored, unless a count stopped early.
-    pub(crate) fn stored(&self) -> Option<u64> {
-        let all = [self.sent, self.waiting, self.withdrawn, self.failed, self.needless];
+    pub(crate) fn stored_count(&self) -> Option<u64> {
+        let all = [self.sent, self.waiting, self.withdrawn, self.failed, self.skipped];
         all.iter().map(|count| (!count.more).then_some(count.least)).sum()
     }
 }
 
 /// A status with three counts: the deliveries that were read, those of the announcement, and those of the announcement that have a
 /// reason for not sending.
-type OfStatus = (String, i64, i64, i64);
+type StatusCountsRow = (String, i64, i64, i64);
 
-/// Counts an announcement's e-mails. The counts are exact for up to [`COUNTED`] e-mails. Of a larger announcement, it reads that
+/// Counts an announcement's e-mails. The counts are exact for up to [`MAX_COUNTED_MAILS`] e-mails. Of a larger announcement, it reads that
 /// many deliveries in each status, so the few that have gone out or still wait are exact too.
-pub(crate) async fn progress(
+pub(crate) async fn read_progress(
     connection: &mut PgConnection,
     id: Uuid,
     sent_at: Option<DateTime<Utc>>,
-) -> Result<Progress, sqlx::Error> {
-    let (id, read) = (id.to_string(), COUNTED + 1);
-    // The act is recorded right after `sent_at`.
+) -> Result<AnnouncementProgress, sqlx::Error> {
+    let (id, read) = (id.to_string(), MAX_COUNTED_MAILS + 1);
+    // The action is stored right after `sent_at`.
     let total = sqlx::query_scalar(
         "select (e.payload #>> '{changes,e-mails,to}')::bigint
            from (select a.kind, a.payload from postrider.events a where a.is_act and a.recorded_at >= $2 order by a.recorded_at limit $3) e
           where e.kind = 'announced' and e.payload ->> 'announcement' = $1
           limit 1",
     );
-    let total = total.bind(&id).bind(sent_at).bind(LOOKED_AT).persistent(false);
+    let total = total.bind(&id).bind(sent_at).bind(MAX_SCANNED_ROWS).persistent(false);
     let total: Option<i64> = total.fetch_optional(&mut *connection).await?.flatten();
     // The conditions and the order are those of deliveries_period_subject.
     let all = sqlx::query_as(
@@ -129,7 +129,7 @@ pub(crate) async fn progress(
                   limit $2) d
           group by d.status",
     );
-    let mut rows: Vec<OfStatus> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
+    let mut rows: Vec<StatusCountsRow> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
     if rows.iter().map(|(_, seen, ..)| seen).sum::<i64>() == read {
         let of_each_status = sqlx::query_as(
             "select d.status, pg_catalog.count(*),
@@ -147,20 +147,20 @@ pub(crate) async fn progress(
         );
         rows = of_each_status.bind(&id).bind(read).bind(sent_at).persistent(false).fetch_all(connection).await?;
     }
-    let mut progress = Progress { total: total.map(i64::unsigned_abs), ..Progress::default() };
-    for (status, seen, its, with_error) in rows {
-        let counted = |count: i64| Counted { least: count.min(COUNTED).unsigned_abs(), more: seen == read };
+    let mut progress = AnnouncementProgress { total: total.map(i64::unsigned_abs), ..AnnouncementProgress::default() };
+    for (status, seen, matching, with_error) in rows {
+        let counted = |count: i64| Counted { least: count.min(MAX_COUNTED_MAILS).unsigned_abs(), more: seen == read };
         match status.as_str() {
-            "pending" => progress.waiting = counted(its),
-            "failed" => progress.failed = counted(its),
-            "cancelled" => progress.withdrawn = counted(its),
-            _ => (progress.sent, progress.needless) = (counted(its - with_error), counted(with_error)),
+            "pending" => progress.waiting = counted(matching),
+            "failed" => progress.failed = counted(matching),
+            "cancelled" => progress.withdrawn = counted(matching),
+            _ => (progress.sent, progress.skipped) = (counted(matching - with_error), counted(with_error)),
         }
     }
     Ok(progress)
 }
 
 /// False without the identity schema, and for a role that may only use the queue.
-async fn may_read(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+async fn can_read_announcements(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     Ok(can_read_tables(connection, "postrider_identity", &["announcements"]).await? == Some(true))
 }

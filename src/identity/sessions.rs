@@ -58,7 +58,7 @@ impl Revoked {
         self.sessions.into_iter().chain(self.others).collect()
     }
 
-    pub(super) fn and(mut self, recorded: Recorded) -> Self {
+    pub(super) fn with_event(mut self, recorded: Recorded) -> Self {
         self.others.push(recorded);
         self
     }

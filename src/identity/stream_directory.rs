@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use sqlx::PgConnection;
 
-use super::{AccountId, ReferenceDirectory, StreamId, lookups};
+use super::{AccountId, ReferenceDirectory, StreamId, reference_lookups};
 use crate::identity::directory::signals::{EventType, RiscEvent, SubjectClaim};
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
 use crate::queue::pooler::statement;
@@ -27,28 +27,27 @@ struct RecipientRow {
 }
 
 impl StreamRow {
-    fn stream(self) -> Result<EventStream, sqlx::Error> {
+    fn into_stream(self) -> Result<EventStream, sqlx::Error> {
         Ok(EventStream {
             id: self.id,
             audience: self.audience,
             delivery: self.endpoint.map_or(StreamDelivery::Poll, |endpoint| StreamDelivery::Push { endpoint }),
-            authorization: self.secret.as_deref().map(read).transpose()?,
-            algorithm: read(&self.algorithm)?,
-            subject_format: read(&self.subject_format)?,
-            status: read(&self.status)?,
+            authorization: self.secret.as_deref().map(parse_column).transpose()?,
+            algorithm: parse_column(&self.algorithm)?,
+            subject_format: parse_column(&self.subject_format)?,
+            status: parse_column(&self.status)?,
         })
     }
 }
 
-/// Reads a word of a column.
-pub(super) fn read<T: std::str::FromStr<Err: std::error::Error + Send + Sync + 'static>>(
+pub(super) fn parse_column<T: std::str::FromStr<Err: std::error::Error + Send + Sync + 'static>>(
     text: &str,
 ) -> sqlx::Result<T> {
     text.parse().map_err(sqlx::Error::decode)
 }
 
 /// The streams whose receivers asked for events of the type `event`.
-async fn recipients(
+async fn find_recipients(
     connection: &mut PgConnection,
     event: &str,
     account: AccountId,
@@ -66,7 +65,9 @@ async fn recipients(
     .fetch_all(connection)
     .await?;
     rows.into_iter()
-        .map(|row| Ok(StreamRecipient { stream: row.stream.stream()?, sub: account.to_string(), email: row.email }))
+        .map(|row| {
+            Ok(StreamRecipient { stream: row.stream.into_stream()?, sub: account.to_string(), email: row.email })
+        })
         .collect()
 }
 
@@ -82,7 +83,7 @@ impl StreamDirectory for ReferenceDirectory {
         event: EventType,
         account: AccountId,
     ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
-        recipients(connection, event.as_str(), account).await
+        find_recipients(connection, event.as_str(), account).await
     }
 
     async fn streams_for_risc(
@@ -91,7 +92,7 @@ impl StreamDirectory for ReferenceDirectory {
         event: RiscEvent,
         account: AccountId,
     ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
-        recipients(connection, event.as_str(), account).await
+        find_recipients(connection, event.as_str(), account).await
     }
 
     async fn subject_claim(
@@ -104,7 +105,7 @@ impl StreamDirectory for ReferenceDirectory {
                 .bind(stream)
                 .fetch_optional(connection)
                 .await?;
-        claim.as_deref().map_or(Ok(SubjectClaim::default()), read)
+        claim.as_deref().map_or(Ok(SubjectClaim::default()), parse_column)
     }
 
     async fn stream(
@@ -112,7 +113,7 @@ impl StreamDirectory for ReferenceDirectory {
         connection: &mut PgConnection,
         stream: StreamId,
     ) -> Result<Option<EventStream>, sqlx::Error> {
-        lookups::note();
+        reference_lookups::mark_lookup();
         let row: Option<StreamRow> = statement::query_as(
             "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status
                from postrider_identity.event_streams s where s.id = $1",
@@ -120,6 +121,6 @@ impl StreamDirectory for ReferenceDirectory {
         .bind(stream)
         .fetch_optional(connection)
         .await?;
-        row.map(StreamRow::stream).transpose()
+        row.map(StreamRow::into_stream).transpose()
     }
 }

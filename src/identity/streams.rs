@@ -6,8 +6,8 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::StreamId;
-use super::acts::{ActError, Acted, Missing};
-use super::stream_directory::read;
+use super::action_result::{ActError, Acted, Missing};
+use super::stream_directory::parse_column;
 use crate::host::recorder::Recorder;
 use crate::identity::directory::StreamDelivery;
 use crate::identity::directory::events::{StreamUpdated, StreamVerificationRequested};
@@ -19,7 +19,7 @@ use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::delete_owner_state;
 use crate::receivers::cancel_unfinished;
 
-const CHANNELS: [&str; 2] = [names::SSF_PUSH, names::SSF_POLL];
+const SSF_CHANNELS: [&str; 2] = [names::SSF_PUSH, names::SSF_POLL];
 
 /// A stream to register.
 #[derive(Debug, Clone)]
@@ -209,7 +209,7 @@ pub(crate) async fn write_status(
     .execute(&mut *connection)
     .await?;
     if status == StreamStatus::Disabled {
-        for channel in CHANNELS.map(names::parse_channel_name) {
+        for channel in SSF_CHANNELS.map(names::parse_channel_name) {
             cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverDisabled).await?;
         }
     }
@@ -244,7 +244,7 @@ pub async fn remove_stream(connection: &mut PgConnection, stream: StreamId) -> R
     if sqlx::query(delete).bind(stream).execute(&mut *connection).await?.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Stream));
     }
-    for channel in CHANNELS.map(names::parse_channel_name) {
+    for channel in SSF_CHANNELS.map(names::parse_channel_name) {
         cancel_unfinished(connection, &channel, &stream.to_string(), Reason::ReceiverRemoved).await?;
         delete_owner_state(connection, &channel, &stream.to_string()).await?;
     }
@@ -287,7 +287,7 @@ pub struct ListedStream {
 pub async fn subject_claims(connection: &mut PgConnection) -> Result<Vec<(StreamId, SubjectClaim)>, sqlx::Error> {
     let select = "select s.id, s.subject_claim from postrider_identity.event_streams s order by s.id";
     let rows: Vec<(StreamId, String)> = sqlx::query_as(select).fetch_all(connection).await?;
-    rows.into_iter().map(|(stream, claim)| Ok((stream, read(&claim)?))).collect()
+    rows.into_iter().map(|(stream, claim)| Ok((stream, parse_column(&claim)?))).collect()
 }
 
 /// Returns every stream, the oldest first.

@@ -2,8 +2,8 @@
 
 use sqlx::{Connection, PgConnection};
 
-use super::accounts::lock_active;
-use super::acts::{ActError, Acted, Missing};
+use super::accounts::lock_active_account;
+use super::action_result::{ActError, Acted, Missing};
 use super::addresses::{lock_address, primary, set_primary};
 use super::{AccountId, AddressId, VerificationRequested};
 use crate::host::recorder::Recorder;
@@ -23,7 +23,7 @@ pub async fn request_verification(
     address: AddressId,
 ) -> Result<Acted<()>, ActError> {
     let found = lock_address(connection, address).await?;
-    lock_active(connection, found.account_id).await?;
+    lock_active_account(connection, found.account_id).await?;
     if found.verified_at.is_some() {
         return Err(ActError::AlreadyVerified);
     }
@@ -66,11 +66,11 @@ pub async fn verify_address(connection: &mut PgConnection, token: &str) -> Resul
         other => other,
     })?;
     let account = found.account_id;
-    lock_active(connection, account).await?;
+    lock_active_account(connection, account).await?;
     if found.verified_at.is_some() {
         return Ok(Verified { account, address, made_primary: false, again: true });
     }
-    note_verified(connection, address).await?;
+    mark_verified(connection, address).await?;
     let made_primary = primary(connection, account).await?.is_none();
     if made_primary {
         set_primary(connection, account, address).await?;
@@ -80,7 +80,7 @@ pub async fn verify_address(connection: &mut PgConnection, token: &str) -> Resul
 
 /// Marks the address as verified. If another account is verifying the same address now, this waits for that
 /// transaction. The savepoint catches a refusal, so the caller's transaction can continue.
-async fn note_verified(connection: &mut PgConnection, address: AddressId) -> Result<(), ActError> {
+async fn mark_verified(connection: &mut PgConnection, address: AddressId) -> Result<(), ActError> {
     let mut savepoint = Connection::begin(connection).await?;
     let noted = statement::query(
         "update postrider_identity.email_addresses set verified_at = pg_catalog.statement_timestamp() where id = $1",
@@ -90,7 +90,7 @@ async fn note_verified(connection: &mut PgConnection, address: AddressId) -> Res
     .await;
     match noted {
         Ok(_) => Ok(savepoint.commit().await?),
-        Err(error) if is_taken(&error) => {
+        Err(error) if is_address_taken(&error) => {
             savepoint.rollback().await?;
             Err(ActError::AddressTaken)
         }
@@ -98,7 +98,7 @@ async fn note_verified(connection: &mut PgConnection, address: AddressId) -> Res
     }
 }
 
-fn is_taken(error: &sqlx::Error) -> bool {
+fn is_address_taken(error: &sqlx::Error) -> bool {
     let constraint = error.as_database_error().and_then(|error| error.constraint());
     constraint == Some("email_addresses_one_owner")
 }

@@ -3,12 +3,12 @@
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hkdf::Prk;
 
-use super::link_key::expand;
+use super::link_key::hkdf_expand;
 
 /// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the operating
 /// system provides no randomness.
 pub(crate) fn seal(key: &Prk, purpose: &[u8], binding: &[u8], mut content: Vec<u8>) -> Option<Vec<u8>> {
-    let nonce = cipher(key, purpose)?.seal_in_place_append_tag(Aad::from(binding), &mut content).ok()?;
+    let nonce = derive_cipher(key, purpose)?.seal_in_place_append_tag(Aad::from(binding), &mut content).ok()?;
     Some([nonce.as_ref().as_slice(), content.as_slice()].concat())
 }
 
@@ -16,11 +16,11 @@ pub(crate) fn seal(key: &Prk, purpose: &[u8], binding: &[u8], mut content: Vec<u
 pub(crate) fn open(key: &Prk, purpose: &[u8], binding: &[u8], mut sealed: Vec<u8>) -> Option<Vec<u8>> {
     let nonce = Nonce::assume_unique_for_key(*sealed.first_chunk::<NONCE_LEN>()?);
     sealed.drain(..NONCE_LEN);
-    let opened = cipher(key, purpose)?.open_in_place(nonce, Aad::from(binding), &mut sealed).ok()?.len();
+    let opened = derive_cipher(key, purpose)?.open_in_place(nonce, Aad::from(binding), &mut sealed).ok()?.len();
     sealed.truncate(opened);
     Some(sealed)
 }
 
-fn cipher(key: &Prk, purpose: &[u8]) -> Option<RandomizedNonceKey> {
-    RandomizedNonceKey::new(&AES_256_GCM, &expand(key, &[purpose])).ok()
+fn derive_cipher(key: &Prk, purpose: &[u8]) -> Option<RandomizedNonceKey> {
+    RandomizedNonceKey::new(&AES_256_GCM, &hkdf_expand(key, &[purpose])).ok()
 }

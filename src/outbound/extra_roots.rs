@@ -7,8 +7,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem;
 
 use super::tls::TlsSetupError;
-use crate::keys::text_file::pem::{Damaged, sections};
-use crate::keys::text_file::{TextFileError, TextProblem, decode_ascii, read_bytes, shown};
+use crate::keys::text_file::pem::{MalformedSectionError, parse_sections};
+use crate::keys::text_file::{TextFileError, TextProblem, decode_lossy, read_bytes, shown};
 
 /// The largest file: many times the roots of a system.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
@@ -36,7 +36,8 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
         return Ok(vec![bytes.into()]);
     }
     let unusable = |problem| refused(io::Error::new(io::ErrorKind::InvalidData, problem));
-    let found = sections(&decode_ascii(&bytes)).map_err(|Damaged { line }| unusable(PemSectionError::Damaged(line)))?;
+    let found = parse_sections(&decode_lossy(&bytes))
+        .map_err(|MalformedSectionError { line }| unusable(PemSectionError::Damaged(line)))?;
     let mut roots = Vec::new();
     for (line, section) in found {
         match section.tag() {

@@ -11,80 +11,83 @@ use sqlx::{PgConnection, PgPool, Row};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::database_url::{DatabaseUrl, address};
-use super::pools::Pools;
-use super::provider::with_provider;
-use super::search::{NoPrimary, PROBE_TIMEOUT, Unfit, connect, judge, search};
+use super::database_url::{DatabaseUrl, format_address};
+use super::pools::TrackedPools;
+use super::provider::ensure_crypto_provider;
+use super::search::{NoPrimary, NotPrimaryError, PROBE_TIMEOUT, check_is_primary, connect, find_primary};
 
-const BETWEEN_CHECKS: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// sqlx does not announce a change of a pool's options, so they are compared this often.
-const BETWEEN_COMPARISONS: Duration = Duration::from_millis(250);
+const OPTIONS_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A check that takes longer starts a search. A server that is only slow wins it again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `alter database` and `alter role` can fence a server too, but only new sessions get their settings.
-const FENCES_OF_NEW_SESSIONS: &str = "select s::pg_catalog.text from pg_catalog.pg_db_role_setting s
+const READ_ONLY_SETTINGS_SQL: &str = "select s::pg_catalog.text from pg_catalog.pg_db_role_setting s
      where s::pg_catalog.text operator(pg_catalog.~) 'transaction_read_only' order by 1";
 
 /// The chosen server. Pools hold this instead of a [`Primary`](super::Primary), because that holds them.
 #[derive(Clone)]
-pub(crate) struct Server {
+pub(crate) struct PrimaryTracker {
     pub(super) url: Arc<DatabaseUrl>,
-    choice: watch::Sender<Choice>,
+    choice: watch::Sender<PrimaryChoice>,
     /// A host's pool, whose current options replace those of the URL. Only they are read, so a panic leaves nothing half done.
-    origin: Option<Arc<AssertUnwindSafe<PgPool>>>,
+    source_pool: Option<Arc<AssertUnwindSafe<PgPool>>>,
 }
 
 #[derive(Default)]
-struct Choice {
-    /// The server's place among the hosts.
-    place: usize,
+struct PrimaryChoice {
+    host_index: usize,
     /// Connections from before this moment lead to another server.
     moved_at: Option<Instant>,
-    /// The answers of the search that is under way.
+    /// The results of the search in progress.
     search: Option<NoPrimary>,
 }
 
-impl Server {
-    pub(super) fn new(url: DatabaseUrl, place: usize) -> Self {
-        Self { url: Arc::new(url), choice: watch::Sender::new(Choice { place, ..Choice::default() }), origin: None }
+impl PrimaryTracker {
+    pub(super) fn new(url: DatabaseUrl, host_index: usize) -> Self {
+        Self {
+            url: Arc::new(url),
+            choice: watch::Sender::new(PrimaryChoice { host_index, ..PrimaryChoice::default() }),
+            source_pool: None,
+        }
     }
 
-    pub(super) fn of_pool(pool: &PgPool) -> Self {
+    pub(super) fn from_pool(pool: &PgPool) -> Self {
         let url = pool.connect_options().as_ref().clone().into();
-        Self { origin: Some(Arc::new(AssertUnwindSafe(pool.clone()))), ..Self::new(url, 0) }
+        Self { source_pool: Some(Arc::new(AssertUnwindSafe(pool.clone()))), ..Self::new(url, 0) }
     }
 
-    fn place(&self) -> usize {
-        self.choice.borrow().place
+    fn host_index(&self) -> usize {
+        self.choice.borrow().host_index
     }
 
     pub(super) fn options(&self) -> PgConnectOptions {
-        with_provider(match &self.origin {
+        ensure_crypto_provider(match &self.source_pool {
             Some(pool) => pool.connect_options().as_ref().clone(),
-            None => self.url.hosts()[self.place()].clone(),
+            None => self.url.hosts()[self.host_index()].clone(),
         })
     }
 
-    /// The answers of all hosts, while none is known to be the primary.
-    pub(crate) fn missing(&self) -> Option<NoPrimary> {
+    /// The errors of all hosts, while none is known to be the primary.
+    pub(crate) fn no_primary_error(&self) -> Option<NoPrimary> {
         self.choice.borrow().search.clone()
     }
 
-    /// Like [`Server::missing`], but only if the chosen server must not be used meanwhile.
-    pub(crate) fn declined(&self) -> Option<NoPrimary> {
+    /// Like [`PrimaryTracker::no_primary_error`], but only if the chosen server must not be used meanwhile.
+    pub(crate) fn demotion_error(&self) -> Option<NoPrimary> {
         let choice = self.choice.borrow();
-        choice.search.as_ref().filter(|none| none.has_declined(choice.place)).cloned()
+        choice.search.as_ref().filter(|no_primary| no_primary.is_read_only(choice.host_index)).cloned()
     }
 
     /// Whether a connection of this age may still be used.
-    pub(crate) fn is_current(&self, age: Duration) -> bool {
+    pub(crate) fn is_connection_current(&self, age: Duration) -> bool {
         let moved_at = self.choice.borrow().moved_at;
-        moved_at.is_none_or(|at| age < at.elapsed()) && self.declined().is_none()
+        moved_at.is_none_or(|at| age < at.elapsed()) && self.demotion_error().is_none()
     }
 
     /// Waits until another host is chosen.
-    pub(crate) async fn moved(&self) {
+    pub(crate) async fn wait_for_failover(&self) {
         let mut choice = self.choice.subscribe();
         let before = choice.borrow().moved_at;
         // This value has a sender, so the wait cannot fail.
@@ -92,46 +95,47 @@ impl Server {
     }
 
     /// Keeps `pools` on the primary, until it is dropped.
-    pub(super) async fn follow(&self, pools: &Pools) {
-        match self.origin {
-            Some(_) => self.follow_origin(pools).await,
+    pub(super) async fn follow(&self, pools: &TrackedPools) {
+        match self.source_pool {
+            Some(_) => self.follow_source_pool(pools).await,
             None => self.follow_failovers(pools).await,
         }
     }
 
     /// Passes each change of the host's options on to `pools`. Open connections stay, as the host's do.
-    async fn follow_origin(&self, pools: &Pools) {
+    async fn follow_source_pool(&self, pools: &TrackedPools) {
         let mut passed_on = None;
-        while let Some(current) = self.origin.as_ref().map(|pool| pool.connect_options()) {
+        while let Some(current) = self.source_pool.as_ref().map(|pool| pool.connect_options()) {
             if passed_on.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &current)) {
-                pools.renew(self);
+                pools.refresh_connect_options(self);
                 passed_on = Some(current);
             }
-            sleep(BETWEEN_COMPARISONS).await;
+            sleep(OPTIONS_POLL_INTERVAL).await;
         }
     }
 
-    async fn follow_failovers(&self, pools: &Pools) {
-        // A run that died may have left the answers of its search, which would keep the server from being used.
+    async fn follow_failovers(&self, pools: &TrackedPools) {
+        // A run that died may have left the results of its search, which would keep the server from being used.
         self.choice.send_modify(|choice| choice.search = None);
         loop {
             // A short command ends before this pause does, and so needs no connection for checks.
-            sleep(BETWEEN_CHECKS).await;
-            let Err(unfit) = self.watch().await;
-            let (from, began) = (self.place(), Instant::now());
-            let tell = |none: &NoPrimary| self.choice.send_modify(|choice| choice.search = Some(none.clone()));
-            let place = search(&self.url, Some(from), tell).await;
-            if place == from {
+            sleep(CHECK_INTERVAL).await;
+            let Err(error) = self.watch_until_lost().await;
+            let (from, began) = (self.host_index(), Instant::now());
+            let report =
+                |no_primary: &NoPrimary| self.choice.send_modify(|choice| choice.search = Some(no_primary.clone()));
+            let host_index = find_primary(&self.url, Some(from), report).await;
+            if host_index == from {
                 self.choice.send_modify(|choice| choice.search = None);
                 continue;
             }
             let hosts = self.url.hosts();
-            pools.move_to(&hosts[place], || {
-                self.choice.send_replace(Choice { place, moved_at: Some(Instant::now()), search: None });
+            pools.switch_to_host(&hosts[host_index], || {
+                self.choice.send_replace(PrimaryChoice { host_index, moved_at: Some(Instant::now()), search: None });
             });
             tracing::info!(
-                to = address(&hosts[place]),
-                cause = format!("{} {unfit}", address(&hosts[from])),
+                to = format_address(&hosts[host_index]),
+                cause = format!("{} {error}", format_address(&hosts[from])),
                 after_seconds = began.elapsed().as_secs(),
                 "following the new primary"
             );
@@ -139,34 +143,35 @@ impl Server {
     }
 
     /// Checks the server until it is no longer fit, or its connection fails.
-    async fn watch(&self) -> Result<Infallible, Unfit> {
+    async fn watch_until_lost(&self) -> Result<Infallible, NotPrimaryError> {
         loop {
-            let mut connection = timeout(PROBE_TIMEOUT, connect(self.options())).await.map_err(|_| Unfit::Silent)??;
-            let fences = self.check(&mut connection).await?;
-            sleep(BETWEEN_CHECKS).await;
-            while self.check(&mut connection).await? == fences {
-                sleep(BETWEEN_CHECKS).await;
+            let mut connection =
+                timeout(PROBE_TIMEOUT, connect(self.options())).await.map_err(|_| NotPrimaryError::TimedOut)??;
+            let fences = self.check_still_primary(&mut connection).await?;
+            sleep(CHECK_INTERVAL).await;
+            while self.check_still_primary(&mut connection).await? == fences {
+                sleep(CHECK_INTERVAL).await;
             }
         }
     }
 
     /// Returns the settings that can fence new sessions.
-    async fn check(&self, connection: &mut PgConnection) -> Result<Vec<String>, Unfit> {
+    async fn check_still_primary(&self, connection: &mut PgConnection) -> Result<Vec<String>, NotPrimaryError> {
         let checking = async {
-            judge(&mut *connection, self.url.needs_writable()).await?;
+            check_is_primary(&mut *connection, self.url.needs_writable()).await?;
             if !self.url.needs_writable() {
                 return Ok(Vec::new());
             }
-            let fences = sqlx::raw_sql(FENCES_OF_NEW_SESSIONS).fetch_all(connection).await?;
+            let fences = sqlx::raw_sql(READ_ONLY_SETTINGS_SQL).fetch_all(connection).await?;
             Ok(fences.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>()?)
         };
-        timeout(CHECK_TIMEOUT, checking).await.unwrap_or(Err(Unfit::Silent))
+        timeout(CHECK_TIMEOUT, checking).await.unwrap_or(Err(NotPrimaryError::TimedOut))
     }
 }
 
 /// The options have the password, so this shows only the address.
-impl fmt::Debug for Server {
+impl fmt::Debug for PrimaryTracker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&address(&self.options()))
+        f.write_str(&format_address(&self.options()))
     }
 }

@@ -31,11 +31,14 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::database_url::{DatabaseUrl, UrlError};
-pub(crate) use self::follow::Server;
-pub(crate) use self::pools::{Adapt, FRESH, PING_TIMEOUT, answers, drop_idle, is_outside_a_transaction};
-use self::pools::{Keeper, Pools};
+pub(crate) use self::follow::PrimaryTracker;
+pub(crate) use self::pools::{
+    ConnectOptionsMapper, MAX_IDLE_WITHOUT_PING, PING_TIMEOUT, close_idle_connections, is_outside_a_transaction,
+    responds_to_ping,
+};
+use self::pools::{PoolOwner, TrackedPools};
 pub use self::search::NoPrimary;
-pub(crate) use self::search::{Unfit, judge};
+pub(crate) use self::search::{NotPrimaryError, check_is_primary};
 use crate::model::mutex::IgnorePoison;
 
 /// The server of a URL that takes writes. Cheap to clone.
@@ -45,26 +48,26 @@ use crate::model::mutex::IgnorePoison;
 /// dropped, so keep one for as long as you use its pools. A [`Subsystem`](crate::Subsystem) keeps one.
 #[derive(Clone)]
 pub struct Primary {
-    server: Server,
+    tracker: PrimaryTracker,
     /// `None` if there is nothing to choose.
-    following: Option<Arc<Following>>,
-    keeper: Arc<Keeper>,
+    follower: Option<Arc<FailoverFollower>>,
+    pool_owner: Arc<PoolOwner>,
 }
 
 #[derive(Default)]
-struct Following {
-    pools: Pools,
-    /// For [`Primary::of_pool`] it starts with the first pool, because a builder may be made outside a runtime.
+struct FailoverFollower {
+    pools: TrackedPools,
+    /// For [`Primary::from_pool`] it starts with the first pool, because a builder may be made outside a runtime.
     task: OnceLock<(SupervisedTask, AbortOnDropHandle<()>)>,
 }
 
-impl Following {
-    fn start(&self, server: &Server) {
+impl FailoverFollower {
+    fn start(&self, tracker: &PrimaryTracker) {
         self.task.get_or_init(|| {
             let task = SupervisedTask::new("primary", RestartIntensity::default());
-            let (supervised, server, pools) = (task.clone(), server.clone(), self.pools.clone());
+            let (supervised, tracker, pools) = (task.clone(), tracker.clone(), self.pools.clone());
             let following = tokio::spawn(async move {
-                supervised.keep_running(Box::pin(pending()), &|| Box::pin(server.follow(&pools))).await;
+                supervised.keep_running(Box::pin(pending()), &|| Box::pin(tracker.follow(&pools))).await;
             });
             (task, AbortOnDropHandle::new(following))
         });
@@ -78,99 +81,103 @@ impl Primary {
     /// # Errors
     /// No host was a primary in time. The error has the reason of each.
     pub async fn find(url: DatabaseUrl, timeout: Duration) -> Result<Self, NoPrimary> {
-        if !url.needs_judging() {
-            return Ok(Self { server: Server::new(url, 0), following: None, keeper: Arc::default() });
+        if !url.needs_primary_check() {
+            return Ok(Self { tracker: PrimaryTracker::new(url, 0), follower: None, pool_owner: Arc::default() });
         }
-        let mut none = NoPrimary::among(&url);
-        let searching = search::search(&url, None, |so_far| none = so_far.clone());
-        let Ok(place) = tokio::time::timeout(timeout, searching).await else { return Err(none) };
-        let (server, following) = (Server::new(url, place), Arc::<Following>::default());
-        following.start(&server);
-        Ok(Self { server, following: Some(following), keeper: Arc::default() })
+        let mut no_primary = NoPrimary::from_url(&url);
+        let searching = search::find_primary(&url, None, |so_far| no_primary = so_far.clone());
+        let Ok(host_index) = tokio::time::timeout(timeout, searching).await else { return Err(no_primary) };
+        let (tracker, follower) = (PrimaryTracker::new(url, host_index), Arc::<FailoverFollower>::default());
+        follower.start(&tracker);
+        Ok(Self { tracker, follower: Some(follower), pool_owner: Arc::default() })
     }
 
     /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes no
     /// connection from the pool.
-    pub(crate) fn of_pool(pool: &PgPool) -> Self {
-        Self { server: Server::of_pool(pool), following: Some(Arc::default()), keeper: Arc::default() }
+    pub(crate) fn from_pool(pool: &PgPool) -> Self {
+        Self { tracker: PrimaryTracker::from_pool(pool), follower: Some(Arc::default()), pool_owner: Arc::default() }
     }
 
     /// A handle for pools that end sooner than this primary, which would otherwise keep their connections open.
     /// It lets go of them when the next pool is added, or at a failover.
     #[cfg(feature = "embed")]
-    pub(crate) fn apart(&self) -> Self {
-        Self { keeper: Arc::new(Keeper { pools: Some(Default::default()), ..Keeper::default() }), ..self.clone() }
+    pub(crate) fn with_separate_pools(&self) -> Self {
+        Self {
+            pool_owner: Arc::new(PoolOwner { pools: Some(Default::default()), ..PoolOwner::default() }),
+            ..self.clone()
+        }
     }
 
-    /// Lets the pools of a handle from [`Primary::apart`] keep no idle connection, now or later. They stay usable.
+    /// Lets the pools of a handle from [`Primary::with_separate_pools`] keep no idle connection, now or later. They stay usable.
     #[cfg(feature = "embed")]
-    pub(crate) fn keep_no_connections(&self) {
-        self.keeper.keeps_none.store(true, std::sync::atomic::Ordering::Relaxed);
-        if let Some(pools) = &self.keeper.pools {
-            pools.locked().iter().for_each(pools::empty);
+    pub(crate) fn stop_keeping_idle_connections(&self) {
+        self.pool_owner.closes_on_release.store(true, std::sync::atomic::Ordering::Relaxed);
+        if let Some(pools) = &self.pool_owner.pools {
+            pools.locked().iter().for_each(pools::drain_pool);
         }
     }
 
     /// Ends the checks of the server, which closes their connection. The pools stay with the last choice.
     #[cfg(feature = "embed")]
     pub(crate) fn stop_following(&self) {
-        if let Some((_, task)) = self.following.as_ref().and_then(|following| following.task.get()) {
+        if let Some((_, task)) = self.follower.as_ref().and_then(|follower| follower.task.get()) {
             task.abort();
         }
     }
 
     /// The options that lead to the server that was last found to be the primary.
     pub fn options(&self) -> PgConnectOptions {
-        self.server.options()
+        self.tracker.options()
     }
 
     /// Creates a pool that follows the primary. It connects at its first use. This replaces `after_connect`,
     /// `before_acquire` and `after_release` of `options`, so put your sessions' settings into the URL or the role. A
     /// connection that comes back inside a transaction is closed.
     pub fn pool(&self, options: PgPoolOptions) -> PgPool {
-        let server = self.server.clone();
+        let tracker = self.tracker.clone();
         let options = options.after_connect(move |connection, _| {
-            let server = server.clone();
+            let tracker = tracker.clone();
             Box::pin(async move {
-                server.lead_to_primary(connection, |options| options).await;
+                tracker.reconnect_until_primary(connection, |options| options).await;
                 Ok(())
             })
         });
-        self.adopt(options, |options| options)
+        self.create_tracked_pool(options, |options| options)
     }
 
-    /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`Server::lead_to_primary`].
-    pub(crate) fn adopt(&self, options: PgPoolOptions, adapt: Adapt) -> PgPool {
-        let pool = self.server.tested(options, &self.keeper).connect_lazy_with(adapt(self.options()));
-        if let Some(pools) = &self.keeper.pools {
+    /// Like [`Primary::pool`], for `options` whose `after_connect` calls [`PrimaryTracker::reconnect_until_primary`].
+    pub(crate) fn create_tracked_pool(&self, options: PgPoolOptions, adapt: ConnectOptionsMapper) -> PgPool {
+        let pool =
+            self.tracker.with_connection_checks(options, &self.pool_owner).connect_lazy_with(adapt(self.options()));
+        if let Some(pools) = &self.pool_owner.pools {
             pools.locked().push(pool.clone());
         }
-        if let Some(following) = &self.following {
-            following.pools.add(&pool, adapt, &self.server, &self.keeper);
-            following.start(&self.server);
+        if let Some(follower) = &self.follower {
+            follower.pools.add(&pool, adapt, &self.tracker, &self.pool_owner);
+            follower.start(&self.tracker);
         }
         pool
     }
 
     /// The task that follows the primary, or the options of a host's pool.
-    pub(crate) fn task(&self) -> Option<SupervisedTask> {
-        Some(self.following.as_ref()?.task.get()?.0.clone())
+    pub(crate) fn follower_task(&self) -> Option<SupervisedTask> {
+        Some(self.follower.as_ref()?.task.get()?.0.clone())
     }
 
-    pub(crate) fn server(&self) -> &Server {
-        &self.server
+    pub(crate) fn tracker(&self) -> &PrimaryTracker {
+        &self.tracker
     }
 }
 
 /// One address, which must lead to the primary by itself.
 impl From<PgConnectOptions> for Primary {
     fn from(options: PgConnectOptions) -> Self {
-        Self { server: Server::new(options.into(), 0), following: None, keeper: Arc::default() }
+        Self { tracker: PrimaryTracker::new(options.into(), 0), follower: None, pool_owner: Arc::default() }
     }
 }
 
 impl fmt::Debug for Primary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Primary").field(&self.server).finish()
+        f.debug_tuple("Primary").field(&self.tracker).finish()
     }
 }

@@ -174,7 +174,7 @@ use crate::primary::Primary;
 pub use crate::schema::{MigrateError, SchemaError, has_identity_schema, migration_sql, oldest_supported_server};
 #[doc(hidden)]
 pub use crate::schema::{check_schema, migrate, migrate_without_identity};
-use crate::telemetry::metrics::{Call, Meters};
+use crate::telemetry::metrics::{DatabaseCall, QueueMeters};
 
 /// Applies to each statement of the actors' audit. One call runs several.
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -192,7 +192,7 @@ pub struct PgQueue {
     standby: StandbyConfirmer,
     observers: ObserverQueues,
     unregistered: Arc<UnregisteredChannels>,
-    meters: Arc<Meters>,
+    meters: Arc<QueueMeters>,
     watch: Arc<ProblemWatch>,
     replica: Arc<str>,
     keep_events: Option<Duration>,
@@ -360,7 +360,7 @@ impl PgQueue {
         let activity = self.meters.take_activity();
         if let Err(error) = add_activity(connection, &activity).await {
             tracing::debug!(%error, "cannot write the attempts for the charts yet");
-            self.meters.give_back_activity(&activity);
+            self.meters.restore_activity(&activity);
         }
     }
 }
@@ -399,8 +399,8 @@ impl Queue for PgQueue {
             tracing::debug!(%error, %channel, "cannot tell hosts that they need not notify");
         }
         let context = ClaimContext { queue: self, channel, state, lease, search, server_started_at: OnceLock::new() };
-        let leases = self.meters.time(Call::Claim, retry_on_deadlock(|| context.claim(slots))).await?;
-        self.meters.of(channel).claimed(leases.len());
+        let leases = self.meters.time_call(DatabaseCall::Claim, retry_on_deadlock(|| context.claim(slots))).await?;
+        self.meters.for_channel(channel).observe_claim(leases.len());
         Ok(leases)
     }
 
@@ -418,10 +418,11 @@ impl Queue for PgQueue {
             if options.instead_of_claim { ConnectionUse::OutcomesInsteadOfClaim } else { ConnectionUse::Outcomes };
         let context = OutcomeContext { queue: self, channel, usage, handover_lease: options.hand_over };
         let channel = &channel.name;
-        let (recorded, successors) = self.meters.time(Call::Record, outcome::store_outcomes(context, ended)).await?;
-        self.observers.tell_of(channel, ended, &recorded.settled, Effect::why_not_sent);
+        let (recorded, successors) =
+            self.meters.time_call(DatabaseCall::WriteOutcomes, outcome::store_outcomes(context, ended)).await?;
+        self.observers.notify_outcomes(channel, ended, &recorded.settled, Effect::why_not_sent);
         if !successors.is_empty() {
-            self.meters.of(channel).claimed(successors.len());
+            self.meters.for_channel(channel).observe_claim(successors.len());
         }
         Ok((recorded, successors))
     }
@@ -446,17 +447,19 @@ impl Queue for PgQueue {
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {
-        self.meters.time(Call::GiveBack, retry_on_deadlock(|| self.give_back_once(channel, leases))).await
+        self.meters
+            .time_call(DatabaseCall::ReleaseLeases, retry_on_deadlock(|| self.give_back_once(channel, leases)))
+            .await
     }
 
     async fn clean_up(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
-        self.meters.time(Call::CleanUp, retry_on_deadlock(|| self.clean_up_once(retention))).await
+        self.meters.time_call(DatabaseCall::CleanUp, retry_on_deadlock(|| self.clean_up_once(retention))).await
     }
 
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
         // If the count fails or is dropped at its deadline, the gauges lose their numbers instead of showing old ones.
-        let no_numbers = crate::telemetry::metrics::NoNumbers::unless_counted(channels);
-        let no_problems = crate::telemetry::metrics::NoProblems;
+        let no_numbers = crate::telemetry::metrics::PendingGaugesGuard::new(channels);
+        let no_problems = crate::telemetry::metrics::ProblemGaugesGuard;
         let counting = async {
             let mut guard = self.acquire_for_upkeep("counting").await?;
             let connection = guard.get()?;
@@ -482,8 +485,8 @@ impl Queue for PgQueue {
             let result = result.await;
             guard.finish(result)
         };
-        let counts = self.meters.time(Call::Count, counting).await?;
-        no_numbers.counted(&counts);
+        let counts = self.meters.time_call(DatabaseCall::Count, counting).await?;
+        no_numbers.publish(&counts);
         Ok(counts)
     }
 
@@ -501,15 +504,15 @@ impl Queue for PgQueue {
     }
 
     async fn audit(&self, policy: &AuditPolicy) -> Result<Vec<FindingCount>, QueueError> {
-        let no_findings = crate::telemetry::metrics::NoFindings;
+        let no_findings = crate::telemetry::metrics::AuditGaugesGuard;
         let auditing = async {
             let mut guard = self.acquire_for_upkeep("auditing").await?;
             let result = audit::audit_with_long_idle_timeout(guard.get()?, policy, AUDIT_STATEMENT_TIMEOUT).await;
             guard.finish(result)
         };
-        let audit = self.meters.time(Call::Audit, auditing).await?;
+        let audit = self.meters.time_call(DatabaseCall::Audit, auditing).await?;
         let counts = audit.counts();
-        no_findings.audited(&counts, audit.at);
+        no_findings.publish(&counts, audit.at);
         Ok(counts)
     }
 }

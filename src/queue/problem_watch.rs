@@ -11,7 +11,7 @@ use crate::model::diagnosis::DeliveryHealth;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::inspect::problems::QueueSnapshot;
 use crate::queue::inspect::problems::problem::{Problem, ProblemState};
-use crate::telemetry::metrics::{NoProblems, ProblemGauges};
+use crate::telemetry::metrics::{ProblemGauges, ProblemGaugesGuard};
 
 /// A receiver is logged only if it has failed for this long. By default, its first retry has come by then.
 const LOG_DELAY: TimeDelta = TimeDelta::seconds(10);
@@ -40,7 +40,7 @@ impl ProblemWatch {
         &self,
         connection: &mut PgConnection,
         channels: &[ChannelName],
-        otherwise: NoProblems,
+        otherwise: ProblemGaugesGuard,
     ) -> Result<(), sqlx::Error> {
         let snapshot = QueueSnapshot::take(connection, None, None).await?;
         let (found, now) = (snapshot.problems(), snapshot.context.now);
@@ -50,7 +50,7 @@ impl ProblemWatch {
             let health = verdict.map(|verdict| verdict.health);
             let misses_many =
                 verdict.is_some_and(|one| one.outcomes.has_many_undelivered() || one.outcomes.has_many_bounces());
-            gauges.channel(
+            gauges.set_channel_state(
                 channel,
                 health == Some(DeliveryHealth::Down),
                 health == Some(DeliveryHealth::Held),

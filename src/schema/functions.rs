@@ -6,14 +6,14 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use super::apply::run;
-use super::installed::{installed_functions, select_installed};
-use super::script::quoted;
-use super::{IDENTITY, Part, QUEUE, ownership};
+use super::apply::execute_sql;
+use super::installed::{installed_functions, installed_functions_sql};
+use super::script::dollar_quote;
+use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, SchemaPart, ownership};
 use crate::model::functions::{REQUIRED_PRIVILEGES, REVISION, SqlFunction};
 
 /// The earlier forms of the functions whose arguments or language changed in 0.3.0.
-pub(super) const RENAMED: [SqlFunction; 3] = [
+pub(super) const LEGACY_FUNCTIONS: [SqlFunction; 3] = [
     ("new_id_in_plpgsql", include_str!("../../migrations/functions/renamed/new_id_in_plpgsql.sql")),
     ("send_mail_with_17_arguments", include_str!("../../migrations/functions/renamed/send_mail_with_17_arguments.sql")),
     (
@@ -23,15 +23,15 @@ pub(super) const RENAMED: [SqlFunction; 3] = [
 ];
 
 /// The revision of a part's functions in the database. The queue's migrations must be applied.
-pub(super) async fn revision(connection: &mut PgConnection, part: &Part) -> Result<i32, sqlx::Error> {
-    let read = format!("select {} from postrider.compatibility", part.revision);
+pub(super) async fn installed_revision(connection: &mut PgConnection, part: &SchemaPart) -> Result<i32, sqlx::Error> {
+    let read = format!("select {} from postrider.compatibility", part.revision_column);
     sqlx::query_scalar(AssertSqlSafe(read)).fetch_one(connection).await
 }
 
 /// Whether [`install`] has anything to do that this role may do.
-pub(super) async fn are_due(connection: &mut PgConnection, parts: &[&Part]) -> Result<bool, sqlx::Error> {
+pub(super) async fn needs_install(connection: &mut PgConnection, parts: &[&SchemaPart]) -> Result<bool, sqlx::Error> {
     for part in parts {
-        if revision(connection, part).await? < REVISION {
+        if installed_revision(connection, part).await? < REVISION {
             return Ok(true);
         }
     }
@@ -40,39 +40,39 @@ pub(super) async fn are_due(connection: &mut PgConnection, parts: &[&Part]) -> R
 
 /// Replaces functions of a lower revision, all in one transaction. The caller holds the migration lock.
 pub(super) async fn install(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    run(connection, &format!("do $postrider$ {} $postrider$", block())).await
+    execute_sql(connection, &format!("do $postrider$ {} $postrider$", install_sql())).await
 }
 
 /// The block of PL/pgSQL that installs the functions of the parts that the database has.
-pub(super) fn block() -> String {
+pub(super) fn install_sql() -> String {
     let restricted = REQUIRED_PRIVILEGES
         .iter()
         .map(|(name, privilege, tables)| format!("('{name}', '{privilege}', array['{}'])", tables.join("', '")));
     // They have only their caller's privileges, so the grant on today's function decides.
-    let renamed = RENAMED.map(|(name, text)| {
-        format!("execute {};\ngrant execute on function postrider.{name} to public;\n", quoted(text))
+    let renamed = LEGACY_FUNCTIONS.map(|(name, text)| {
+        format!("execute {};\ngrant execute on function postrider.{name} to public;\n", dollar_quote(text))
     });
     format!(
         include_str!("functions.sql"),
         revision = REVISION,
-        transfer = ownership::transfer(),
+        transfer = ownership::transfer_sql(),
         renamed = renamed.concat(),
-        installed = select_installed(),
-        hand_over = format_args!(include_str!("more_arguments.sql"), installed = select_installed()),
-        replacements = [&QUEUE, &IDENTITY].map(replacement).concat(),
+        installed = installed_functions_sql(),
+        hand_over = format_args!(include_str!("more_arguments.sql"), installed = installed_functions_sql()),
+        replacements = [&QUEUE_SCHEMA, &IDENTITY_SCHEMA].map(replace_functions_sql).concat(),
         restricted = restricted.collect::<Vec<_>>().join(", "),
     )
 }
 
-fn replacement(Part { table, functions, revision, .. }: &Part) -> String {
+fn replace_functions_sql(SchemaPart { migrations_table, functions, revision_column, .. }: &SchemaPart) -> String {
     let names: Vec<&str> = functions.iter().map(|(name, _)| *name).collect();
-    let texts: Vec<String> = functions.iter().map(|(_, text)| format!("execute {};", quoted(text))).collect();
+    let texts: Vec<String> = functions.iter().map(|(_, text)| format!("execute {};", dollar_quote(text))).collect();
     let (names, texts) = (names.join("', '"), texts.join("\n\n"));
     format!(
-        "if to_regclass('{table}') is not null and (select {revision} from postrider.compatibility) < {REVISION} then\n\
-         unrevised := unrevised || (select array['{names}'] from postrider.compatibility where {revision} = 0);\n\n\
+        "if to_regclass('{migrations_table}') is not null and (select {revision_column} from postrider.compatibility) < {REVISION} then\n\
+         unrevised := unrevised || (select array['{names}'] from postrider.compatibility where {revision_column} = 0);\n\n\
          {texts}\n\n\
-         update postrider.compatibility set {revision} = {REVISION};\n\
+         update postrider.compatibility set {revision_column} = {REVISION};\n\
          end if;\n"
     )
 }

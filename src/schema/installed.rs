@@ -6,7 +6,7 @@ use crate::model::functions;
 
 /// One of Postrider's functions in the database.
 #[derive(sqlx::FromRow)]
-pub(crate) struct Installed {
+pub(crate) struct InstalledFunction {
     pub(crate) name: String,
     /// With its schema and the types of its arguments.
     pub(crate) signature: String,
@@ -20,8 +20,8 @@ pub(crate) struct Installed {
     pub(crate) is_allowed: bool,
 }
 
-/// The statement that selects each function as [`Installed`], with its `oid` and `is_definer`.
-pub(crate) fn select_installed() -> String {
+/// The statement that selects each function as [`InstalledFunction`], with its `oid` and `is_definer`.
+pub(crate) fn installed_functions_sql() -> String {
     let names = functions::sql_function_names().join("', '");
     format!(
         "select p.oid, p.proname::text as name,
@@ -39,6 +39,6 @@ pub(crate) fn select_installed() -> String {
     )
 }
 
-pub(crate) async fn installed_functions(connection: &mut PgConnection) -> Result<Vec<Installed>, sqlx::Error> {
-    sqlx::query_as(AssertSqlSafe(select_installed())).fetch_all(connection).await
+pub(crate) async fn installed_functions(connection: &mut PgConnection) -> Result<Vec<InstalledFunction>, sqlx::Error> {
+    sqlx::query_as(AssertSqlSafe(installed_functions_sql())).fetch_all(connection).await
 }

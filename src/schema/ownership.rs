@@ -8,19 +8,22 @@ use std::sync::LazyLock;
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
-use super::statements::statements;
-use super::{IDENTITY, QUEUE, functions, table_locks};
+use super::statements::split_statements;
+use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, functions, table_locks};
 
 /// The statement that selects the objects to transfer. It goes by their names, because a host may keep its own in the schemas.
-static MISPLACED: LazyLock<String> = LazyLock::new(|| {
-    let migrations = QUEUE.migrator.iter().chain(IDENTITY.migrator.iter());
-    let created = migrations.flat_map(|one| statements(one.sql.as_str())).filter_map(|one| match one.words[..] {
-        ["create", "table" | "type" | "view" | "sequence", name, ..] => Some(name),
-        _ => None,
-    });
-    let relations = created.chain([QUEUE.table, IDENTITY.table]);
+static WRONGLY_OWNED_OBJECTS_SQL: LazyLock<String> = LazyLock::new(|| {
+    let migrations = QUEUE_SCHEMA.migrator.iter().chain(IDENTITY_SCHEMA.migrator.iter());
+    let created =
+        migrations.flat_map(|migration| split_statements(migration.sql.as_str())).filter_map(
+            |statement| match statement.words[..] {
+                ["create", "table" | "type" | "view" | "sequence", name, ..] => Some(name),
+                _ => None,
+            },
+        );
+    let relations = created.chain([QUEUE_SCHEMA.migrations_table, IDENTITY_SCHEMA.migrations_table]);
     let mut names = crate::model::functions::sql_function_names();
-    names.extend(functions::RENAMED.map(|(name, _)| name));
+    names.extend(functions::LEGACY_FUNCTIONS.map(|(name, _)| name));
     format!(
         include_str!("misplaced.sql"),
         relations = relations.collect::<Vec<_>>().join(","),
@@ -29,24 +32,31 @@ static MISPLACED: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Whether an earlier release has left objects with an administrator, and this role can transfer all of them.
-pub(super) async fn is_due(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    let ask = format!("select pg_catalog.bool_and(m.is_own and m.is_accepted) is true from ({}) m", *MISPLACED);
-    sqlx::query_scalar(AssertSqlSafe(ask)).fetch_one(connection).await
+pub(super) async fn needs_transfer(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    let sql = format!(
+        "select pg_catalog.bool_and(m.is_own and m.is_accepted) is true from ({}) m",
+        *WRONGLY_OWNED_OBJECTS_SQL
+    );
+    sqlx::query_scalar(AssertSqlSafe(sql)).fetch_one(connection).await
 }
 
 /// The transaction that transfers the objects of earlier upgrades.
-pub(super) fn repair() -> String {
-    let lock = table_locks::block(&tables(), table_locks::PATIENCE);
-    format!("do $owner$ begin {} {lock} set local lock_timeout = '100ms'; {} end $owner$", refusal(), transfer())
+pub(super) fn repair_sql() -> String {
+    let lock = table_locks::lock_block_sql(&tables_to_transfer_sql(), table_locks::DEFAULT_LOCK_TIMEOUT);
+    format!(
+        "do $owner$ begin {} {lock} set local lock_timeout = '100ms'; {} end $owner$",
+        check_privileges_sql(),
+        transfer_sql()
+    )
 }
 
-/// The expression for the tables that [`transfer`] locks.
-pub(super) fn tables() -> String {
-    format!("array(select m.name from ({}) m where m.kind = 'table' and m.is_own)", *MISPLACED)
+/// The expression for the tables that [`transfer_sql`] locks.
+pub(super) fn tables_to_transfer_sql() -> String {
+    format!("array(select m.name from ({}) m where m.kind = 'table' and m.is_own)", *WRONGLY_OWNED_OBJECTS_SQL)
 }
 
 /// The block of PL/pgSQL that stops an upgrade which this role could not finish.
-pub(super) fn refusal() -> String {
+pub(super) fn check_privileges_sql() -> String {
     format!(
         "declare
              one record;
@@ -65,11 +75,11 @@ pub(super) fn refusal() -> String {
                      create on schema % to %', one.owner, one.nspname, one.owner using errcode = 'object_not_in_prerequisite_state';
              end loop;
          end;",
-        *MISPLACED
+        *WRONGLY_OWNED_OBJECTS_SQL
     )
 }
 
 /// The block of PL/pgSQL that changes the owners. Run it in the transaction that has created or locked the tables.
-pub(super) fn transfer() -> String {
-    format!(include_str!("transfer.sql"), misplaced = *MISPLACED)
+pub(super) fn transfer_sql() -> String {
+    format!(include_str!("transfer.sql"), misplaced = *WRONGLY_OWNED_OBJECTS_SQL)
 }

@@ -3,12 +3,12 @@
 //! A released text cannot change, because databases store its checksum. And `migrate --print-sql` has one transaction. So a
 //! migration says plainly `create index`, and this module decides how. `rules.rs` proves that it misses no lock.
 
-use super::statements::{Statement, statements};
-use super::table_locks::lock_tables;
+use super::statements::{Statement, split_statements};
+use super::table_locks::lock_tables_sql;
 
 /// How the indexes on existing tables are built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Indexes {
+pub(super) enum IndexBuildMode {
     /// Under the lock of their table.
     InTransaction,
     /// After the transaction, while hosts write.
@@ -17,21 +17,21 @@ pub(super) enum Indexes {
 
 /// An index that a migration adds to a table that it did not create.
 #[derive(Debug)]
-pub(super) struct Index<'a> {
+pub(super) struct NewIndex<'a> {
     /// With its schema.
     pub(super) name: String,
     pub(super) table: &'a str,
     /// The statement that builds it concurrently.
-    pub(super) build: String,
+    pub(super) create_sql: String,
 }
 
 /// The statements of one migration.
 #[derive(Debug)]
-pub(super) struct Plan<'a>(Vec<(&'a str, Step<'a>)>);
+pub(super) struct MigrationPlan<'a>(Vec<(&'a str, MigrationStep<'a>)>);
 
 #[derive(Debug)]
-enum Step<'a> {
-    Build(Index<'a>),
+enum MigrationStep<'a> {
+    BuildIndex(NewIndex<'a>),
     DropIndex(&'a str),
     CreateSchema(&'a str),
     /// Any other statement, with the tables that it locks against hosts.
@@ -39,18 +39,19 @@ enum Step<'a> {
 }
 
 /// A dropped index has this suffix while it serves on, until the new ones are built.
-const REPLACED: &str = "_replaced";
+const REPLACED_INDEX_SUFFIX: &str = "_replaced";
 
 /// `create schema if not exists` needs `create` on the database even if an administrator has prepared the schema.
-pub(super) fn create_schema(name: &str) -> String {
+pub(super) fn create_schema_sql(name: &str) -> String {
     format!("do $$ begin if to_regnamespace('{name}') is null then create schema {name}; end if; end $$;\n")
 }
 
-impl<'a> Plan<'a> {
-    pub(super) fn of(text: &'a str) -> Self {
+impl<'a> MigrationPlan<'a> {
+    pub(super) fn parse(text: &'a str) -> Self {
         let (mut steps, mut created) = (Vec::new(), Vec::new());
-        for Statement { text, words } in statements(text) {
-            let after = |keyword: &'static str| words.windows(2).filter(move |two| two[0] == keyword).map(|two| two[1]);
+        for Statement { text, words } in split_statements(text) {
+            let after =
+                |keyword: &'static str| words.windows(2).filter(move |pair| pair[0] == keyword).map(|pair| pair[1]);
             let mut locked: Vec<&str> = after("references").collect();
             match words[..] {
                 // Released migrations would let logins wait for 5 s.
@@ -59,16 +60,19 @@ impl<'a> Plan<'a> {
                     if !created.contains(&table) =>
                 {
                     let schema = table.split('.').next().unwrap_or_default();
-                    let build = text.replacen("index", "index concurrently", 1);
-                    steps.push((text, Step::Build(Index { name: format!("{schema}.{name}"), table, build })));
+                    let create_sql = text.replacen("index", "index concurrently", 1);
+                    steps.push((
+                        text,
+                        MigrationStep::BuildIndex(NewIndex { name: format!("{schema}.{name}"), table, create_sql }),
+                    ));
                     continue;
                 }
                 ["drop", "index", name] => {
-                    steps.push((text, Step::DropIndex(name)));
+                    steps.push((text, MigrationStep::DropIndex(name)));
                     continue;
                 }
                 ["create", "schema", "if", "not", "exists", name] => {
-                    steps.push((text, Step::CreateSchema(name)));
+                    steps.push((text, MigrationStep::CreateSchema(name)));
                     continue;
                 }
                 ["create", "table", table, ..] => created.push(table),
@@ -79,53 +83,57 @@ impl<'a> Plan<'a> {
                 }
                 _ => {}
             }
-            steps.push((text, Step::Change(locked)));
+            steps.push((text, MigrationStep::Change(locked)));
         }
         Self(steps)
     }
 
-    pub(super) fn indexes(&self) -> impl Iterator<Item = &Index<'a>> {
-        self.0.iter().filter_map(|(_, step)| if let Step::Build(index) = step { Some(index) } else { None })
+    pub(super) fn new_indexes(&self) -> impl Iterator<Item = &NewIndex<'a>> {
+        self.0
+            .iter()
+            .filter_map(|(_, step)| if let MigrationStep::BuildIndex(index) = step { Some(index) } else { None })
     }
 
-    /// The indexes that the migration drops.
-    pub(super) fn dropped(&self) -> impl Iterator<Item = &'a str> {
-        self.0.iter().filter_map(|(_, step)| if let Step::DropIndex(name) = step { Some(*name) } else { None })
+    pub(super) fn dropped_indexes(&self) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter_map(|(_, step)| if let MigrationStep::DropIndex(name) = step { Some(*name) } else { None })
     }
 
     /// The statements that end a concurrent build.
-    pub(super) fn late_drops(&self) -> impl Iterator<Item = String> {
-        self.dropped().map(|name| format!("drop index concurrently if exists {name}{REPLACED}"))
+    pub(super) fn drop_replaced_indexes_sql(&self) -> impl Iterator<Item = String> {
+        self.dropped_indexes().map(|name| format!("drop index concurrently if exists {name}{REPLACED_INDEX_SUFFIX}"))
     }
 
     /// The tables that the transaction locks against hosts. An index stands for its table.
-    pub(super) fn locks(&self, indexes: Indexes) -> Vec<&'a str> {
-        let of_step = |(_, step): &(_, Step<'a>)| match (step, indexes) {
-            (Step::Change(tables), _) => tables.clone(),
-            (Step::CreateSchema(_), _) | (_, Indexes::Concurrently) => Vec::new(),
-            (Step::Build(index), _) => vec![index.table],
-            (Step::DropIndex(name), _) => vec![*name],
+    pub(super) fn tables_to_lock(&self, mode: IndexBuildMode) -> Vec<&'a str> {
+        let of_step = |(_, step): &(_, MigrationStep<'a>)| match (step, mode) {
+            (MigrationStep::Change(tables), _) => tables.clone(),
+            (MigrationStep::CreateSchema(_), _) | (_, IndexBuildMode::Concurrently) => Vec::new(),
+            (MigrationStep::BuildIndex(index), _) => vec![index.table],
+            (MigrationStep::DropIndex(name), _) => vec![*name],
         };
         self.0.iter().flat_map(of_step).collect()
     }
 
     /// The statements that take all of these locks.
-    pub(super) fn locking(&self, indexes: Indexes) -> String {
-        match self.locks(indexes).as_slice() {
+    pub(super) fn lock_sql(&self, mode: IndexBuildMode) -> String {
+        match self.tables_to_lock(mode).as_slice() {
             [] => String::new(),
             // Logins wait from here on, so the transaction waits for nothing else.
-            tables => format!("{};\nset local lock_timeout = '100ms';\n", lock_tables(tables)),
+            tables => format!("{};\nset local lock_timeout = '100ms';\n", lock_tables_sql(tables)),
         }
     }
 
     /// The statements that follow the locks.
-    pub(super) fn changes(&self, indexes: Indexes) -> String {
-        let of_step = |(text, step): &(&str, Step<'a>)| match (step, indexes) {
-            (Step::Build(_), Indexes::Concurrently) => String::new(),
-            (Step::DropIndex(name), Indexes::Concurrently) => {
-                format!("alter index {name} rename to {}{REPLACED};\n", name.rsplit('.').next().unwrap_or_default())
+    pub(super) fn changes_sql(&self, mode: IndexBuildMode) -> String {
+        let of_step = |(text, step): &(&str, MigrationStep<'a>)| match (step, mode) {
+            (MigrationStep::BuildIndex(_), IndexBuildMode::Concurrently) => String::new(),
+            (MigrationStep::DropIndex(name), IndexBuildMode::Concurrently) => {
+                format!(
+                    "alter index {name} rename to {}{REPLACED_INDEX_SUFFIX};\n",
+                    name.rsplit('.').next().unwrap_or_default()
+                )
             }
-            (Step::CreateSchema(name), _) => create_schema(name),
+            (MigrationStep::CreateSchema(name), _) => create_schema_sql(name),
             _ => format!("{text};\n"),
         };
         self.0.iter().map(of_step).collect()

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use sqlx::PgConnection;
 
-use super::apply::run;
-use super::settings::Before;
+use super::apply::execute_sql;
+use super::settings::SavedSessionSettings;
 use super::table_locks;
 
-const INDEXES: [&str; 12] = [
+const RETIRED_INDEXES: [&str; 12] = [
     "postrider.deliveries_about_streams",
     "postrider.deliveries_by_message_id",
     "postrider.deliveries_by_recipient",
@@ -27,16 +27,16 @@ const INDEXES: [&str; 12] = [
 ];
 
 /// A host migrates at its start, which must not wait long for something that it does not need.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TABLE_LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether this role may drop the retired indexes. `None` if they are gone.
-async fn may_drop(connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
+async fn can_drop_indexes(connection: &mut PgConnection) -> Result<Option<bool>, sqlx::Error> {
     sqlx::query_scalar(
         "select pg_catalog.bool_and(pg_catalog.pg_has_role(c.relowner, 'usage'))
            from pg_catalog.unnest($1::text[]) as i (name)
            join pg_catalog.pg_class c on c.oid = pg_catalog.to_regclass(i.name)",
     )
-    .bind(INDEXES.as_slice())
+    .bind(RETIRED_INDEXES.as_slice())
     .fetch_one(connection)
     .await
 }
@@ -44,19 +44,19 @@ async fn may_drop(connection: &mut PgConnection) -> Result<Option<bool>, sqlx::E
 /// Whether the database still has an index that only 0.3.0 uses.
 #[cfg(feature = "embed")]
 pub(crate) async fn has_retired_indexes(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    Ok(may_drop(connection).await?.is_some())
+    Ok(can_drop_indexes(connection).await?.is_some())
 }
 
 /// Drops them if it can. The schema must be complete.
 pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-    if may_drop(connection).await? != Some(true) {
+    if can_drop_indexes(connection).await? != Some(true) {
         return Ok(());
     }
-    let before = Before::set(connection).await?;
-    let dropped = run(connection, &format!("do $retired$ {} $retired$", block())).await;
-    before.restore(connection).await;
+    let saved_settings = SavedSessionSettings::save_and_override(connection).await?;
+    let dropped = execute_sql(connection, &format!("do $retired$ {} $retired$", drop_indexes_sql())).await;
+    saved_settings.restore(connection).await;
     dropped?;
-    if may_drop(connection).await?.is_some() {
+    if can_drop_indexes(connection).await?.is_some() {
         tracing::info!(
             "the indexes of 0.3.0 stay, because a replica of 0.3.0 is running or the table is in use; migrate again \
              later to drop them"
@@ -66,7 +66,8 @@ pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sq
 }
 
 /// The block of PL/pgSQL that drops them.
-pub(super) fn block() -> String {
-    let (indexes, lock) = (table_locks::text_array(&INDEXES), table_locks::block("retired", PATIENCE));
+pub(super) fn drop_indexes_sql() -> String {
+    let (indexes, lock) =
+        (table_locks::text_array_sql(&RETIRED_INDEXES), table_locks::lock_block_sql("retired", TABLE_LOCK_TIMEOUT));
     format!(include_str!("retired.sql"), indexes = indexes, lock = lock)
 }

@@ -3,17 +3,17 @@
 
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use super::plan::{Indexes, Plan};
-use super::{IDENTITY, QUEUE};
+use super::plan::{IndexBuildMode, MigrationPlan};
+use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA};
 use crate::local::postgres::{Binaries, Options, PrivatePostgres};
 
 /// Released migrations that break a rule. The first three are older than any release, so they meet only empty tables. The
 /// others read the registered receivers under their lock, or change a type that no release used yet. This list never grows.
-const RELEASED: [&str; 8] =
+const EXEMPT_MIGRATIONS: [&str; 8] =
     ["queue 5", "queue 7", "identity 2", "queue 28", "queue 36", "identity 8", "identity 9", "identity 12"];
 
 /// Notes the tables that exist, and the locks that the plan has taken on them.
-const BEFORE: &str = "
+const SNAPSHOT_TABLES_SQL: &str = "
     create temporary table before on commit drop as
     select c.oid, c.relname::text as name, c.relkind = 'c' as is_type, pg_stat_get_xact_numscans(c.oid) as scans,
            exists (select from pg_locks l where l.relation = c.oid and l.mode = 'AccessExclusiveLock') as is_locked,
@@ -22,7 +22,7 @@ const BEFORE: &str = "
      where c.relkind in ('r', 'c') and c.relnamespace::regnamespace::text like 'postrider%'";
 
 /// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or destinations.
-const BROKEN_RULES: &str = "
+const BROKEN_RULES_SQL: &str = "
     with locks as (
         select b.name, b.is_type, b.is_locked, l.mode
           from pg_locks l
@@ -46,30 +46,30 @@ const BROKEN_RULES: &str = "
     select 'sets lock_timeout' from before where lock_timeout <> current_setting('lock_timeout')
      order by 1";
 
-async fn run(connection: &mut PgConnection, statements: &str) {
+async fn execute_sql(connection: &mut PgConnection, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.unwrap();
 }
 
 /// Applies a migration, and returns the rules that it broke.
-async fn broken_rules(connection: &mut PgConnection, text: &str) -> Vec<String> {
-    let plan = Plan::of(text);
+async fn apply_and_list_broken_rules(connection: &mut PgConnection, text: &str) -> Vec<String> {
+    let plan = MigrationPlan::parse(text);
     let mut transaction = connection.begin().await.unwrap();
-    run(&mut transaction, &plan.locking(Indexes::Concurrently)).await;
-    run(&mut transaction, BEFORE).await;
-    let changes = AssertSqlSafe(plan.changes(Indexes::Concurrently));
+    execute_sql(&mut transaction, &plan.lock_sql(IndexBuildMode::Concurrently)).await;
+    execute_sql(&mut transaction, SNAPSHOT_TABLES_SQL).await;
+    let changes = AssertSqlSafe(plan.changes_sql(IndexBuildMode::Concurrently));
     if let Err(error) = sqlx::raw_sql(changes).execute(&mut *transaction).await {
         return vec![format!("fails: {}", error.as_database_error().unwrap().message())];
     }
-    let broken = sqlx::query_scalar(BROKEN_RULES).persistent(false).fetch_all(&mut *transaction).await.unwrap();
+    let broken = sqlx::query_scalar(BROKEN_RULES_SQL).persistent(false).fetch_all(&mut *transaction).await.unwrap();
     transaction.commit().await.unwrap();
-    for statement in plan.indexes().map(|index| index.build.clone()).chain(plan.late_drops()) {
-        run(connection, &statement).await;
+    for statement in plan.new_indexes().map(|index| index.create_sql.clone()).chain(plan.drop_replaced_indexes_sql()) {
+        execute_sql(connection, &statement).await;
     }
     broken
 }
 
 /// Migrations that the rules must refuse, with the rule that each breaks.
-const HARMFUL: [(&str, &str); 10] = [
+const HARMFUL_MIGRATIONS: [(&str, &str); 10] = [
     ("alter type postrider.new_delivery add attribute a text", "changes new_delivery before the functions"),
     ("alter table postrider.deliveries add column a float default random()", "reads deliveries while logins wait"),
     ("alter table postrider.deliveries add check (attempt < 9999)", "reads deliveries while logins wait"),
@@ -94,22 +94,22 @@ async fn no_migration_holds_up_logins() {
     let server =
         PrivatePostgres::start_blocking(Options::new(Binaries::find(None).unwrap(), &folder).throw_away()).unwrap();
     let connection = &mut PgConnection::connect(&server.url("postgres")).await.unwrap();
-    run(connection, "create schema postrider").await;
+    execute_sql(connection, "create schema postrider").await;
     let (mut broken, mut of_harmful) = (Vec::new(), Vec::new());
-    for part in [&QUEUE, &IDENTITY] {
+    for part in [&QUEUE_SCHEMA, &IDENTITY_SCHEMA] {
         for migration in part.migrator.iter() {
-            let rules = broken_rules(connection, migration.sql.as_str()).await;
+            let rules = apply_and_list_broken_rules(connection, migration.sql.as_str()).await;
             let name = format!("{} {}", part.name, migration.version);
-            if !RELEASED.contains(&name.as_str()) {
+            if !EXEMPT_MIGRATIONS.contains(&name.as_str()) {
                 broken.extend(rules.iter().map(|rule| format!("{name} {rule}")));
             }
         }
     }
-    for (text, _) in HARMFUL {
-        of_harmful.push(broken_rules(connection, text).await.join(", "));
+    for (text, _) in HARMFUL_MIGRATIONS {
+        of_harmful.push(apply_and_list_broken_rules(connection, text).await.join(", "));
     }
     drop(server);
     std::fs::remove_dir_all(folder).unwrap();
     assert_eq!(broken, [""; 0], "see \"Migrations\" in CONTRIBUTING.md");
-    assert_eq!(of_harmful, HARMFUL.map(|(_, rule)| rule));
+    assert_eq!(of_harmful, HARMFUL_MIGRATIONS.map(|(_, rule)| rule));
 }

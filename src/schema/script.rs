@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::apply::LONGEST_WAIT_FOR_TABLES;
-use super::plan::{Indexes, Plan};
-use super::settings::WHILE_MIGRATING;
+use super::apply::TABLE_LOCK_TIMEOUT;
+use super::plan::{IndexBuildMode, MigrationPlan};
+use super::settings::MIGRATION_SESSION_SETTINGS;
 use super::{
-    IDENTITY, OLDEST_SERVER, QUEUE, Unlisted, functions, lock, newest, oldest_supported_server, ownership, retired,
-    table_locks,
+    IDENTITY_SCHEMA, MIN_SERVER_VERSION, MissingMigrationHistoryError, QUEUE_SCHEMA, functions, lock,
+    newest_known_version, oldest_supported_server, ownership, retired, table_locks,
 };
 use crate::keys::hex;
 
@@ -19,12 +19,14 @@ use crate::keys::hex;
 /// the transaction ends, also while indexes are built. So upgrade large tables with `migrate`.
 pub fn migration_sql(adds_identity: bool) -> String {
     let mut migrations = Vec::new();
-    for (nth, (part, is_added)) in [(&QUEUE, true), (&IDENTITY, adds_identity)].into_iter().enumerate() {
+    for (nth, (part, is_added)) in [(&QUEUE_SCHEMA, true), (&IDENTITY_SCHEMA, adds_identity)].into_iter().enumerate() {
         migrations.extend(part.migrator.iter().map(|migration| {
-            let plan = Plan::of(migration.sql.as_str());
-            let locks = table_locks::text_array(&plan.locks(Indexes::InTransaction));
-            let (description, text) = (quoted(&migration.description), quoted(&plan.changes(Indexes::InTransaction)));
-            let (list, version, checksum) = (part.table, part.listed_as(migration), hex(&migration.checksum));
+            let plan = MigrationPlan::parse(migration.sql.as_str());
+            let locks = table_locks::text_array_sql(&plan.tables_to_lock(IndexBuildMode::InTransaction));
+            let (description, text) =
+                (dollar_quote(&migration.description), dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction)));
+            let (list, version, checksum) =
+                (part.migrations_table, part.stored_version(migration), hex(&migration.checksum));
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }
@@ -32,26 +34,26 @@ pub fn migration_sql(adds_identity: bool) -> String {
         include_str!("script.sql"),
         release = env!("CARGO_PKG_VERSION"),
         // Without the space, Flyway would read `${` as a placeholder.
-        settings = quoted(&format!(" {}", Value::from_iter(WHILE_MIGRATING))),
-        oldest_server = OLDEST_SERVER,
+        settings = dollar_quote(&format!(" {}", Value::from_iter(MIGRATION_SESSION_SETTINGS))),
+        oldest_server = MIN_SERVER_VERSION,
         oldest_major = oldest_supported_server(),
-        lock = lock::OWN,
-        longest_wait = lock::LONGEST_WAIT.as_secs(),
-        factor_of_sqlx = lock::FACTOR_OF_SQLX,
-        longest_wait_for_older = lock::LONGEST_WAIT_FOR_OLDER.as_secs(),
+        lock = lock::MIGRATION_LOCK_KEY,
+        longest_wait = lock::MIGRATION_LOCK_TIMEOUT.as_secs(),
+        factor_of_sqlx = lock::SQLX_LOCK_KEY_FACTOR,
+        longest_wait_for_older = lock::LEGACY_LOCK_TIMEOUT.as_secs(),
         migrations = migrations.join(",\n\n"),
-        queue_list = QUEUE.table,
-        newest_of_queue = newest(&QUEUE),
-        unlisted = quoted(&Unlisted.to_string()),
-        refuse_other_owner = ownership::refusal(),
-        tables_to_transfer = ownership::tables(),
-        lock_tables = table_locks::block("to_lock", LONGEST_WAIT_FOR_TABLES),
-        functions = functions::block(),
-        drop_retired_indexes = retired::block(),
+        queue_list = QUEUE_SCHEMA.migrations_table,
+        newest_of_queue = newest_known_version(&QUEUE_SCHEMA),
+        unlisted = dollar_quote(&MissingMigrationHistoryError.to_string()),
+        refuse_other_owner = ownership::check_privileges_sql(),
+        tables_to_transfer = ownership::tables_to_transfer_sql(),
+        lock_tables = table_locks::lock_block_sql("to_lock", TABLE_LOCK_TIMEOUT),
+        functions = functions::install_sql(),
+        drop_retired_indexes = retired::drop_indexes_sql(),
     )
 }
 
 /// One of Postrider's own texts as a string constant.
-pub(super) fn quoted(text: &str) -> String {
+pub(super) fn dollar_quote(text: &str) -> String {
     format!("$text${text}$text$")
 }

@@ -7,7 +7,7 @@ pub(super) const LOCK_TIMEOUT: &str = "5s";
 
 /// A role or database may have limits that suit its requests. They would end a migration of a large table, or override
 /// the limits that a migration needs.
-pub(super) const WHILE_MIGRATING: [(&str, &str); 10] = [
+pub(super) const MIGRATION_SESSION_SETTINGS: [(&str, &str); 10] = [
     ("statement_timeout", "0"),
     ("lock_timeout", LOCK_TIMEOUT),
     ("idle_in_transaction_session_timeout", "0"),
@@ -20,14 +20,13 @@ pub(super) const WHILE_MIGRATING: [(&str, &str); 10] = [
     ("search_path", "pg_catalog"),
 ];
 
-/// The settings that a session had before.
 #[derive(Debug)]
-pub(super) struct Before(Vec<(String, String)>);
+pub(super) struct SavedSessionSettings(Vec<(String, String)>);
 
-impl Before {
+impl SavedSessionSettings {
     /// Sets the session up for migrations, and returns its old settings.
-    pub(super) async fn set(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
-        let names = WHILE_MIGRATING.map(|(name, _)| name);
+    pub(super) async fn save_and_override(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
+        let names = MIGRATION_SESSION_SETTINGS.map(|(name, _)| name);
         // A setting that this server does not know is null.
         let before = sqlx::query_as(
             "select s.name, s.value
@@ -40,7 +39,7 @@ impl Before {
         .await?;
         let before = Self(before);
         let known = |(name, _): &(&str, &str)| before.0.iter().any(|(known, _)| known == name);
-        set_all(connection, WHILE_MIGRATING.into_iter().filter(known)).await?;
+        set_all(connection, MIGRATION_SESSION_SETTINGS.into_iter().filter(known)).await?;
         Ok(before)
     }
 

@@ -9,11 +9,11 @@ pub(super) struct Statement<'a> {
 }
 
 /// Reads only what Postrider's own migrations use: no block comments, and no strings with backslash escapes.
-pub(super) fn statements(text: &str) -> Vec<Statement<'_>> {
+pub(super) fn split_statements(text: &str) -> Vec<Statement<'_>> {
     let (mut all, mut words, mut start, mut at) = (Vec::new(), Vec::new(), 0, 0);
     while at <= text.len() {
         let token = first_token(&text[at..]);
-        if token.starts_with(is_in_word) {
+        if token.starts_with(is_word_char) {
             if words.is_empty() {
                 start = at;
             }
@@ -26,20 +26,20 @@ pub(super) fn statements(text: &str) -> Vec<Statement<'_>> {
     all
 }
 
-fn is_in_word(letter: char) -> bool {
+fn is_word_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '_' | '.')
 }
 
 /// A word, a comment, a quoted text or a single character. It is empty at the end of the text.
 fn first_token(text: &str) -> &str {
-    let word_end = |from: usize| text[from..].find(|letter| !is_in_word(letter)).map_or(text.len(), |end| from + end);
+    let word_end = |from: usize| text[from..].find(|letter| !is_word_char(letter)).map_or(text.len(), |end| from + end);
     let closed_by = |from: usize, end: &str| text[from..].find(end).map_or(text.len(), |at| from + at + end.len());
     let end = match text.chars().next() {
         None => 0,
         Some('-') if text.starts_with("--") => closed_by(2, "\n"),
         Some('\'' | '"') => closed_by(1, &text[..1]),
         Some('$') if text[word_end(1)..].starts_with('$') => closed_by(word_end(1) + 1, &text[..=word_end(1)]),
-        Some(letter) if is_in_word(letter) => word_end(0),
+        Some(letter) if is_word_char(letter) => word_end(0),
         Some(other) => other.len_utf8(),
     };
     &text[..end]
@@ -52,7 +52,8 @@ mod tests {
     #[test]
     fn semicolons_and_words_in_strings_comments_and_bodies_do_not_count() {
         let text = "-- it's; so\ncomment on a.b is 'it''s; é'; do $x$ $$ drop; $1 $x$;\n\nselect \"a;\" -- end;\n";
-        let found: Vec<_> = statements(text).into_iter().map(|one| (one.text, one.words)).collect();
+        let found: Vec<_> =
+            split_statements(text).into_iter().map(|statement| (statement.text, statement.words)).collect();
         let expected = [
             ("comment on a.b is 'it''s; é'", vec!["comment", "on", "a.b", "is"]),
             ("do $x$ $$ drop; $1 $x$", vec!["do"]),

@@ -8,26 +8,26 @@ use std::time::Duration;
 
 use crate::model::tables::LOCK_ORDER;
 
-/// How long [`lock_tables`] tries.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+/// How long [`lock_tables_sql`] tries.
+pub(super) const DEFAULT_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The statement that locks tables in access exclusive mode until its transaction ends. An index stands for its table, and
 /// a name that does not exist is skipped. If the tables stay in use, it fails with `lock_not_available` and names the cause.
-pub(crate) fn lock_tables(relations: &[&str]) -> String {
-    format!("do $locks$ {} $locks$", block(&text_array(relations), PATIENCE))
+pub(crate) fn lock_tables_sql(relations: &[&str]) -> String {
+    format!("do $locks$ {} $locks$", lock_block_sql(&text_array_sql(relations), DEFAULT_LOCK_TIMEOUT))
 }
 
-/// Like [`lock_tables`], as a block of PL/pgSQL for the names in the expression `relations`.
-pub(super) fn block(relations: &str, patience: Duration) -> String {
+/// Like [`lock_tables_sql`], as a block of PL/pgSQL for the names in the expression `relations`.
+pub(super) fn lock_block_sql(relations: &str, timeout: Duration) -> String {
     format!(
         include_str!("table_locks.sql"),
         relations = relations,
         order = LOCK_ORDER.join("', '"),
-        patience = patience.as_secs()
+        patience = timeout.as_secs()
     )
 }
 
 /// Postrider's own names of relations as an expression of SQL.
-pub(super) fn text_array(names: &[&str]) -> String {
+pub(super) fn text_array_sql(names: &[&str]) -> String {
     format!("'{{{}}}'::text[]", names.join(","))
 }

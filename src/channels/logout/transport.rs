@@ -12,7 +12,7 @@ use super::repeat::{PROBABLY_LOGGED_OUT, may_have_arrived};
 use super::{FORM_CONTENT_TYPE, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken, logout_token_form};
 use crate::channels::defer_to_newer_replica;
 use crate::channels::offload::SigningThreads;
-use crate::keys::signing::FOR_SLOW_CLOCKS;
+use crate::keys::signing::ISSUED_AT_BACKDATE;
 use crate::keys::signing::SigningKeys;
 use crate::outbound::header::{CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, judge, pass_on_trace};
@@ -106,8 +106,13 @@ impl Signer {
         let subject = LogoutSubject::new(payload.sub.as_deref(), payload.sid.as_deref())
             .map_err(|_| Reason::UnreadablePayload)?;
         let client_id = &payload.client_id;
-        let token =
-            LogoutToken { issuer: &self.issuer, client_id, subject, delivery, issued_at: Utc::now() - FOR_SLOW_CLOCKS };
+        let token = LogoutToken {
+            issuer: &self.issuer,
+            client_id,
+            subject,
+            delivery,
+            issued_at: Utc::now() - ISSUED_AT_BACKDATE,
+        };
         let typ = (!options.omit_typ).then_some(LOGOUT_TOKEN_TYPE);
         // An attempt's number can occur twice if the database server crashes, so it would not do.
         let jti = match options.jti_per_attempt {

@@ -24,7 +24,7 @@ use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::AnnouncementSent;
 use crate::identity::directory::ids::{AccountId, AnnouncementId};
-use crate::identity::lookups::watched;
+use crate::identity::reference_lookups::track;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -139,7 +139,7 @@ impl Channel for Announcement {
             link_context,
             mailer,
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(watched(prepare_mail(transport, lease))),
+            prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
 }

@@ -14,7 +14,7 @@ use super::relays::{AttemptContext, NO_RELAY, Smtp};
 use super::unsent::{BuildMessageError, MISSING_MAIL_DOMAIN, TEMPLATE_FIELDS};
 use crate::channels::mail::content::{Content, Renderer};
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, SigningThreads, offload};
-use crate::identity::email_address::{AddressError, EmailAddress, host_name};
+use crate::identity::email_address::{AddressError, EmailAddress, normalize_host_name};
 use crate::keys::seal_key::SealKey;
 use crate::model::mutex::IgnorePoison;
 use crate::model::policy::ChannelPolicy;
@@ -110,7 +110,7 @@ impl Mailer {
     /// # Errors
     /// `domain` is not a host name.
     pub fn with_domain(mut self, domain: &str, dkim: Option<Arc<DkimSigner>>) -> Result<Self, AddressError> {
-        let signer = self.domains.entry(host_name(domain).ok_or(AddressError::Domain)?).or_default();
+        let signer = self.domains.entry(normalize_host_name(domain).ok_or(AddressError::Domain)?).or_default();
         *signer = dkim.or(signer.take());
         Ok(self)
     }
@@ -208,7 +208,7 @@ impl Mailer {
 
     /// Creates the counters of `channel`, before its first delivery.
     pub(crate) fn init_metrics(&self, channel: &ChannelName) {
-        crate::telemetry::metrics::start_mail(channel, self.smtp.as_ref().map_or(0, Smtp::relay_count));
+        crate::telemetry::metrics::init_mail_counters(channel, self.smtp.as_ref().map_or(0, Smtp::relay_count));
     }
 
     /// Makes one attempt. It fails at once if no message can be made of the letter.

@@ -8,7 +8,7 @@ use postrider_actors::ChannelName;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use crate::identity::{MAIL_TO_ADDRESS, may_read_accounts};
+use crate::identity::{MAIL_BY_ADDRESS_JOIN_SQL, can_read_accounts};
 
 /// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an account.
 /// `accounts` are those that have it as their handle.
@@ -32,7 +32,7 @@ pub(crate) async fn find_owners_of_person(
          select $1 where exists (select from postrider.deliveries d where d.channel = $3 and d.owner = $1 and d.status <> 'succeeded')
           union
          select d.owner
-           from named, pg_catalog.unnest(postrider.lower_forms(words => named.address)) as n (address), {MAIL_TO_ADDRESS}
+           from named, pg_catalog.unnest(postrider.lower_forms(words => named.address)) as n (address), {MAIL_BY_ADDRESS_JOIN_SQL}
           where d.subject is distinct from $4"
     )))
     .bind(name)
@@ -41,7 +41,7 @@ pub(crate) async fn find_owners_of_person(
     .bind(crate::queue::TEST_SUBJECT)
     .fetch_all(&mut *connection)
     .await?;
-    if may_read_accounts(connection).await? {
+    if can_read_accounts(connection).await? {
         let of_addresses: Vec<String> = sqlx::query_scalar(
             "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(account => null, address => e.address)])::text
                from postrider_identity.email_addresses e

@@ -24,7 +24,7 @@ use crate::model::boxed::BoxFuture;
 use crate::model::directory::DirectoryTables;
 use crate::model::names;
 use crate::queue::{Effect, Reads, defer_after_read_error, was_ever_served};
-use crate::telemetry::metrics::{Unsent, count_unsent};
+use crate::telemetry::metrics::{UnsentReason, count_unsent};
 
 /// By then, this process has usually stopped claiming.
 const NO_RELAY_DEFER_DELAY: Duration = Duration::from_secs(3);
@@ -201,12 +201,12 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
         }
         Ok(PreparedMail::Message(message)) => send_message(&attempt, message).await,
         Ok(PreparedMail::Obsolete(why)) => {
-            count_unsent(channel, Unsent::Moot);
+            count_unsent(channel, UnsentReason::Moot);
             return Effect::not_sent(why, None);
         }
         Ok(PreparedMail::InOtherDirectory(own)) => defer_to_other_directory(reads, lease, own),
         Ok(PreparedMail::Dropped) => {
-            count_unsent(channel, Unsent::NoRelay);
+            count_unsent(channel, UnsentReason::NoRelay);
             no_relay_outcome()
         }
         Ok(PreparedMail::LeftToOthers) => {

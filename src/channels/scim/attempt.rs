@@ -23,7 +23,7 @@ use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
-use crate::identity::lookups::watched;
+use crate::identity::reference_lookups::track;
 use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::not_sent::UP_TO_DATE;
 use crate::outbound::{Destination, DestinationError, HttpsClient};
@@ -64,9 +64,8 @@ impl ScimSender {
         StoredPayload { subject, external_id }: StoredPayload,
         linking_by_name: &[DestinationId],
     ) -> Attempted<Effect> {
-        let decision = reads.with_connection(async |connection| {
-            watched(decide_send(connection, directory, reads, lease, subject)).await
-        });
+        let decision = reads
+            .with_connection(async |connection| track(decide_send(connection, directory, reads, lease, subject)).await);
         let (destination, method, state) = match reads.with_visibility_checks(super::REQUIRED_TABLES, decision).await {
             Ok(SendDecision::Send(destination, method, state)) => (destination, method, state),
             Ok(SendDecision::OtherDirectory) => {

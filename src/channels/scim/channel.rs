@@ -20,7 +20,7 @@ use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
 use crate::identity::directory::ids::DestinationId;
-use crate::identity::lookups::has_account;
+use crate::identity::reference_lookups::has_account;
 use crate::keys::secrets::Secrets;
 use crate::model::delivery::NewDelivery;
 use crate::model::directory::DirectoryTables;

@@ -6,7 +6,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::queue::pooler::statement;
-use crate::schema::lock_tables;
+use crate::schema::lock_tables_sql;
 
 /// A SCIM service provider that receives the host's accounts and groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -141,7 +141,7 @@ pub async fn add_destination(
     let mut transaction = sqlx::Connection::begin(connection).await?;
     // Wait for transactions that recorded changes without this destination. A later synchronisation then finds those
     // changes.
-    let lock = lock_tables(&["postrider_identity.scim_destinations"]);
+    let lock = lock_tables_sql(&["postrider_identity.scim_destinations"]);
     sqlx::raw_sql(sqlx::AssertSqlSafe(lock)).execute(&mut *transaction).await?;
     sqlx::query(
         "insert into postrider_identity.scim_destinations (id, name, base_url, secret) values ($1, $2, $3, $4)",

@@ -15,7 +15,7 @@ use super::message::{SimpleMessage, parse_channel_name};
 use super::payload::{Payload, describe_json_error};
 use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
 use crate::host::channel::{Channel, ChannelPolicy};
-use crate::keys::seal_key::{SealKey, Unopened};
+use crate::keys::seal_key::{DecryptError, SealKey};
 use crate::model::boxed::BoxFuture;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::{Occurred, RecordError};
@@ -108,9 +108,9 @@ impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
 impl<M: SimpleMessage> SimpleTransport<M> {
     fn decode_message(&self, payload: Payload, lease: &Lease) -> Result<M, Outcome> {
         let json = payload.open(M::CHANNEL, &self.keys).map_err(|cause| match cause {
-            Unopened::MissingKey(key) => self.defer_for_missing_key(&key, lease.age),
-            Unopened::OtherVersion => defer_to_newer_replica(),
-            Unopened::Broken => Outcome::failed(Reason::declared(&BROKEN_SEAL)),
+            DecryptError::MissingKey(key) => self.defer_for_missing_key(&key, lease.age),
+            DecryptError::UnknownVersion => defer_to_newer_replica(),
+            DecryptError::AuthenticationFailed => Outcome::failed(Reason::declared(&BROKEN_SEAL)),
         })?;
         serde_json::from_slice(&json).map_err(|error| {
             tracing::warn!(

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::keys::seal_key::{SealKey, Unopened};
+use crate::keys::seal_key::{DecryptError, SealKey};
 use crate::keys::signing::CryptographyFailed;
 
 /// The member that tells a simple message from the payload of any other channel. `postrider.erase` and the trigger that
@@ -43,11 +43,11 @@ impl Payload {
     }
 
     /// Returns the message's JSON.
-    pub(super) fn open(self, channel: &str, keys: &[SealKey]) -> Result<Vec<u8>, Unopened> {
+    pub(super) fn open(self, channel: &str, keys: &[SealKey]) -> Result<Vec<u8>, DecryptError> {
         match self.message {
             Content::Clear(json) => Ok(json.into_bytes()),
             Content::Sealed(text) => {
-                let sealed = BASE64_STANDARD.decode(text).map_err(|_| Unopened::Broken)?;
+                let sealed = BASE64_STANDARD.decode(text).map_err(|_| DecryptError::AuthenticationFailed)?;
                 SealKey::open_for_channel(keys, channel, sealed)
             }
         }

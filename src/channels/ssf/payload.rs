@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::subject::Subject;
 use crate::identity::directory::signals::{RiscEvent, SecurityEvent, SubjectClaim};
-use crate::keys::signing::{FOR_SLOW_CLOCKS, SigningAlgorithm, SigningKeys};
+use crate::keys::signing::{ISSUED_AT_BACKDATE, SigningAlgorithm, SigningKeys};
 
 /// The header's `typ`, without the `application/` prefix (RFC 8417 2.3).
 const TOKEN_TYPE: &str = "secevent+jwt";
@@ -101,7 +101,7 @@ impl StoredEvent {
 impl StoredSetPayload {
     /// Like [`SetPayload::sign`], with a margin in `iat`. The event keeps its exact time.
     pub(crate) fn sign(&self, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {
-        self.sign_at(self.issued_at.saturating_sub(FOR_SLOW_CLOCKS.num_seconds()), issuer, delivery, keys)
+        self.sign_at(self.issued_at.saturating_sub(ISSUED_AT_BACKDATE.num_seconds()), issuer, delivery, keys)
     }
 
     fn sign_at(&self, iat: i64, issuer: &str, delivery: DeliveryId, keys: &SigningKeys) -> Result<String, Reason> {

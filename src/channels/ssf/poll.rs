@@ -269,7 +269,7 @@ impl PollState {
             let mut connection = self.pool.acquire().await?;
             fetch::settle_and_list_failed(&mut connection, &channel, &owner, &results).await
         };
-        self.failures.note_failed(&channel, &with_database_timeout(settling).await?);
+        self.failures.count_failed(&channel, &with_database_timeout(settling).await?);
         Ok(())
     }
 

@@ -21,8 +21,8 @@ use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
-use crate::identity::lookups::watched;
-use crate::keys::secrets::refused::RefusedSecrets;
+use crate::identity::reference_lookups::track;
+use crate::keys::secrets::refused::RefusedSecretLog;
 use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
 use crate::model::delivery::NewDelivery;
@@ -60,7 +60,7 @@ struct PushSender {
     issuer: String,
     keys: SigningKeys,
     secrets: Arc<dyn Secrets>,
-    refused: RefusedSecrets,
+    refused: RefusedSecretLog,
     threads: SigningThreads,
 }
 
@@ -82,7 +82,7 @@ impl SsfPush {
                 issuer,
                 keys,
                 secrets,
-                refused: RefusedSecrets::default(),
+                refused: RefusedSecretLog::default(),
                 threads: SigningThreads::default(),
             })),
             ..Self::recording(directory)
@@ -196,7 +196,7 @@ impl PushTransport {
         else {
             return defer_to_newer_replica().into();
         };
-        match watched(self.decide_push(lease, &payload)).await {
+        match track(self.decide_push(lease, &payload)).await {
             Ok(PushDecision::Send(stream, header)) => {
                 with_ordering_effect(lease, &payload, sender.push(lease, running, &payload, &stream, header).await)
             }
@@ -290,7 +290,7 @@ impl PushSender {
         let response = self.client.post(&destination, headers, token.into()).await;
         let outcome = classify_push_response(&self.client, response, lease).await;
         if let Some(secret) = authorization {
-            self.refused.note(stream.id.0, secret, &outcome);
+            self.refused.warn_if_unauthorized(stream.id.0, secret, &outcome);
         }
         outcome
     }

@@ -22,7 +22,7 @@ pub struct StreamKey(Vec<Prk>);
 impl StreamKey {
     /// Uses a key that was made like a [`LinkKey`].
     pub fn new(key: &LinkKey) -> Self {
-        Self(vec![key.extract()])
+        Self(vec![key.hkdf_extract()])
     }
 
     /// Adds an earlier key. The first key seals, and all of them open.

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use uuid::Uuid;
 
 use super::{EndpointId, EndpointSecret};
-use crate::keys::link_key::{LinkKey, LinkKeyError, expand, fingerprint};
+use crate::keys::link_key::{LinkKey, LinkKeyError, fingerprint, hkdf_expand};
 use crate::keys::sealing;
 use crate::model::names;
 use crate::model::service::SharedSetting;
@@ -30,7 +30,7 @@ impl WebhookKey {
     /// Uses a key that was made like a [`LinkKey`]. Use another one than for links, because each is rotated for its own
     /// reasons.
     pub fn new(key: &LinkKey) -> Self {
-        Self { first: key.extract(), others: Vec::new() }
+        Self { first: key.hkdf_extract(), others: Vec::new() }
     }
 
     /// Reads a key like [`LinkKey::from_file`]. Blocks while it reads.
@@ -104,7 +104,7 @@ impl fmt::Debug for WebhookKey {
 
 /// It has 32 bytes. Standard Webhooks allows secrets of 24 to 64.
 fn derive_secret(key: &Prk, endpoint: EndpointId, generation: i32) -> EndpointSecret {
-    EndpointSecret(expand(key, &[SECRET_HKDF_INFO, endpoint.0.as_bytes(), &generation.to_be_bytes()]).to_vec())
+    EndpointSecret(hkdf_expand(key, &[SECRET_HKDF_INFO, endpoint.0.as_bytes(), &generation.to_be_bytes()]).to_vec())
 }
 
 /// No endpoint has the nil id, so the fingerprint is a part of no secret that is in use.

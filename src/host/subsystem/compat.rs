@@ -108,7 +108,7 @@ impl Subsystem {
     /// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
     #[doc(hidden)]
     pub fn builder(pool: &PgPool) -> SubsystemBuilder {
-        let database = Primary::of_pool(pool);
+        let database = Primary::from_pool(pool);
         let config = SubsystemConfig::default();
         SubsystemBuilder { database, channels: Vec::new(), config, keep_events: None, adds_identity: true }
     }

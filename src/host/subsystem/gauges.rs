@@ -8,7 +8,7 @@ use postrider_actors::{ActorState, ChildId, Engine};
 use tokio_util::sync::CancellationToken;
 
 use crate::queue::PgQueue;
-use crate::telemetry::metrics::{ACTORS, CONNECTIONS, MOST_CONNECTIONS, RESTARTS};
+use crate::telemetry::metrics::{ACTOR_RESTARTS_COUNTER, ACTORS_GAUGE, DB_CONNECTIONS_GAUGE, MAX_DB_CONNECTIONS_GAUGE};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -31,14 +31,14 @@ pub(crate) struct GaugePublisher {
 
 impl GaugePublisher {
     pub(crate) fn new(engine: Engine, queue: Arc<PgQueue>) -> Self {
-        gauge!(MOST_CONNECTIONS).set(queue.connection_counts().most);
+        gauge!(MAX_DB_CONNECTIONS_GAUGE).set(queue.connection_counts().most);
         let kinds = ChildId::KINDS.map(|name| ActorKindMetrics {
             name,
-            states: ActorState::ALL.map(|state| gauge!(ACTORS, "actor" => name, "state" => state.as_str())),
-            restarts: counter!(RESTARTS, "actor" => name),
+            states: ActorState::ALL.map(|state| gauge!(ACTORS_GAUGE, "actor" => name, "state" => state.as_str())),
+            restarts: counter!(ACTOR_RESTARTS_COUNTER, "actor" => name),
             counted: 0,
         });
-        let connections = |state: &'static str| gauge!(CONNECTIONS, "state" => state);
+        let connections = |state: &'static str| gauge!(DB_CONNECTIONS_GAUGE, "state" => state);
         Self { engine, queue, kinds, in_use: connections("in_use"), idle: connections("idle") }
     }
 

@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 use super::CLOSE_TIMEOUT;
 use super::gauges::GaugePublisher;
 use crate::host::wake::Waker;
-use crate::primary::Server;
+use crate::primary::PrimaryTracker;
 use crate::queue::PgQueue;
 use crate::telemetry::failures::FailureLog;
 use crate::telemetry::observers::ObserverTask;
@@ -52,12 +52,12 @@ impl Tasks {
         tasks.spawn("metrics", gauges, |gauges, Shared { end, .. }| {
             Box::pin(async { gauges.lock().await.publish_gauges(end.clone()).await })
         });
-        tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.write(end.clone())));
+        tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.run_writer(end.clone())));
         tasks
     }
 
     /// Starts the exchange of wake-ups with other processes.
-    pub(super) fn wake(&mut self, waker: &Waker, server: &Server, check_interval: Duration) {
+    pub(super) fn wake(&mut self, waker: &Waker, server: &PrimaryTracker, check_interval: Duration) {
         self.spawn("notifier", waker.clone(), |waker, Shared { queue, end, .. }| {
             Box::pin(waker.notify_others(queue, end))
         });
@@ -70,7 +70,7 @@ impl Tasks {
 
     pub(super) fn observe(&mut self, observer: ObserverTask) {
         self.spawn(&format!("observer {}", observer.name()), Mutex::new(observer), |observer, Shared { end, .. }| {
-            Box::pin(async { observer.lock().await.listen(end.clone()).await })
+            Box::pin(async { observer.lock().await.run(end.clone()).await })
         });
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-macro_rules! id {
+macro_rules! define_id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, sqlx::Type)]
@@ -27,43 +27,43 @@ macro_rules! id {
     };
 }
 
-id!(
+define_id!(
     /// An account.
     AccountId
 );
-id!(
+define_id!(
     /// A session.
     SessionId
 );
-id!(
+define_id!(
     /// An e-mail address of an account. A replacement address has an id of its own.
     AddressId
 );
-id!(
+define_id!(
     /// A recovery, which lets a user back into an account through a link to its primary address.
     RecoveryId
 );
-id!(
+define_id!(
     /// A notification in an account's inbox.
     NotificationId
 );
-id!(
+define_id!(
     /// An administrator's announcement.
     AnnouncementId
 );
-id!(
+define_id!(
     /// A stream of security events to one receiver.
     StreamId
 );
-id!(
+define_id!(
     /// A group of accounts.
     GroupId
 );
-id!(
+define_id!(
     /// A SCIM destination that receives copies of accounts and groups.
     DestinationId
 );
-id!(
+define_id!(
     /// An endpoint that receives webhooks.
     EndpointId
 );

@@ -86,7 +86,7 @@ pub trait Directory: Send + Sync + 'static {
         session: SessionId,
     ) -> Result<Vec<SessionClient>, sqlx::Error> {
         let _ = (connection, session);
-        Err(not_served("session_clients"))
+        Err(not_implemented_error("session_clients"))
     }
 
     /// Returns the same clients, each with its options. The channel calls only this method. Implement it in addition to
@@ -109,7 +109,7 @@ pub trait Directory: Send + Sync + 'static {
         address: AddressId,
     ) -> Result<Option<LinkRecipient>, sqlx::Error> {
         let _ = (connection, account, address);
-        Err(not_served("verification"))
+        Err(not_implemented_error("verification"))
     }
 
     /// Returns the recipient of the link for `recovery`. `address` is the account's primary address at the time of the
@@ -125,7 +125,7 @@ pub trait Directory: Send + Sync + 'static {
         address: AddressId,
     ) -> Result<Option<RecoveryRecipient>, sqlx::Error> {
         let _ = (connection, recovery, address);
-        Err(not_served("recovery"))
+        Err(not_implemented_error("recovery"))
     }
 
     /// Returns the message of a notification and the addresses that it is mailed to. Called in the transaction that
@@ -136,7 +136,7 @@ pub trait Directory: Send + Sync + 'static {
         notification: NotificationId,
     ) -> Result<Option<NotificationMail>, sqlx::Error> {
         let _ = (connection, notification);
-        Err(not_served("notification"))
+        Err(not_implemented_error("notification"))
     }
 
     /// Returns the accounts that receive an announcement by e-mail. These have a primary verified address and did not
@@ -150,7 +150,7 @@ pub trait Directory: Send + Sync + 'static {
         limit: u32,
     ) -> Result<Vec<AccountId>, sqlx::Error> {
         let _ = (connection, announcement, after, limit);
-        Err(not_served("announcement_recipients"))
+        Err(not_implemented_error("announcement_recipients"))
     }
 
     /// Returns the announcement for one recipient. Called when the e-mail is sent. Returns `None` if there is nothing
@@ -163,7 +163,7 @@ pub trait Directory: Send + Sync + 'static {
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
         let _ = (connection, announcement, account);
-        Err(not_served("announcement"))
+        Err(not_implemented_error("announcement"))
     }
 
     /// Returns the language of `account`, such as `de-CH`. It chooses the templates of an announcement. None by default.
@@ -176,7 +176,7 @@ pub trait Directory: Send + Sync + 'static {
     /// not an error.
     async fn unsubscribe(&self, connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
         let _ = (connection, account);
-        Err(not_served("unsubscribe"))
+        Err(not_implemented_error("unsubscribe"))
     }
 
     /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
@@ -187,7 +187,7 @@ pub trait Directory: Send + Sync + 'static {
     }
 }
 
-fn not_served(method: &'static str) -> sqlx::Error {
+fn not_implemented_error(method: &'static str) -> sqlx::Error {
     sqlx::Error::Configuration(Box::new(NotImplementedError(method)))
 }
 

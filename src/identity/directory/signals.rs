@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Defines an enum with a fixed word for each variant. Rows, the command line and tokens all use that word.
-macro_rules! words {
+macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident, $unknown:ident, $what:literal, { $($(#[$of:meta])* $variant:ident = $word:literal,)+ }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ macro_rules! words {
     };
 }
 
-words!(
+string_enum!(
     /// An event type that a receiver can ask for, named by the last part of its URI.
     EventType, UnknownEventType, "event type", {
         /// CAEP session-revoked.
@@ -62,7 +62,7 @@ words!(
     }
 );
 
-words!(
+string_enum!(
     /// The status of a stream (OpenID SSF 1.0, Reading a Stream's Status).
     StreamStatus, UnknownStatus, "stream status", {
         /// Events are delivered.
@@ -74,7 +74,7 @@ words!(
     }
 );
 
-words!(
+string_enum!(
     /// How events name the account that they are about.
     SubjectFormat, UnknownFormat, "subject format", {
         /// Issuer and subject of the ID tokens. If a session ended, the session is named too (`complex`).
@@ -87,7 +87,7 @@ words!(
     }
 );
 
-words!(
+string_enum!(
     /// A RISC event without attributes: it only says what happened to an account. A receiver asks for it by this name.
     #[non_exhaustive]
     RiscEvent, UnknownRiscEvent, "RISC event", {
@@ -104,7 +104,7 @@ words!(
     }
 );
 
-words!(
+string_enum!(
     /// Where a token names the account that its event is about. Events about the stream itself always use `sub_id`.
     #[derive(Default)]
     #[non_exhaustive]
@@ -258,9 +258,11 @@ impl SecurityEvent {
                 "initiating_entity": by,
                 "reason_admin": { "en": reason },
             }),
-            Self::AccountDisabled { reason } => with("reason", reason, json!({})),
-            Self::Verification { state } => with("state", state, json!({})),
-            Self::StreamUpdated { status, reason } => with("reason", reason, json!({ "status": status })),
+            Self::AccountDisabled { reason } => with_optional_claim("reason", reason, json!({})),
+            Self::Verification { state } => with_optional_claim("state", state, json!({})),
+            Self::StreamUpdated { status, reason } => {
+                with_optional_claim("reason", reason, json!({ "status": status }))
+            }
         }
     }
 
@@ -305,7 +307,7 @@ impl RiscEvent {
 }
 
 /// Adds the member `name` if `value` is present.
-fn with(name: &str, value: &Option<impl Serialize>, mut claims: Value) -> Value {
+fn with_optional_claim(name: &str, value: &Option<impl Serialize>, mut claims: Value) -> Value {
     if let Some(value) = value {
         claims[name] = json!(value);
     }

@@ -12,7 +12,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use uuid::Uuid;
 
-use self::derived::Derived;
+use self::derived::DerivedKeys;
 pub use self::token::LinkToken;
 use crate::identity::directory::TokenDigest;
 use crate::identity::directory::ids::{AccountId, AddressId, RecoveryId};
@@ -37,7 +37,7 @@ pub struct NoLinkKeys;
 ///
 /// Cheap to clone. `Debug` shows only the number of keys.
 #[derive(Clone)]
-pub struct LinkKeys(Arc<[Derived]>);
+pub struct LinkKeys(Arc<[DerivedKeys]>);
 
 impl LinkKeys {
     /// The tokens of links are derived from ids, never from a text.
@@ -63,7 +63,7 @@ impl LinkKeys {
         if keys.is_empty() {
             return Err(NoLinkKeys);
         }
-        Ok(Self(keys.iter().map(Derived::of).collect()))
+        Ok(Self(keys.iter().map(DerivedKeys::from_link_key).collect()))
     }
 
     /// Returns the number of keys.
@@ -73,24 +73,24 @@ impl LinkKeys {
 
     /// Returns the token for a new verification link: HMAC-SHA256 of the address's id.
     pub fn verification_token(&self, address: AddressId) -> LinkToken {
-        token(&self.first().verification, address.0)
+        derive_token(&self.active_keys().verification, address.0)
     }
 
     /// Returns the token for a new recovery link: HMAC-SHA256 of the recovery's id.
     pub fn recovery_token(&self, recovery: RecoveryId) -> LinkToken {
-        token(&self.first().recovery, recovery.0)
+        derive_token(&self.active_keys().recovery, recovery.0)
     }
 
     /// Derives the verification token that `digest` belongs to, with the key that made it. Returns `None` if that key
     /// is not configured.
     pub fn verification_token_for(&self, address: AddressId, digest: &TokenDigest) -> Option<LinkToken> {
-        matching(self.0.iter().map(|key| token(&key.verification, address.0)), digest)
+        find_by_digest(self.0.iter().map(|key| derive_token(&key.verification, address.0)), digest)
     }
 
     /// Derives the recovery token that `digest` belongs to, with the key that made it. Returns `None` if that key is
     /// not configured.
     pub fn recovery_token_for(&self, recovery: RecoveryId, digest: &TokenDigest) -> Option<LinkToken> {
-        matching(self.0.iter().map(|key| token(&key.recovery, recovery.0)), digest)
+        find_by_digest(self.0.iter().map(|key| derive_token(&key.recovery, recovery.0)), digest)
     }
 
     /// Returns the token for an account's one-click unsubscribe link (RFC 8058 3.1): 43 characters of base64url.
@@ -99,7 +99,7 @@ impl LinkKeys {
     /// list by itself, reveals neither, and cannot be forged. An account always gets the same token, which works as
     /// long as its key is configured.
     pub fn unsubscribe_token(&self, account: AccountId) -> String {
-        unsubscribe::seal(&self.first().unsubscribe, account)
+        unsubscribe::seal(&self.active_keys().unsubscribe, account)
     }
 
     /// Returns the account that an unsubscribe token belongs to. Returns `None` if none of these keys made the token,
@@ -109,7 +109,7 @@ impl LinkKeys {
     }
 
     #[allow(clippy::indexing_slicing)] // `new` takes no empty list
-    fn first(&self) -> &Derived {
+    fn active_keys(&self) -> &DerivedKeys {
         &self.0[0]
     }
 }
@@ -120,10 +120,10 @@ impl fmt::Debug for LinkKeys {
     }
 }
 
-fn token(key: &hmac::Key, id: Uuid) -> LinkToken {
-    LinkToken::of_bytes(hmac::sign(key, id.as_bytes()).as_ref())
+fn derive_token(key: &hmac::Key, id: Uuid) -> LinkToken {
+    LinkToken::from_bytes(hmac::sign(key, id.as_bytes()).as_ref())
 }
 
-fn matching(mut tokens: impl Iterator<Item = LinkToken>, digest: &TokenDigest) -> Option<LinkToken> {
+fn find_by_digest(mut tokens: impl Iterator<Item = LinkToken>, digest: &TokenDigest) -> Option<LinkToken> {
     tokens.find(|token| verify_slices_are_equal(&token.digest().0, &digest.0).is_ok())
 }

@@ -14,7 +14,7 @@ use crate::identity::directory::TokenDigest;
 pub struct LinkToken(String);
 
 impl LinkToken {
-    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         Self(BASE64_URL_SAFE_NO_PAD.encode(bytes))
     }
 

@@ -8,8 +8,8 @@ use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 
 use super::LinkKey;
 use crate::keys::hex;
-use crate::keys::signing::write_private;
-use crate::keys::text_file::{self, TextProblem, cause, only_line, shown};
+use crate::keys::signing::write_private_file;
+use crate::keys::text_file::{self, TextProblem, describe_io_error, only_line, shown};
 
 /// The longest key file, in bytes.
 const MAX_FILE_BYTES: u64 = 4096;
@@ -18,7 +18,7 @@ const MAX_FILE_BYTES: u64 = 4096;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LinkKeyProblem {
     /// The file could not be opened or read.
-    #[error("cannot be read: {}", cause(*.0))]
+    #[error("cannot be read: {}", describe_io_error(*.0))]
     Unreadable(
         /// The operating system's kind of error.
         io::ErrorKind,
@@ -64,9 +64,9 @@ impl LinkKey {
     /// The text is anything else.
     pub fn from_text(text: &str) -> Result<Self, LinkKeyProblem> {
         let line = only_line(text).ok().filter(|line| !line.contains(char::is_whitespace));
-        let secret = decoded(line.ok_or(LinkKeyProblem::NotOneLine)?).ok_or(LinkKeyProblem::NotHexNorBase64)?;
+        let secret = decode_secret(line.ok_or(LinkKeyProblem::NotOneLine)?).ok_or(LinkKeyProblem::NotHexNorBase64)?;
         // Random bytes never look like a text. These were encoded twice, so tokens of the real key would be refused.
-        let inner = std::str::from_utf8(&secret).ok().and_then(|text| decoded(text.trim_end()));
+        let inner = std::str::from_utf8(&secret).ok().and_then(|text| decode_secret(text.trim_end()));
         if inner.is_some_and(|inner| inner.len() >= 16) {
             return Err(LinkKeyProblem::NotHexNorBase64);
         }
@@ -79,7 +79,7 @@ impl LinkKey {
     /// # Errors
     /// The file cannot be read, is over 4 KiB or holds no key. The error names the path.
     pub fn from_file(path: &Path) -> Result<Self, LinkKeyError> {
-        let key = read(path).and_then(|text| Self::from_text(&text)).map_err(at(path))?;
+        let key = read_key_text(path).and_then(|text| Self::from_text(&text)).map_err(error_with_path(path))?;
         text_file::warn_if_others_can_read(path);
         Ok(key)
     }
@@ -95,16 +95,16 @@ impl LinkKey {
     /// # Errors
     /// The file already exists (it is not changed) or cannot be written. The error names the path.
     pub fn write_file(&self, path: &Path) -> Result<(), LinkKeyError> {
-        let unwritable = |error: io::Error| at(path)(LinkKeyProblem::Unwritable(error.kind()));
-        write_private(path, self.to_text().as_bytes()).map_err(unwritable)
+        let unwritable = |error: io::Error| error_with_path(path)(LinkKeyProblem::Unwritable(error.kind()));
+        write_private_file(path, self.to_text().as_bytes()).map_err(unwritable)
     }
 }
 
-fn at(path: &Path) -> impl Fn(LinkKeyProblem) -> LinkKeyError {
+fn error_with_path(path: &Path) -> impl Fn(LinkKeyProblem) -> LinkKeyError {
     move |problem| LinkKeyError { path: shown(path), problem }
 }
 
-fn read(path: &Path) -> Result<String, LinkKeyProblem> {
+fn read_key_text(path: &Path) -> Result<String, LinkKeyProblem> {
     text_file::read(path, MAX_FILE_BYTES).map_err(|error| match error.problem {
         TextProblem::Unreadable(kind) => LinkKeyProblem::Unreadable(kind),
         TextProblem::TooLarge(_) => LinkKeyProblem::TooLarge,
@@ -113,7 +113,7 @@ fn read(path: &Path) -> Result<String, LinkKeyProblem> {
 }
 
 /// Decodes hex digits or base64. An odd number of hex digits is a cut-off key and not base64.
-fn decoded(line: &str) -> Option<Vec<u8>> {
+fn decode_secret(line: &str) -> Option<Vec<u8>> {
     if line.bytes().all(|byte| byte.is_ascii_hexdigit()) { from_hex(line) } else { from_base64(line) }
 }
 

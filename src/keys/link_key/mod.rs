@@ -10,10 +10,9 @@ pub use self::file::{LinkKeyError, LinkKeyProblem};
 use crate::keys::hex;
 use crate::keys::signing::CryptographyFailed;
 
-/// The shortest secret, in bytes.
-const MIN_BYTES: usize = 32;
+const MIN_SECRET_BYTES: usize = 32;
 /// The longest secret, in bytes. A longer one adds no strength (RFC 2104 3).
-const MAX_BYTES: usize = 1024;
+const MAX_SECRET_BYTES: usize = 1024;
 
 /// A secret that link tokens are derived from. `Debug` does not show it.
 #[derive(Clone)]
@@ -22,7 +21,7 @@ pub struct LinkKey(Vec<u8>);
 impl LinkKey {
     /// Takes a secret of 32 to 1024 bytes. Returns `None` for any other length.
     pub fn from_bytes(secret: &[u8]) -> Option<Self> {
-        (MIN_BYTES..=MAX_BYTES).contains(&secret.len()).then(|| Self(secret.to_vec()))
+        (MIN_SECRET_BYTES..=MAX_SECRET_BYTES).contains(&secret.len()).then(|| Self(secret.to_vec()))
     }
 
     /// Generates a secret of 32 bytes from the operating system's randomness.
@@ -30,13 +29,13 @@ impl LinkKey {
     /// # Errors
     /// The operating system provides no randomness.
     pub fn generate() -> Result<Self, CryptographyFailed> {
-        let mut secret = vec![0; MIN_BYTES];
+        let mut secret = vec![0; MIN_SECRET_BYTES];
         aws_lc_rs::rand::fill(&mut secret).map_err(|_| CryptographyFailed)?;
         Ok(Self(secret))
     }
 
     /// The key that all others are derived from: HKDF-SHA256 without salt (RFC 5869 2.2).
-    pub(crate) fn extract(&self) -> Prk {
+    pub(crate) fn hkdf_extract(&self) -> Prk {
         Salt::new(HKDF_SHA256, &[]).extract(&self.0)
     }
 }
@@ -54,7 +53,7 @@ pub(crate) fn fingerprint(derived: &[u8]) -> String {
 
 /// Derives the key for the purpose that `info` names (RFC 5869 2.3).
 #[allow(clippy::expect_used)] // HKDF-SHA256 gives up to 8160 bytes (RFC 5869 2.3)
-pub(crate) fn expand(key: &Prk, info: &[&[u8]]) -> [u8; 32] {
+pub(crate) fn hkdf_expand(key: &Prk, info: &[&[u8]]) -> [u8; 32] {
     let mut derived = [0; 32];
     let filled = key.expand(info, HKDF_SHA256).and_then(|okm| okm.fill(&mut derived));
     filled.expect("32 bytes are within HKDF's limit");

@@ -18,7 +18,7 @@ use crate::keys::text_file::{self, TextFileError, TextProblem};
 /// The prefix of the environment variables that hold secrets.
 const VARIABLE_PREFIX: &str = "POSTRIDER_SECRET_";
 /// The longest secret, in bytes. No header takes a longer one.
-const LONGEST: u64 = 8 * 1024;
+const MAX_SECRET_BYTES: u64 = 8 * 1024;
 
 /// The name of a secret, as `kind:name`. It is not secret itself, so rows and listings show it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -72,7 +72,7 @@ impl SecretText {
     /// [`SecretError::Unfit`] if the text is empty, is too long or contains a control character.
     pub fn new(text: &str) -> Result<Self, SecretError> {
         let mut value = HeaderValue::from_str(text).map_err(|_| SecretError::Unfit)?;
-        if text.trim().is_empty() || text.len() as u64 > LONGEST {
+        if text.trim().is_empty() || text.len() as u64 > MAX_SECRET_BYTES {
             return Err(SecretError::Unfit);
         }
         value.set_sensitive(true);
@@ -161,11 +161,11 @@ impl Secrets for LocalSecrets {
 /// # Errors
 /// The file cannot be read, is empty or too long, or has several lines or a control character.
 pub(crate) fn read_line(file: &Path) -> Result<String, SecretError> {
-    text_file::read_line(file, LONGEST).map_err(|error| SecretError::Unreadable(in_io(error)))
+    text_file::read_line(file, MAX_SECRET_BYTES).map_err(|error| SecretError::Unreadable(to_io_error(error)))
 }
 
 /// The error as the standard library's, so that its cause can be told apart.
-fn in_io(error: TextFileError) -> io::Error {
+fn to_io_error(error: TextFileError) -> io::Error {
     let kind = match error.problem {
         TextProblem::Unreadable(kind) => kind,
         _ => io::ErrorKind::InvalidData,
@@ -196,12 +196,12 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("postrider-secrets-{}", uuid::Uuid::new_v4()));
         std::fs::create_dir(&folder).unwrap();
         let secrets = LocalSecrets::new(Some(folder.clone()));
-        let of = |content: &str| {
+        let resolve_content = |content: &str| {
             std::fs::write(folder.join("one"), content).unwrap();
             secrets.resolve(&"file:one".parse().unwrap())
         };
         for content in ["Bearer  x y", "Bearer  x y\r\n", "\u{feff} Bearer  x y \n\n"] {
-            let secret = of(content).unwrap();
+            let secret = resolve_content(content).unwrap();
             assert!(secret.is(b"Bearer  x y") && !secret.is(b"Bearer x y"));
             assert!(secret.header_value().is_sensitive() && !format!("{secret:?}").contains("Bearer"));
         }
@@ -214,7 +214,7 @@ mod tests {
         );
         let too_long = "x".repeat(9000);
         for content in ["", "\n", " ", "a\nX-Admin: 1", "a\0", too_long.as_str()] {
-            let error = of(content).unwrap_err().to_string();
+            let error = resolve_content(content).unwrap_err().to_string();
             assert!(error.contains("/one: ") && !error.contains("X-Admin"), "{content:?}: {error}");
         }
         std::fs::remove_dir_all(&folder).unwrap();

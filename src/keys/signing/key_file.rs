@@ -13,8 +13,10 @@ use pem::Pem;
 
 use super::SigningKey;
 use super::keys::PrivateKey;
-use crate::keys::text_file::pem::sections;
-use crate::keys::text_file::{TextProblem, cause, decode_ascii, read_bytes, shown, warn_if_others_can_read};
+use crate::keys::text_file::pem::parse_sections;
+use crate::keys::text_file::{
+    TextProblem, decode_lossy, describe_io_error, read_bytes, shown, warn_if_others_can_read,
+};
 
 /// The longest key file, in bytes. An RSA key of 8192 bits takes 6.4 KB.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
@@ -23,7 +25,7 @@ const MAX_FILE_BYTES: u64 = 64 * 1024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyProblem {
     /// The file could not be opened or read.
-    #[error("cannot be read: {}", cause(*.0))]
+    #[error("cannot be read: {}", describe_io_error(*.0))]
     Unreadable(
         /// The operating system's kind of error.
         io::ErrorKind,
@@ -92,11 +94,13 @@ impl SigningKey {
     /// # Errors
     /// The text is not exactly one private key of P-256, RSA with 2048 to 8192 bits, or Ed25519.
     pub fn from_pem(pem: &str) -> Result<Self, KeyProblem> {
-        let section = only_section(pem)?;
+        let section = parse_single_section(pem)?;
         let private = match section.tag() {
             "PRIVATE KEY" => from_pkcs8(section.contents()),
-            "EC PRIVATE KEY" => p256(section.contents()).ok_or_else(|| refused_ec(section.contents())),
-            "RSA PRIVATE KEY" => RsaKeyPair::from_der(section.contents()).map(PrivateKey::Rs256).map_err(refused_rsa),
+            "EC PRIVATE KEY" => parse_p256(section.contents()).ok_or_else(|| classify_ec_rejection(section.contents())),
+            "RSA PRIVATE KEY" => {
+                RsaKeyPair::from_der(section.contents()).map(PrivateKey::Rs256).map_err(classify_rsa_rejection)
+            }
             tag if tag.ends_with("PUBLIC KEY") => Err(KeyProblem::PublicKey),
             tag if tag.ends_with("CERTIFICATE") => Err(KeyProblem::Certificate),
             _ => Err(KeyProblem::OtherSection),
@@ -114,7 +118,7 @@ impl SigningKey {
             true => Self::from_jwk(&text),
             false => Self::from_pem(&text),
         };
-        let key = read(path).and_then(parse).map_err(at(path))?;
+        let key = read_key_text(path).and_then(parse).map_err(error_with_path(path))?;
         warn_if_others_can_read(path);
         Ok(key)
     }
@@ -125,30 +129,30 @@ impl SigningKey {
     /// # Errors
     /// The file already exists (it is not changed) or cannot be written. The error names the path.
     pub fn write_pem_file(&self, path: &Path) -> Result<(), SigningKeyError> {
-        let pem = self.to_pkcs8_pem().map_err(|_| KeyProblem::Unsupported).map_err(at(path))?;
-        write_private(path, pem.as_bytes()).map_err(unwritable).map_err(at(path))
+        let pem = self.to_pkcs8_pem().map_err(|_| KeyProblem::Unsupported).map_err(error_with_path(path))?;
+        write_private_file(path, pem.as_bytes()).map_err(to_write_problem).map_err(error_with_path(path))
     }
 }
 
-fn at(path: &Path) -> impl Fn(KeyProblem) -> SigningKeyError {
+fn error_with_path(path: &Path) -> impl Fn(KeyProblem) -> SigningKeyError {
     move |problem| SigningKeyError { path: shown(path), problem }
 }
 
-fn unwritable(error: io::Error) -> KeyProblem {
+fn to_write_problem(error: io::Error) -> KeyProblem {
     KeyProblem::Unwritable(error.kind())
 }
 
-fn read(path: &Path) -> Result<String, KeyProblem> {
+fn read_key_text(path: &Path) -> Result<String, KeyProblem> {
     let bytes = read_bytes(path, MAX_FILE_BYTES).map_err(|problem| match problem {
         TextProblem::Unreadable(kind) => KeyProblem::Unreadable(kind),
         _ => KeyProblem::TooLarge,
     })?;
-    Ok(decode_ascii(&bytes))
+    Ok(decode_lossy(&bytes))
 }
 
 /// Writes a secret to a new file that only its owner can read and write, and waits until it is on disk. An existing
 /// file is not changed.
-pub(crate) fn write_private(path: &Path, secret: &[u8]) -> io::Result<()> {
+pub(crate) fn write_private_file(path: &Path, secret: &[u8]) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]
@@ -162,8 +166,8 @@ pub(crate) fn write_private(path: &Path, secret: &[u8]) -> io::Result<()> {
 
 /// Returns the file's only section. An `EC PARAMETERS` section may precede it, because `openssl ecparam -genkey` writes
 /// one.
-fn only_section(pem: &str) -> Result<Pem, KeyProblem> {
-    let sections = sections(pem).map_err(|_| KeyProblem::Damaged)?;
+fn parse_single_section(pem: &str) -> Result<Pem, KeyProblem> {
+    let sections = parse_sections(pem).map_err(|_| KeyProblem::Damaged)?;
     if sections.is_empty() {
         return Err(KeyProblem::NotPem);
     }
@@ -180,25 +184,25 @@ fn only_section(pem: &str) -> Result<Pem, KeyProblem> {
 }
 
 fn from_pkcs8(der: &[u8]) -> Result<PrivateKey, KeyProblem> {
-    if let Some(private) = p256(der) {
+    if let Some(private) = parse_p256(der) {
         return Ok(private);
     }
     if let Ok(pair) = Ed25519KeyPair::from_pkcs8(der) {
         return Ok(PrivateKey::EdDsa(pair));
     }
-    RsaKeyPair::from_pkcs8(der).map(PrivateKey::Rs256).map_err(|error| match refused_rsa(error) {
-        KeyProblem::Unsupported => refused_ec(der),
+    RsaKeyPair::from_pkcs8(der).map(PrivateKey::Rs256).map_err(|error| match classify_rsa_rejection(error) {
+        KeyProblem::Unsupported => classify_ec_rejection(der),
         problem => problem,
     })
 }
 
 /// Reads PKCS#8 and SEC 1, and checks that the public key belongs to the private one.
-fn p256(der: &[u8]) -> Option<PrivateKey> {
+fn parse_p256(der: &[u8]) -> Option<PrivateKey> {
     EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_FIXED_SIGNING, der).map(PrivateKey::Es256).ok()
 }
 
 /// Finds out whether a refused key is on another curve or is no elliptic-curve key.
-fn refused_ec(der: &[u8]) -> KeyProblem {
+fn classify_ec_rejection(der: &[u8]) -> KeyProblem {
     let others: [(&'static str, &'static EcdsaSigningAlgorithm); 3] = [
         ("P-384", &ECDSA_P384_SHA384_FIXED_SIGNING),
         ("P-521", &ECDSA_P521_SHA512_FIXED_SIGNING),
@@ -209,7 +213,7 @@ fn refused_ec(der: &[u8]) -> KeyProblem {
 }
 
 /// Translates the library's error, which is one word from a fixed list.
-pub(super) fn refused_rsa(error: KeyRejected) -> KeyProblem {
+pub(super) fn classify_rsa_rejection(error: KeyRejected) -> KeyProblem {
     match error.to_string().as_str() {
         "TooSmall" => KeyProblem::RsaTooShort,
         "TooLarge" => KeyProblem::RsaTooLong,

@@ -69,7 +69,7 @@ impl SigningKeys {
     /// # Errors
     /// No file was named, a file holds no usable key, or two files hold the same one.
     pub fn from_pem_files(paths: &[PathBuf]) -> Result<Self, SigningKeysError> {
-        let files: Vec<KeyFile> = paths.iter().map(|path| KeyFile::unnamed(path.clone())).collect();
+        let files: Vec<KeyFile> = paths.iter().map(|path| KeyFile::without_kid(path.clone())).collect();
         Self::from_key_files(&files)
     }
 

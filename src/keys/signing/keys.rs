@@ -84,11 +84,11 @@ impl SigningKey {
     /// # Errors
     /// The id is empty, longer than 255 bytes or contains a control character.
     pub fn with_kid(self, kid: impl Into<String>) -> Result<Self, InvalidKeyId> {
-        check_key_id(kid.into()).map(|kid| self.renamed(kid))
+        check_key_id(kid.into()).map(|kid| self.with_validated_kid(kid))
     }
 
     /// Gives the key an id that [`check_key_id`] has accepted.
-    pub(super) fn renamed(self, kid: String) -> Self {
+    pub(super) fn with_validated_kid(self, kid: String) -> Self {
         Self { kid, ..self }
     }
 

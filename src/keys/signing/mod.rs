@@ -16,11 +16,11 @@ mod named_file;
 mod private_jwk;
 
 pub use algorithm::{SigningAlgorithm, UnknownAlgorithm};
-pub(crate) use key_file::write_private;
+pub(crate) use key_file::write_private_file;
 pub use key_file::{KeyProblem, SigningKeyError};
 pub use key_set::{SigningKeys, SigningKeysError};
 pub use keys::{CryptographyFailed, InvalidKeyId, SigningKey};
 pub use named_file::KeyFile;
 
 /// How much earlier than the truth a token says that it was issued. Some receivers refuse a time in their future, without any leeway.
-pub(crate) const FOR_SLOW_CLOCKS: chrono::TimeDelta = chrono::TimeDelta::seconds(5);
+pub(crate) const ISSUED_AT_BACKDATE: chrono::TimeDelta = chrono::TimeDelta::seconds(5);

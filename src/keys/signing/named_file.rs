@@ -30,12 +30,11 @@ impl KeyFile {
         let parts = whole.to_str().and_then(|text| text.split_once('#')).filter(|_| !whole.exists());
         match parts {
             Some((path, kid)) => Ok(Self { path: path.into(), kid: Some(check_key_id(kid.to_owned())?) }),
-            None => Ok(Self::unnamed(whole)),
+            None => Ok(Self::without_kid(whole)),
         }
     }
 
-    /// A file without a key id of its own.
-    pub(super) const fn unnamed(path: PathBuf) -> Self {
+    pub(super) const fn without_kid(path: PathBuf) -> Self {
         Self { path, kid: None }
     }
 
@@ -51,7 +50,7 @@ impl KeyFile {
     pub fn read(&self) -> Result<SigningKey, SigningKeyError> {
         let key = SigningKey::from_pem_file(&self.path)?;
         Ok(match &self.kid {
-            Some(kid) => key.renamed(kid.clone()),
+            Some(kid) => key.with_validated_kid(kid.clone()),
             None => key,
         })
     }

@@ -5,16 +5,15 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-use super::key_file::refused_rsa;
+use super::key_file::classify_rsa_rejection;
 use super::keys::PrivateKey;
 use super::{KeyProblem, SigningKey};
 
 /// The length of a coordinate and of the private number on P-256 (RFC 7518 6.2).
 const P256_BYTES: usize = 32;
 
-// Tags of DER.
-const INTEGER: u8 = 0x02;
-const SEQUENCE: u8 = 0x30;
+const DER_INTEGER_TAG: u8 = 0x02;
+const DER_SEQUENCE_TAG: u8 = 0x30;
 
 impl SigningKey {
     /// Reads a private JSON Web Key, or a key set that holds one key: `EC` on P-256, `RSA` with all its factors, or `OKP`
@@ -24,12 +23,12 @@ impl SigningKey {
     /// The text is not exactly one such key, or its `kid` cannot be a key id.
     pub fn from_jwk(json: &str) -> Result<Self, KeyProblem> {
         let json = json.trim_start_matches('\u{feff}');
-        let jwk = only_key(serde_json::from_str(json).map_err(|_| KeyProblem::Damaged)?)?;
-        let jwk = Members(&jwk);
+        let jwk = extract_single_key(serde_json::from_str(json).map_err(|_| KeyProblem::Damaged)?)?;
+        let jwk = JwkMembers(&jwk);
         let private = match jwk.text("kty")? {
-            "EC" => jwk.p256(),
-            "RSA" => jwk.rsa(),
-            "OKP" => jwk.ed25519(),
+            "EC" => jwk.parse_p256(),
+            "RSA" => jwk.parse_rsa(),
+            "OKP" => jwk.parse_ed25519(),
             _ => Err(KeyProblem::Unsupported),
         };
         let key = Self::from_private(private?).map_err(|_| KeyProblem::Unsupported)?;
@@ -42,7 +41,7 @@ impl SigningKey {
 }
 
 /// Returns the key, or the only key of a set (RFC 7517 5).
-fn only_key(mut json: Map<String, Value>) -> Result<Map<String, Value>, KeyProblem> {
+fn extract_single_key(mut json: Map<String, Value>) -> Result<Map<String, Value>, KeyProblem> {
     let Some(keys) = json.remove("keys") else { return Ok(json) };
     match keys.as_array().map(Vec::as_slice) {
         Some([Value::Object(key)]) => Ok(key.clone()),
@@ -52,9 +51,9 @@ fn only_key(mut json: Map<String, Value>) -> Result<Map<String, Value>, KeyProbl
 }
 
 /// The members of a JWK. Each error is a word from the closed list, so none can repeat a private member.
-struct Members<'a>(&'a Map<String, Value>);
+struct JwkMembers<'a>(&'a Map<String, Value>);
 
-impl Members<'_> {
+impl JwkMembers<'_> {
     fn text(&self, name: &str) -> Result<&str, KeyProblem> {
         self.0.get(name).and_then(Value::as_str).ok_or(KeyProblem::Damaged)
     }
@@ -64,18 +63,18 @@ impl Members<'_> {
     }
 
     /// The private member. A public key lacks it.
-    fn private(&self) -> Result<Vec<u8>, KeyProblem> {
+    fn private_octets(&self) -> Result<Vec<u8>, KeyProblem> {
         if self.0.contains_key("d") { self.octets("d") } else { Err(KeyProblem::PublicKey) }
     }
 
-    fn p256(&self) -> Result<PrivateKey, KeyProblem> {
-        const OTHERS: [&str; 3] = ["P-384", "P-521", "secp256k1"];
+    fn parse_p256(&self) -> Result<PrivateKey, KeyProblem> {
+        const UNSUPPORTED_CURVES: [&str; 3] = ["P-384", "P-521", "secp256k1"];
         let curve = self.text("crv")?;
         if curve != "P-256" {
-            let other = OTHERS.into_iter().find(|other| *other == curve);
+            let other = UNSUPPORTED_CURVES.into_iter().find(|other| *other == curve);
             return Err(other.map_or(KeyProblem::Unsupported, KeyProblem::OtherCurve));
         }
-        let (d, x, y) = (self.private()?, self.octets("x")?, self.octets("y")?);
+        let (d, x, y) = (self.private_octets()?, self.octets("x")?, self.octets("y")?);
         if [&d, &x, &y].iter().any(|number| number.len() != P256_BYTES) {
             return Err(KeyProblem::Damaged);
         }
@@ -85,35 +84,37 @@ impl Members<'_> {
             .map_err(|_| KeyProblem::Unsupported)
     }
 
-    fn ed25519(&self) -> Result<PrivateKey, KeyProblem> {
+    fn parse_ed25519(&self) -> Result<PrivateKey, KeyProblem> {
         if self.text("crv")? != "Ed25519" {
             return Err(KeyProblem::Unsupported);
         }
-        Ed25519KeyPair::from_seed_and_public_key(&self.private()?, &self.octets("x")?)
+        Ed25519KeyPair::from_seed_and_public_key(&self.private_octets()?, &self.octets("x")?)
             .map(PrivateKey::EdDsa)
             .map_err(|_| KeyProblem::Unsupported)
     }
 
     /// Goes through PKCS #1 (RFC 8017 A.1.2), because only recent releases of aws-lc-rs take the numbers themselves.
-    fn rsa(&self) -> Result<PrivateKey, KeyProblem> {
-        self.private()?;
-        let mut numbers = der_integer(&[0]); // the version
+    fn parse_rsa(&self) -> Result<PrivateKey, KeyProblem> {
+        self.private_octets()?;
+        let mut numbers = encode_der_integer(&[0]); // the version
         for name in ["n", "e", "d", "p", "q", "dp", "dq", "qi"] {
-            numbers.extend(der_integer(&self.octets(name)?));
+            numbers.extend(encode_der_integer(&self.octets(name)?));
         }
-        RsaKeyPair::from_der(&der(SEQUENCE, &numbers)).map(PrivateKey::Rs256).map_err(refused_rsa)
+        RsaKeyPair::from_der(&encode_der(DER_SEQUENCE_TAG, &numbers))
+            .map(PrivateKey::Rs256)
+            .map_err(classify_rsa_rejection)
     }
 }
 
 /// An unsigned number in its shortest form (X.690 8.3).
-fn der_integer(number: &[u8]) -> Vec<u8> {
+fn encode_der_integer(number: &[u8]) -> Vec<u8> {
     let digits = without_leading_zeros(number);
     let sign: &[u8] = if digits.first().is_none_or(|first| *first >= 0x80) { &[0] } else { &[] };
-    der(INTEGER, &[sign, digits].concat())
+    encode_der(DER_INTEGER_TAG, &[sign, digits].concat())
 }
 
 /// A value with its tag and its length (X.690 8.1.3).
-fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+fn encode_der(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len().to_be_bytes();
     match without_leading_zeros(&length) {
         [short @ ..0x80] => [&[tag, *short], content].concat(),

@@ -23,7 +23,7 @@ pub const SMALL: u64 = 64 * 1024;
 #[non_exhaustive]
 pub enum TextProblem {
     /// The operating system refused to open or read the file.
-    #[error("{}", cause(*.0))]
+    #[error("{}", describe_io_error(*.0))]
     Unreadable(
         /// The kind of the system's error.
         io::ErrorKind,
@@ -83,7 +83,7 @@ pub(crate) fn warn_if_others_can_read(path: &Path) {
 }
 
 /// Names the cause in words that an operator can act on, instead of the operating system's.
-pub(crate) fn cause(kind: io::ErrorKind) -> String {
+pub(crate) fn describe_io_error(kind: io::ErrorKind) -> String {
     match kind {
         io::ErrorKind::NotFound => "the file does not exist".to_owned(),
         io::ErrorKind::IsADirectory => "it is a folder, not a file".to_owned(),
@@ -112,9 +112,9 @@ pub fn read_line(path: &Path, most: u64) -> Result<String, TextFileError> {
 }
 
 /// Reads the bytes of a file, which may be binary.
-pub(crate) fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextProblem> {
+pub(crate) fn read_bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, TextProblem> {
     let file = File::open(path).map_err(|error| TextProblem::Unreadable(error.kind()))?;
-    read_from(file, most)
+    read_from(file, max_bytes)
 }
 
 /// Reads all bytes of a stream such as standard input.
@@ -135,7 +135,7 @@ pub fn read_from(stream: impl Read, most: u64) -> Result<Vec<u8>, TextProblem> {
 /// The bytes are in another encoding.
 #[doc(hidden)]
 pub fn decode(bytes: Vec<u8>) -> Result<String, TextProblem> {
-    let text = match utf16(&bytes) {
+    let text = match detect_utf16(&bytes) {
         // A setting that another shell has appended in UTF-8 would decode to other characters, and be lost.
         Some(_) if bytes.windows(10).any(|run| run == b"POSTRIDER_") => return Err(TextProblem::DamagedUtf16),
         Some(units) => String::from_utf16(&units).map_err(|_| TextProblem::DamagedUtf16)?,
@@ -144,13 +144,16 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, TextProblem> {
             TextProblem::NotUtf8(1 + good.iter().filter(|byte| **byte == b'\n').count())
         })?,
     };
-    Ok(plain(&text))
+    Ok(normalize_text(&text))
 }
 
 /// Like [`decode`], for texts whose essence is ASCII, such as PEM. Characters in another encoding are replaced, because
 /// a key may have a name in Latin-1 above it.
-pub(crate) fn decode_ascii(bytes: &[u8]) -> String {
-    plain(&utf16(bytes).map_or_else(|| String::from_utf8_lossy(bytes), |units| String::from_utf16_lossy(&units).into()))
+pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
+    normalize_text(
+        &detect_utf16(bytes)
+            .map_or_else(|| String::from_utf8_lossy(bytes), |units| String::from_utf16_lossy(&units).into()),
+    )
 }
 
 /// The only line of a text, without white space around it. Empty lines do not count.
@@ -177,12 +180,12 @@ pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// The text without its byte-order mark, with `\n` at the end of each line.
-fn plain(text: &str) -> String {
+fn normalize_text(text: &str) -> String {
     text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n")
 }
 
 /// The code units of UTF-16. Without a byte-order mark, every second byte of the first ones is zero.
-fn utf16(bytes: &[u8]) -> Option<Vec<u16>> {
+fn detect_utf16(bytes: &[u8]) -> Option<Vec<u16>> {
     let zero = |start: usize| bytes.len() >= 4 && bytes.iter().skip(start).step_by(2).take(8).all(|byte| *byte == 0);
     let from: fn([u8; 2]) -> u16 = match bytes {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
@@ -201,7 +204,7 @@ fn utf16(bytes: &[u8]) -> Option<Vec<u16>> {
 mod tests {
     use super::*;
 
-    fn in_utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    fn encode_utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
         text.encode_utf16().flat_map(unit).collect()
     }
 
@@ -214,10 +217,10 @@ mod tests {
             marked.clone().into_bytes(),
             TEXT.replace('\n', "\r\n").into_bytes(),
             TEXT.replace('\n', "\r").into_bytes(),
-            in_utf16(&marked, u16::to_le_bytes),
-            in_utf16(&marked, u16::to_be_bytes),
-            in_utf16(TEXT, u16::to_le_bytes),
-            in_utf16(TEXT, u16::to_be_bytes),
+            encode_utf16(&marked, u16::to_le_bytes),
+            encode_utf16(&marked, u16::to_be_bytes),
+            encode_utf16(TEXT, u16::to_le_bytes),
+            encode_utf16(TEXT, u16::to_be_bytes),
         ] {
             assert_eq!(decode(saved.clone()).as_deref(), Ok(TEXT), "{saved:?}");
         }
@@ -228,7 +231,7 @@ mod tests {
         assert_eq!(decode(b"a\nb\nGr\xfc\xdfe".to_vec()), Err(TextProblem::NotUtf8(3)));
         assert_eq!(decode(vec![0xff, 0xfe, b'a', 0, b'b']), Err(TextProblem::DamagedUtf16));
         assert_eq!(decode(b"\xff\xfe#\0\nPOSTRIDER_SEND=off\n".to_vec()), Err(TextProblem::DamagedUtf16));
-        assert_eq!(decode_ascii(b"Gr\xfc\xdfe\r\nb"), "Gr\u{fffd}\u{fffd}e\nb");
+        assert_eq!(decode_lossy(b"Gr\xfc\xdfe\r\nb"), "Gr\u{fffd}\u{fffd}e\nb");
     }
 
     #[test]

@@ -22,16 +22,16 @@ impl UrlError {
         &self.advice
     }
 
-    pub(super) fn advise(mut self, advice: impl Into<String>) -> Self {
+    pub(super) fn with_advice(mut self, advice: impl Into<String>) -> Self {
         self.advice.push(advice.into());
         self
     }
 
-    pub(super) fn because(self, source: impl Error + Send + Sync + 'static) -> Self {
+    pub(super) fn with_source(self, source: impl Error + Send + Sync + 'static) -> Self {
         Self { source: Some(Box::new(source)), ..self }
     }
 }
 
-pub(super) fn refused(problem: &str) -> UrlError {
+pub(super) fn url_error(problem: &str) -> UrlError {
     UrlError { problem: problem.to_owned(), advice: Vec::new(), source: None }
 }

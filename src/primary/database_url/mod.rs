@@ -12,11 +12,11 @@ use sqlx::postgres::PgConnectOptions;
 use url::form_urlencoded::Serializer;
 
 pub use self::error::UrlError;
-use self::error::refused;
-use self::security::Security;
+use self::error::url_error;
+use self::security::TlsSettings;
 
 /// The query parameters that are passed on to sqlx as they are.
-const PARAMETERS: [&str; 10] = [
+const PASSTHROUGH_PARAMETERS: [&str; 10] = [
     "sslcert",
     "ssl-cert",
     "sslkey",
@@ -59,7 +59,7 @@ impl DatabaseUrl {
         self.needs_writable
     }
 
-    pub(super) fn needs_judging(&self) -> bool {
+    pub(super) fn needs_primary_check(&self) -> bool {
         self.hosts.len() > 1 || self.needs_writable
     }
 }
@@ -81,37 +81,36 @@ impl From<PgConnectOptions> for DatabaseUrl {
 /// The options have the password, so this shows only the addresses.
 impl fmt::Debug for DatabaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.hosts.iter().map(address)).finish()
+        f.debug_list().entries(self.hosts.iter().map(format_address)).finish()
     }
 }
 
-pub(super) fn address(options: &PgConnectOptions) -> String {
+pub(super) fn format_address(options: &PgConnectOptions) -> String {
     let socket = options.get_socket().map(|socket| socket.display().to_string());
     format!("{}:{}", socket.as_deref().unwrap_or(options.get_host()), options.get_port())
 }
 
 fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<DatabaseUrl, UrlError> {
-    let mut parameters = syntax::parameters(text)?;
-    let target = last(&parameters, "target_session_attrs").map(str::to_owned);
+    let mut parameters = syntax::parse_parameters(text)?;
+    let target = last_value(&parameters, "target_session_attrs").map(str::to_owned);
     let target = target.or_else(|| variable("PGTARGETSESSIONATTRS"));
     let needs_writable = target.is_some_and(|target| target.eq_ignore_ascii_case("read-write"));
-    let security = Security::take(&mut parameters, &variable)?;
-    if security.checks_only_issuer() {
+    let security = TlsSettings::take_from(&mut parameters, &variable)?;
+    if security.verifies_only_ca() {
         tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
     }
-    let given = |name: &str| last(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
+    let given = |name: &str| last_value(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
     let (names, addresses) = match (given("host"), given("hostaddr")) {
         (None, None) => (variable("PGHOST"), variable("PGHOSTADDR")),
-        (Some(_), Some(_)) if security.checks_name() => {
-            return Err(
-                refused("has hostaddr and a host, so the host's name cannot be checked").advise("remove hostaddr")
-            );
+        (Some(_), Some(_)) if security.verifies_hostname() => {
+            return Err(url_error("has hostaddr and a host, so the host's name cannot be checked")
+                .with_advice("remove hostaddr"));
         }
         both => both,
     };
     let lists = [names, addresses, given("port").or_else(|| variable("PGPORT"))].map(Option::unwrap_or_default);
     parameters.retain(|(key, _)| {
-        let is_passed_on = PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
+        let is_passed_on = PASSTHROUGH_PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
         if !is_passed_on && !matches!(key.as_str(), "host" | "hostaddr" | "port") {
             tracing::warn!(parameter = %key, "ignoring an unknown parameter of the database URL");
         }
@@ -119,32 +118,33 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     });
     let [names, addresses, ports] = lists.each_ref().map(|list| list.split(',').collect::<Vec<_>>());
     let count = names.len().max(addresses.len()).max(ports.len());
-    let of_host = |place: usize| {
+    let host_options = |index: usize| {
         let [Some(&name), Some(&address), Some(&port)] =
-            [&names, &addresses, &ports].map(|list| nth(list, place, count))
+            [&names, &addresses, &ports].map(|list| entry_for_host(list, index, count))
         else {
-            return Err(malformed("has lists of hosts and ports that differ in length"));
+            return Err(malformed_url_error("has lists of hosts and ports that differ in length"));
         };
         let own = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
         // sqlx reads the password file only when it parses a URL.
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
         let options = format!("postgresql:///?{}", query.finish()).parse::<PgConnectOptions>();
-        Ok(security.apply(options.map_err(|error| malformed("cannot be used").because(error))?))
+        Ok(security.apply(options.map_err(|error| malformed_url_error("cannot be used").with_source(error))?))
     };
-    Ok(DatabaseUrl { hosts: (0..count).map(of_host).collect::<Result<_, UrlError>>()?, needs_writable })
+    Ok(DatabaseUrl { hosts: (0..count).map(host_options).collect::<Result<_, UrlError>>()?, needs_writable })
 }
 
-fn malformed(why: &str) -> UrlError {
-    refused(why).advise("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
+fn malformed_url_error(why: &str) -> UrlError {
+    url_error(why)
+        .with_advice("write it as postgresql://user:password@host:5432/database, special characters percent-encoded")
 }
 
 /// The entry for one of `count` hosts. A single entry is for all of them.
-fn nth<T>(list: &[T], place: usize, count: usize) -> Option<&T> {
-    if list.len() == 1 { list.first() } else { list.get(place).filter(|_| list.len() == count) }
+fn entry_for_host<T>(list: &[T], index: usize, count: usize) -> Option<&T> {
+    if list.len() == 1 { list.first() } else { list.get(index).filter(|_| list.len() == count) }
 }
 
-fn last<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
+fn last_value<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
     parameters.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
@@ -157,7 +157,7 @@ mod tests {
     }
 
     /// The mode that a query and a variable lead to, or the refusal.
-    fn mode(query: &str, (name, value): (&str, &str)) -> String {
+    fn ssl_mode_or_error(query: &str, (name, value): (&str, &str)) -> String {
         let variable = |asked: &str| (asked == name && !value.is_empty()).then(|| value.to_owned());
         match super::parse(&format!("postgresql://db.example/app?{query}"), variable) {
             Ok(url) => format!("{:?}", url.hosts[0].get_ssl_mode()),
@@ -191,23 +191,23 @@ mod tests {
             ("ssl_min_protocol_version=TLSv1.3", "sets ssl_min_protocol_version"),
             ("target_session_attrs=standby", "sets target_session_attrs"),
         ] {
-            let found = mode(query, ("", ""));
+            let found = ssl_mode_or_error(query, ("", ""));
             assert!(found.contains(expected) && !found.contains("hunter2"), "{query}: {found}");
         }
         let without_host =
             parse("postgresql:/app?application_name=https://a,b&sslmode=require").ok().unwrap_or_default();
         assert_eq!(Vec::from_iter(without_host.iter().map(|host| format!("{:?}", host.get_ssl_mode()))), ["Require"]);
-        assert_eq!(mode("", ("PGREQUIRESSL", "1")), "Require");
-        assert_eq!(mode("sslmode=disable", ("PGSSLMODE", "require")), "Disable");
-        assert!(mode("", ("PGSSLMODE", "verify_full")).contains("unknown sslmode"));
-        assert!(mode("", ("PGCHANNELBINDING", "require")).contains("PGCHANNELBINDING"));
+        assert_eq!(ssl_mode_or_error("", ("PGREQUIRESSL", "1")), "Require");
+        assert_eq!(ssl_mode_or_error("sslmode=disable", ("PGSSLMODE", "require")), "Disable");
+        assert!(ssl_mode_or_error("", ("PGSSLMODE", "verify_full")).contains("unknown sslmode"));
+        assert!(ssl_mode_or_error("", ("PGCHANNELBINDING", "require")).contains("PGCHANNELBINDING"));
     }
 
     #[test]
     fn hosts_are_listed_before_the_path_or_in_parameters() {
         let hosts = |url: &str| {
-            let shown = |one: &PgConnectOptions| format!("{}:{}", one.get_host(), one.get_port());
-            parse(url).ok().map(|hosts| hosts.iter().map(shown).collect::<Vec<_>>().join(" "))
+            let format_host = |host: &PgConnectOptions| format!("{}:{}", host.get_host(), host.get_port());
+            parse(url).ok().map(|hosts| hosts.iter().map(format_host).collect::<Vec<_>>().join(" "))
         };
         for (url, expected) in [
             ("postgresql://app:a,b@one:1,two:2/app?target_session_attrs=read-write", Some("one:1 two:2")),

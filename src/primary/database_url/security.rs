@@ -3,10 +3,10 @@
 use rustls::RootCertStore;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
-use super::{Parameters, UrlError, last, refused};
+use super::{Parameters, UrlError, last_value, url_error};
 
 /// Parameters that sqlx lacks: the name, its variable, and the values that ask for no more than sqlx does.
-const LACKING: [(&str, &str, &[&str]); 16] = [
+const UNSUPPORTED_PARAMETERS: [(&str, &str, &[&str]); 16] = [
     ("channel_binding", "PGCHANNELBINDING", &["disable", "prefer"]),
     ("gssdelegation", "PGGSSDELEGATION", &["0"]),
     ("gssencmode", "PGGSSENCMODE", &["disable", "prefer"]),
@@ -26,23 +26,23 @@ const LACKING: [(&str, &str, &[&str]); 16] = [
 ];
 
 /// The use of TLS that a URL and the environment ask for.
-pub(super) struct Security {
+pub(super) struct TlsSettings {
     mode: PgSslMode,
     roots: Option<String>,
 }
 
-impl Security {
+impl TlsSettings {
     /// Takes the parameters about security out of `parameters`. `variable` reads the environment.
-    pub(super) fn take(
+    pub(super) fn take_from(
         parameters: &mut Parameters,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, UrlError> {
-        for (name, variable_name, harmless) in LACKING {
-            let value = last(parameters, name).map(str::to_owned).or_else(|| variable(variable_name));
+        for (name, variable_name, harmless) in UNSUPPORTED_PARAMETERS {
+            let value = last_value(parameters, name).map(str::to_owned).or_else(|| variable(variable_name));
             if value
                 .is_some_and(|value| !value.is_empty() && !harmless.iter().any(|ok| ok.eq_ignore_ascii_case(&value)))
             {
-                return Err(unsupported(name, variable_name, harmless));
+                return Err(unsupported_parameter_error(name, variable_name, harmless));
             }
             parameters.retain(|(key, _)| key != name);
         }
@@ -60,8 +60,10 @@ impl Security {
                 ("ssl", "false") | ("requiressl", "0") => {}
                 ("sslcert" | "ssl-cert" | "sslkey" | "ssl-key", _) => parameters.push((key, value)),
                 _ if ["ssl", "tls"].iter().any(|word| key.to_lowercase().contains(word)) => {
-                    return Err(refused(&format!("has the parameter {key}, which is unknown or has an unknown value"))
-                        .advise("to ask for TLS, write sslmode=verify-full"));
+                    return Err(url_error(&format!(
+                        "has the parameter {key}, which is unknown or has an unknown value"
+                    ))
+                    .with_advice("to ask for TLS, write sslmode=verify-full"));
                 }
                 _ => parameters.push((key, value)),
             }
@@ -69,17 +71,19 @@ impl Security {
         let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
         let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
         if mode.as_deref() == Some("no-verify") {
-            return Err(refused("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
-                .advise("write sslmode=require&uselibpqcompat=true, which means the same to both"));
+            return Err(url_error("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
+                .with_advice("write sslmode=require&uselibpqcompat=true, which means the same to both"));
         }
         let mode = mode.map(|mode| mode.parse()).transpose().map_err(|_| {
-            refused("or PGSSLMODE has an unknown sslmode")
-                .advise("use disable, prefer, require, verify-ca or verify-full")
+            url_error("or PGSSLMODE has an unknown sslmode")
+                .with_advice("use disable, prefer, require, verify-ca or verify-full")
         })?;
         let mode = match (mode, roots.as_deref()) {
             (None | Some(PgSslMode::VerifyFull), Some("system")) => PgSslMode::VerifyFull,
             (_, Some("system")) => {
-                return Err(refused("has sslrootcert=system with a weak sslmode").advise("write sslmode=verify-full"));
+                return Err(
+                    url_error("has sslrootcert=system with a weak sslmode").with_advice("write sslmode=verify-full")
+                );
             }
             (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
             (mode, _) => mode.unwrap_or_default(),
@@ -87,11 +91,11 @@ impl Security {
         Ok(Self { mode, roots })
     }
 
-    pub(super) const fn checks_name(&self) -> bool {
+    pub(super) const fn verifies_hostname(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyFull)
     }
 
-    pub(super) const fn checks_only_issuer(&self) -> bool {
+    pub(super) const fn verifies_only_ca(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyCa)
     }
 
@@ -102,25 +106,25 @@ impl Security {
         }
         let options = options.ssl_mode(self.mode);
         match self.roots.as_deref() {
-            Some("system") => options.ssl_root_cert_from_pem(system_roots()),
+            Some("system") => options.ssl_root_cert_from_pem(system_roots_pem()),
             Some(file) => options.ssl_root_cert(file),
             None => options,
         }
     }
 }
 
-fn unsupported(name: &str, variable: &str, harmless: &[&str]) -> UrlError {
+fn unsupported_parameter_error(name: &str, variable: &str, harmless: &[&str]) -> UrlError {
     let source = if variable.is_empty() { String::new() } else { format!("or {variable} ") };
-    let error = refused(&format!("{source}sets {name} to a value that Postrider cannot obey"));
+    let error = url_error(&format!("{source}sets {name} to a value that Postrider cannot obey"));
     let error = match harmless {
-        [] => error.advise("remove it"),
-        values => error.advise(format!("remove it, or set it to one of: {}", values.join(", "))),
+        [] => error.with_advice("remove it"),
+        values => error.with_advice(format!("remove it, or set it to one of: {}", values.join(", "))),
     };
-    error.advise("sslmode=verify-full encrypts the connection and proves the server's identity")
+    error.with_advice("sslmode=verify-full encrypts the connection and proves the server's identity")
 }
 
 /// The root certificates of this machine as PEM, without malformed ones, which would fail every connection.
-fn system_roots() -> Vec<u8> {
+fn system_roots_pem() -> Vec<u8> {
     let found = rustls_native_certs::load_native_certs().certs.into_iter();
     let usable = found.filter(|root| RootCertStore::empty().add(root.clone()).is_ok());
     pem::encode_many(&usable.map(|root| pem::Pem::new("CERTIFICATE", root.as_ref())).collect::<Vec<_>>()).into_bytes()

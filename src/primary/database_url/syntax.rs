@@ -5,13 +5,13 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::{Parameters, UrlError, malformed};
+use super::{Parameters, UrlError, malformed_url_error};
 
 /// Returns the parameters in the order of the URL. If one occurs twice, the last counts.
-pub(super) fn parameters(text: &str) -> Result<Parameters, UrlError> {
-    let (scheme, rest) = text.trim().split_once(':').ok_or_else(|| malformed("is not a URL"))?;
+pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
+    let (scheme, rest) = text.trim().split_once(':').ok_or_else(|| malformed_url_error("is not a URL"))?;
     if !["postgresql", "postgres"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
-        return Err(malformed("is not a postgresql:// URL"));
+        return Err(malformed_url_error("is not a postgresql:// URL"));
     }
     let (login, addresses, rest) = rest.strip_prefix("//").map_or(("", "", rest), split_authority);
     let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -20,8 +20,8 @@ pub(super) fn parameters(text: &str) -> Result<Parameters, UrlError> {
     let after_hash = query.split_once('#').map_or("", |(_, after)| after);
     let is_cut = pairs.clone().map(|(key, _)| key).chain([path, after_hash]).any(|part| part.contains('@'));
     if is_cut || path.starts_with('#') {
-        return Err(malformed("has a special character in the password, which cuts the URL off")
-            .advise("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
+        return Err(malformed_url_error("has a special character in the password, which cuts the URL off")
+            .with_advice("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
     }
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<&str>, Vec<&str>) = addresses.split(',').map(split_address).collect::<Result<_, _>>()?;
@@ -37,11 +37,15 @@ pub(super) fn parameters(text: &str) -> Result<Parameters, UrlError> {
     ];
     let mut parameters = Parameters::new();
     for (key, value) in parts.into_iter().filter(|(_, value)| !value.is_empty()) {
-        parameters.push((key.to_owned(), decode(value)?));
+        parameters.push((key.to_owned(), percent_decode(value)?));
     }
     for (key, value) in pairs {
-        let key = decode(key)?;
-        let value = if has_plus_for_space(&key, value) { decode(&value.replace('+', " "))? } else { decode(value)? };
+        let key = percent_decode(key)?;
+        let value = if has_plus_for_space(&key, value) {
+            percent_decode(&value.replace('+', " "))?
+        } else {
+            percent_decode(value)?
+        };
         parameters.push((key, value));
     }
     Ok(parameters)
@@ -66,7 +70,7 @@ fn split_address(address: &str) -> Result<(&str, &str), UrlError> {
     };
     let is_valid =
         |(host, port): &(&str, &str)| !host.contains(' ') && (port.is_empty() || port.parse::<u16>().is_ok());
-    split.filter(is_valid).ok_or_else(|| malformed("is not a URL, because a host or a port is not valid"))
+    split.filter(is_valid).ok_or_else(|| malformed_url_error("is not a URL, because a host or a port is not valid"))
 }
 
 /// sqlx and earlier releases read `+` as a space. That still holds, except in a password, and in options that libpq can read.
@@ -78,7 +82,7 @@ fn has_plus_for_space(key: &str, value: &str) -> bool {
     }
 }
 
-fn decode(text: &str) -> Result<String, UrlError> {
+fn percent_decode(text: &str) -> Result<String, UrlError> {
     let decoded = percent_decode_str(text).decode_utf8().ok().filter(|decoded| !decoded.contains('\0'));
-    Ok(decoded.ok_or_else(|| malformed("has %00, or a percent-encoded part that is not UTF-8"))?.into_owned())
+    Ok(decoded.ok_or_else(|| malformed_url_error("has %00, or a percent-encoded part that is not UTF-8"))?.into_owned())
 }

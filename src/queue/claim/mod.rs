@@ -128,7 +128,7 @@ impl ClaimContext<'_> {
                 next = self.apply_result_and_plan(&mut claim, result);
             }
             transaction.commit().await?;
-            self.queue.observers.failures.note_expired(self.channel, &claim.expired);
+            self.queue.observers.failures.count_expired(self.channel, &claim.expired);
         }
         Ok(self.state.with_scheduler(|scheduler, now| scheduler.finish_claim(claim, self.lease, now)))
     }

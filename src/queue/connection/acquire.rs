@@ -8,7 +8,7 @@ use sqlx::{ConnectOptions, Connection, PgPool, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::primary::{Unfit, judge};
+use crate::primary::{NotPrimaryError, check_is_primary};
 use crate::queue::connection::pool::Pool;
 use crate::queue::connection::session::ServerIsStandbyError;
 
@@ -17,7 +17,7 @@ use crate::queue::connection::session::ServerIsStandbyError;
 /// pool's timeout, because the engine gives up the call at that moment and would learn no cause. Only one call asks at
 /// a time, so the process has at most one connection more than its pool.
 pub(super) async fn acquire(pool: &Pool) -> Result<PoolConnection<Postgres>, sqlx::Error> {
-    if let Some(none) = pool.server().and_then(|server| server.declined()) {
+    if let Some(none) = pool.server().and_then(|server| server.demotion_error()) {
         return Err(io::Error::other(none).into());
     }
     let acquired = tokio::select! {
@@ -26,7 +26,7 @@ pub(super) async fn acquire(pool: &Pool) -> Result<PoolConnection<Postgres>, sql
         late = diagnose_slow_acquire(&pool.opener) => late,
     };
     let is_full = matches!(acquired, Err(sqlx::Error::PoolTimedOut));
-    acquired.map_err(|error| match pool.server().and_then(|server| server.missing()) {
+    acquired.map_err(|error| match pool.server().and_then(|server| server.no_primary_error()) {
         Some(none) if !is_full => io::Error::other(none).into(),
         _ => error,
     })
@@ -41,7 +41,7 @@ async fn diagnose_slow_acquire(pool: &PgPool) -> Result<PoolConnection<Postgres>
     let asking = async {
         let _turn = DIAGNOSIS_PERMIT.acquire().await;
         let mut connection = pool.connect_options().connect().await?;
-        let is_standby = matches!(judge(&mut connection, false).await, Err(Unfit::Standby));
+        let is_standby = matches!(check_is_primary(&mut connection, false).await, Err(NotPrimaryError::Standby));
         connection.close().await?;
         if is_standby { Err(io::Error::other(ServerIsStandbyError).into()) } else { Ok::<_, sqlx::Error>(()) }
     };

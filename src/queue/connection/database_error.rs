@@ -7,7 +7,7 @@ use sqlx::error::DatabaseError;
 use sqlx::postgres::PgDatabaseError;
 
 use crate::model::directory::NotImplementedError;
-use crate::primary::{NoPrimary, Unfit};
+use crate::primary::{NoPrimary, NotPrimaryError};
 use crate::queue::claim::standby::ConfirmationError;
 use crate::queue::connection::session::ServerIsStandbyError;
 use crate::telemetry::metrics::count_database_error;
@@ -73,7 +73,7 @@ fn classify_missing_primary(error: &io::Error) -> Option<DatabaseFault> {
         return Some(DatabaseFault::unreachable("the server is a standby: the address must lead to the primary"));
     }
     let hosts = (1..).zip(error.downcast_ref::<NoPrimary>()?.reasons()).map(|(number, unfit)| match unfit {
-        Unfit::Failed(error) => format!("host {number} failed ({})", classify_sqlx_error(error).message()),
+        NotPrimaryError::Failed(error) => format!("host {number} failed ({})", classify_sqlx_error(error).message()),
         unfit => format!("host {number} {unfit}"),
     });
     Some(DatabaseFault::unreachable(&format!("no primary: {}", hosts.collect::<Vec<_>>().join("; "))))

@@ -13,7 +13,7 @@ use sqlx::{ConnectOptions, Connection, PgConnection, Postgres};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
-use crate::primary::{answers, is_outside_a_transaction};
+use crate::primary::{is_outside_a_transaction, responds_to_ping};
 use crate::queue::connection::admission::{CallPermits, ConnectionPermit};
 use crate::queue::connection::backend::BackendId;
 use crate::queue::connection::pool::{Pool, PooledSession};
@@ -164,7 +164,7 @@ async fn close_after_abandoned_call(
 async fn terminate_and_check_gone(pool: &Pool, backend: BackendId) -> bool {
     let ask = async {
         let mut connection = if let Some(mut idle) = pool.take_idle(CallPurpose::default())
-            && answers(&mut idle.connection).await
+            && responds_to_ping(&mut idle.connection).await
         {
             idle.connection
         } else {

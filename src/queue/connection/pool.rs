@@ -16,7 +16,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
 use crate::model::mutex::IgnorePoison;
-use crate::primary::{FRESH, PING_TIMEOUT, Primary, Server, answers, drop_idle};
+use crate::primary::{
+    MAX_IDLE_WITHOUT_PING, PING_TIMEOUT, Primary, PrimaryTracker, close_idle_connections, responds_to_ping,
+};
 use crate::queue::connection::acquire::acquire;
 use crate::queue::connection::admission::AdmissionControl;
 use crate::queue::connection::backend::BackendId;
@@ -103,8 +105,8 @@ impl Pool {
         }
     }
 
-    pub(super) fn server(&self) -> Option<&Server> {
-        self.primary.as_ref().map(Primary::server)
+    pub(super) fn server(&self) -> Option<&PrimaryTracker> {
+        self.primary.as_ref().map(Primary::tracker)
     }
 
     pub(in crate::queue) fn call_timeout(&self) -> Duration {
@@ -242,7 +244,7 @@ impl Pool {
         session.last_used_at.elapsed() > IDLE_TIMEOUT
             || age > MAX_LIFETIME
             || self.opener.is_closed()
-            || self.server().is_some_and(|server| !server.is_current(age))
+            || self.server().is_some_and(|server| !server.is_connection_current(age))
     }
 
     /// Keeps a connection for the next call. False if the pool is closed.
@@ -291,7 +293,7 @@ impl Pool {
     pub(in crate::queue) fn drop_idle(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
         self.idle.locked().clear();
-        drop_idle(&self.opener);
+        close_idle_connections(&self.opener);
     }
 }
 
@@ -303,9 +305,9 @@ impl PooledSession {
             changes.push_str("discard plans");
             self.time_since_replan = Duration::ZERO;
         }
-        let is_fresh = self.last_used_at.elapsed() < FRESH;
+        let is_fresh = self.last_used_at.elapsed() < MAX_IDLE_WITHOUT_PING;
         let works = if changes.is_empty() {
-            is_fresh || answers(&mut self.connection).await
+            is_fresh || responds_to_ping(&mut self.connection).await
         } else {
             // A server that has just answered may be slow, but is hardly gone.
             let time = if is_fresh { Duration::MAX } else { PING_TIMEOUT };

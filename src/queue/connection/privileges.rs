@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 
 use crate::model::functions;
-use crate::schema::{Installed, installed_functions};
+use crate::schema::{InstalledFunction, installed_functions};
 
 /// The database role lacks privileges on a table or function of Postrider's. [`check_rights`] finds out, and every
 /// [`Subsystem`](crate::Subsystem) does when it starts.
@@ -122,8 +122,8 @@ pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<
         return Err(MissingRights { problem, fix }.into());
     }
     let is_needed =
-        |function: &Installed| functions::REQUIRED_PRIVILEGES.iter().all(|(name, ..)| *name != function.name);
-    let refused: Vec<&Installed> =
+        |function: &InstalledFunction| functions::REQUIRED_PRIVILEGES.iter().all(|(name, ..)| *name != function.name);
+    let refused: Vec<&InstalledFunction> =
         installed.iter().filter(|function| !function.is_allowed && is_needed(function)).collect();
     if refused.is_empty() {
         return Ok(());

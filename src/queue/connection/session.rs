@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
 
-use crate::primary::{Primary, answers, is_outside_a_transaction};
+use crate::primary::{Primary, is_outside_a_transaction, responds_to_ping};
 use crate::queue::connection::idle_transaction::LONGEST_SILENCE;
 use crate::queue::connection::pool::IDLE_TIMEOUT;
 use crate::queue::pooler;
@@ -63,18 +63,19 @@ pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
 /// Creates a pool of `size` connections that follows `primary`, with the sessions of [`pool_options`]. It connects at its
 /// first use, and replaces connections that have gone silent.
 pub fn pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
-    primary.adopt(failover_pool_options(primary, SessionSettings::new(queue_timeout), size), connect_options)
+    primary
+        .create_tracked_pool(failover_pool_options(primary, SessionSettings::new(queue_timeout), size), connect_options)
 }
 
 /// Like [`pool`], for the actors, the admin page and the API. Their transactions lock what logins need, so one may be silent only
 /// for [`LONGEST_SILENCE`].
 pub(crate) fn pool_with_short_idle_transactions(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
     let settings = SessionSettings { idle_transaction_timeout: LONGEST_SILENCE, ..SessionSettings::new(timeout) };
-    primary.adopt(failover_pool_options(primary, settings, size), connect_options)
+    primary.create_tracked_pool(failover_pool_options(primary, settings, size), connect_options)
 }
 
 fn failover_pool_options(primary: &Primary, settings: SessionSettings, size: u32) -> PgPoolOptions {
-    let server = primary.server().clone();
+    let server = primary.tracker().clone();
     // Each call that waits for a failover would log a warning about its slow connection.
     let options =
         PgPoolOptions::new().acquire_timeout(settings.statement_timeout).acquire_slow_threshold(Duration::MAX);
@@ -82,10 +83,10 @@ fn failover_pool_options(primary: &Primary, settings: SessionSettings, size: u32
         let (settings, server) = (settings.clone(), server.clone());
         Box::pin(async move {
             loop {
-                server.lead_to_primary(connection, connect_options).await;
+                server.reconnect_until_primary(connection, connect_options).await;
                 let set_up = settings.apply(connection).await;
                 // A server that shuts down meanwhile is part of an outage, and needs no error of its own in the log.
-                if set_up.is_ok() || answers(connection).await {
+                if set_up.is_ok() || responds_to_ping(connection).await {
                     return set_up;
                 }
             }

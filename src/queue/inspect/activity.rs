@@ -8,7 +8,7 @@ use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use crate::queue::rows::interval;
-use crate::telemetry::metrics::{ActivityCounts, BOUNDS};
+use crate::telemetry::metrics::{ActivityCounts, LATENCY_BUCKETS_MS};
 
 /// The attempts of a channel in one period.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -38,7 +38,7 @@ impl Activity {
             so_far += all.iter().filter_map(|period| period.took.get(*bucket)).sum::<i64>();
             total > 0 && so_far >= wanted
         };
-        BOUNDS.iter().enumerate().find(reached).map(|(_, bound)| Duration::from_millis(*bound))
+        LATENCY_BUCKETS_MS.iter().enumerate().find(reached).map(|(_, bound)| Duration::from_millis(*bound))
     }
 }
 
@@ -94,7 +94,7 @@ pub(in crate::queue) async fn add_activity(
         .bind(counts.succeeded)
         .bind(counts.retried)
         .bind(counts.failed)
-        .bind(&counts.took[..])
+        .bind(&counts.latency_histogram[..])
         .execute(&mut *connection)
         .await?;
     }

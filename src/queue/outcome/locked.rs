@@ -190,8 +190,8 @@ impl PgQueue {
         self.locked_outcomes.remove(outcome.token);
         self.channel_state(&channel.name).with_scheduler(|scheduler, now| scheduler.remove_attempt(outcome.token, now));
         let (ended, settled) = (std::slice::from_ref(outcome), [settled]);
-        self.meters.of(&channel.name).recorded(ended, &settled);
-        self.observers.tell_of(&channel.name, ended, &settled, Effect::why_not_sent);
+        self.meters.for_channel(&channel.name).observe_outcomes(ended, &settled);
+        self.observers.notify_outcomes(&channel.name, ended, &settled, Effect::why_not_sent);
         tracing::info!(channel = %channel.name, delivery = %outcome.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
     }
 }

@@ -66,7 +66,7 @@ pub(in crate::queue) async fn store_outcomes(
     let successors =
         store_group_or_each(OutcomeContext { handover_lease: lease, ..context }, ended, &plain, &mut recorded).await?;
     store_outcomes_with_effects(context, ended, began, &mut recorded).await?;
-    queue.meters.of(&channel.name).recorded(ended, &recorded.settled);
+    queue.meters.for_channel(&channel.name).observe_outcomes(ended, &recorded.settled);
     if ended.iter().any(|outcome| matches!(outcome.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
         queue.requeued_channels().notify_replicas(&channel.name);
     }

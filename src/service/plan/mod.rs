@@ -57,7 +57,7 @@ pub(super) struct HostParts {
 
 impl HostParts {
     pub(super) fn primary(&self) -> Option<Primary> {
-        self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::of_pool))
+        self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::from_pool))
     }
 
     /// The words for the part that stands in place of the database's URL.

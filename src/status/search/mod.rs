@@ -22,7 +22,7 @@ pub use self::reading::{Reading, readings};
 pub use self::selection::{Doubtful, Planning};
 use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
-use crate::identity::Recipient;
+use crate::identity::RecipientIdentifiers;
 use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
 use crate::receivers::{self, Receiver};
 
@@ -287,7 +287,7 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<SearchT
         );
         return Ok(SearchTerm::without_index(&condition, vec![domain.to_owned()]));
     }
-    let Recipient { addresses, accounts } = Recipient::named(connection, to).await?;
+    let RecipientIdentifiers { addresses, accounts } = RecipientIdentifiers::resolve(connection, to).await?;
     // An announcement names only its account, and goes to the primary address.
     let of_account = match to.contains('@') {
         true => "d.channel = 'announcement' and not d.payload ? 'message'",

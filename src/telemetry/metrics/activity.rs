@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The upper bounds of the times from due to delivered, in milliseconds. Longer times have a place of their own.
-pub(crate) const BOUNDS: [u64; 11] = [10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 60_000];
+/// The upper bounds of the times from due to delivered, in milliseconds. Longer times have a bucket of their own.
+pub(crate) const LATENCY_BUCKETS_MS: [u64; 11] = [10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 60_000];
 
 /// Attempts by outcome, and how long those that succeeded took.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,22 +11,23 @@ pub(crate) struct ActivityCounts {
     pub(crate) succeeded: i64,
     pub(crate) retried: i64,
     pub(crate) failed: i64,
-    /// One for each of [`BOUNDS`], and one for longer times.
-    pub(crate) took: [i64; BOUNDS.len() + 1],
+    /// One for each of [`LATENCY_BUCKETS_MS`], and one for longer times.
+    pub(crate) latency_histogram: [i64; LATENCY_BUCKETS_MS.len() + 1],
 }
 
 impl ActivityCounts {
-    pub(super) fn add_success(&mut self, took: Duration) {
+    pub(super) fn add_success(&mut self, latency: Duration) {
         self.succeeded += 1;
-        self.took[BOUNDS.partition_point(|bound| u128::from(*bound) < took.as_millis())] += 1;
+        self.latency_histogram[LATENCY_BUCKETS_MS.partition_point(|bound| u128::from(*bound) < latency.as_millis())] +=
+            1;
     }
 
-    pub(super) fn add(&mut self, other: &Self) {
+    pub(super) fn merge(&mut self, other: &Self) {
         self.succeeded += other.succeeded;
         self.retried += other.retried;
         self.failed += other.failed;
-        for (place, count) in self.took.iter_mut().zip(other.took) {
-            *place += count;
+        for (bucket, count) in self.latency_histogram.iter_mut().zip(other.latency_histogram) {
+            *bucket += count;
         }
     }
 

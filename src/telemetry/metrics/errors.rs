@@ -2,11 +2,10 @@
 
 use metrics::counter;
 
-use super::ERRORS;
+use super::DB_ERRORS_COUNTER;
 
-/// A kind of database error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum DatabaseErrorKind {
     /// A connection could not be opened, or it broke.
     Connection,
     /// The pool had no free connection in time.
@@ -25,11 +24,11 @@ pub(crate) enum Kind {
     Serialization,
     /// The server refused the call for any other reason.
     Refused,
-    /// The caller's deadline passed, or the caller ended, before the answer came.
+    /// The caller's deadline passed, or the caller ended, before the result came.
     GivenUp,
 }
 
-impl Kind {
+impl DatabaseErrorKind {
     const ALL: [(Self, &'static str); 10] = [
         (Self::Connection, "connection"),
         (Self::PoolTimeout, "pool_timeout"),
@@ -44,7 +43,7 @@ impl Kind {
     ];
 
     /// Returns the kind of an error. Returns `None` if the pool was closed, because a subsystem closes it when it ends.
-    fn of(error: &sqlx::Error) -> Option<Self> {
+    fn from_error(error: &sqlx::Error) -> Option<Self> {
         use sqlx::Error as E;
         Some(match error {
             E::PoolClosed => return None,
@@ -66,17 +65,17 @@ impl Kind {
 }
 
 /// Sets the counter of each kind to zero.
-pub(super) fn start() {
-    Kind::ALL.iter().for_each(|(_, kind)| counter!(ERRORS, "kind" => *kind).increment(0));
+pub(super) fn init_counters() {
+    DatabaseErrorKind::ALL.iter().for_each(|(_, kind)| counter!(DB_ERRORS_COUNTER, "kind" => *kind).increment(0));
 }
 
 /// Counts an error. Errors are rare, so the counter is looked up each time.
-pub(crate) fn count_error(kind: Kind) {
-    if let Some((_, kind)) = Kind::ALL.iter().find(|(known, _)| *known == kind) {
-        counter!(ERRORS, "kind" => *kind).increment(1);
+pub(crate) fn count_error(kind: DatabaseErrorKind) {
+    if let Some((_, kind)) = DatabaseErrorKind::ALL.iter().find(|(known, _)| *known == kind) {
+        counter!(DB_ERRORS_COUNTER, "kind" => *kind).increment(1);
     }
 }
 
 pub(crate) fn count_database_error(error: &sqlx::Error) {
-    Kind::of(error).into_iter().for_each(count_error);
+    DatabaseErrorKind::from_error(error).into_iter().for_each(count_error);
 }

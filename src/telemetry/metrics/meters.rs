@@ -9,14 +9,17 @@ use std::time::Instant;
 use metrics::{Counter, Histogram, counter, histogram};
 use postrider_actors::{ChannelName, Ended, QueueError, Settled, Status, Verdict};
 
-use super::{ATTEMPTS, CALLS, CLAIMED, PICK_UP, RECORDED, SEND};
+use super::{
+    ATTEMPTS_COUNTER, CLAIM_SIZE_HISTOGRAM, DB_CALL_DURATION_HISTOGRAM, OUTCOME_BATCH_SIZE_HISTOGRAM,
+    PICK_UP_DELAY_HISTOGRAM, SEND_DURATION_HISTOGRAM,
+};
 use crate::model::mutex::IgnorePoison;
 use crate::telemetry::metrics::activity::ActivityCounts;
-use crate::telemetry::metrics::errors::{Kind, count_error};
+use crate::telemetry::metrics::errors::{DatabaseErrorKind, count_error};
 
 /// The outcome of an attempt, as the metrics count it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Counted {
+enum OutcomeLabel {
     Succeeded,
     Retried,
     Deferred,
@@ -25,7 +28,7 @@ enum Counted {
     LeaseLost,
 }
 
-impl Counted {
+impl OutcomeLabel {
     const ALL: [(Self, &'static str); 6] = [
         (Self::Succeeded, "succeeded"),
         (Self::Retried, "retried"),
@@ -35,8 +38,8 @@ impl Counted {
         (Self::LeaseLost, "lease_lost"),
     ];
 
-    /// Returns the outcome to count. An outcome whose effect failed is not recorded, so it is not counted.
-    fn of(settled: Settled, verdict: Verdict) -> Option<Self> {
+    /// Returns the outcome to count. An outcome whose effect failed is not stored, so it is not counted.
+    fn from_settled(settled: Settled, verdict: Verdict) -> Option<Self> {
         Some(match (settled, verdict) {
             (Settled::LeaseLost, _) => Self::LeaseLost,
             (Settled::EffectFailed | Settled::Unrecorded, _) => return None,
@@ -52,11 +55,11 @@ impl Counted {
 /// The metric handles of one channel.
 #[derive(Debug)]
 pub(crate) struct ChannelMeters {
-    attempts: [Counter; Counted::ALL.len()],
-    send: Histogram,
-    pick_up: Histogram,
-    claimed: Histogram,
-    recorded: Histogram,
+    attempts: [Counter; OutcomeLabel::ALL.len()],
+    send_duration: Histogram,
+    pick_up_delay: Histogram,
+    claim_size: Histogram,
+    write_size: Histogram,
     /// Attempts that are not written to the database yet.
     unwritten: Mutex<ActivityCounts>,
 }
@@ -64,47 +67,47 @@ pub(crate) struct ChannelMeters {
 impl ChannelMeters {
     fn new(channel: &ChannelName) -> Self {
         let name = channel.to_string();
-        let attempts = Counted::ALL.map(|(_, outcome)| {
-            let counter = counter!(ATTEMPTS, "channel" => name.clone(), "outcome" => outcome);
+        let attempts = OutcomeLabel::ALL.map(|(_, outcome)| {
+            let counter = counter!(ATTEMPTS_COUNTER, "channel" => name.clone(), "outcome" => outcome);
             // This makes a rate exist before the first attempt.
             counter.increment(0);
             counter
         });
         Self {
             attempts,
-            send: histogram!(SEND, "channel" => name.clone()),
-            pick_up: histogram!(PICK_UP, "channel" => name.clone()),
-            claimed: histogram!(CLAIMED, "channel" => name.clone()),
-            recorded: histogram!(RECORDED, "channel" => name),
+            send_duration: histogram!(SEND_DURATION_HISTOGRAM, "channel" => name.clone()),
+            pick_up_delay: histogram!(PICK_UP_DELAY_HISTOGRAM, "channel" => name.clone()),
+            claim_size: histogram!(CLAIM_SIZE_HISTOGRAM, "channel" => name.clone()),
+            write_size: histogram!(OUTCOME_BATCH_SIZE_HISTOGRAM, "channel" => name),
             unwritten: Mutex::default(),
         }
     }
 
     /// Notes the number of deliveries that one claim returned.
-    pub(crate) fn claimed(&self, deliveries: usize) {
-        self.claimed.record(deliveries as f64);
+    pub(crate) fn observe_claim(&self, deliveries: usize) {
+        self.claim_size.record(deliveries as f64);
     }
 
-    /// Notes the outcomes that one statement recorded.
-    pub(crate) fn recorded<E>(&self, ended: &[Ended<E>], settled: &[Settled]) {
-        self.recorded.record(ended.len() as f64);
-        let mut counts = [0; Counted::ALL.len()];
-        for (one, settled) in ended.iter().zip(settled) {
-            let Some(counted) = Counted::of(*settled, one.verdict) else { continue };
-            counts[counted as usize] += 1;
-            match counted {
-                Counted::Succeeded => {
+    /// Notes the outcomes that one statement wrote.
+    pub(crate) fn observe_outcomes<E>(&self, ended: &[Ended<E>], settled: &[Settled]) {
+        self.write_size.record(ended.len() as f64);
+        let mut counts = [0; OutcomeLabel::ALL.len()];
+        for (attempt, settled) in ended.iter().zip(settled) {
+            let Some(label) = OutcomeLabel::from_settled(*settled, attempt.verdict) else { continue };
+            counts[label as usize] += 1;
+            match label {
+                OutcomeLabel::Succeeded => {
                     self.unwritten
                         .locked()
-                        .add_success(one.timing.picked_up_after + one.timing.sent_in.unwrap_or_default());
+                        .add_success(attempt.timing.picked_up_after + attempt.timing.sent_in.unwrap_or_default());
                 }
-                Counted::Retried => self.unwritten.locked().retried += 1,
-                Counted::Failed => self.unwritten.locked().failed += 1,
-                Counted::Deferred | Counted::Cancelled | Counted::LeaseLost => {}
+                OutcomeLabel::Retried => self.unwritten.locked().retried += 1,
+                OutcomeLabel::Failed => self.unwritten.locked().failed += 1,
+                OutcomeLabel::Deferred | OutcomeLabel::Cancelled | OutcomeLabel::LeaseLost => {}
             }
-            self.pick_up.record(one.timing.picked_up_after);
-            if let Some(sent_in) = one.timing.sent_in {
-                self.send.record(sent_in);
+            self.pick_up_delay.record(attempt.timing.picked_up_after);
+            if let Some(sent_in) = attempt.timing.sent_in {
+                self.send_duration.record(sent_in);
             }
         }
         for (counter, count) in self.attempts.iter().zip(counts).filter(|(_, count)| *count > 0) {
@@ -113,22 +116,21 @@ impl ChannelMeters {
     }
 }
 
-/// A kind of call to the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum DatabaseCall {
     Claim,
-    Record,
-    GiveBack,
+    WriteOutcomes,
+    ReleaseLeases,
     CleanUp,
     Count,
     Audit,
 }
 
-impl Call {
+impl DatabaseCall {
     const ALL: [(Self, &'static str); 6] = [
         (Self::Claim, "claim"),
-        (Self::Record, "record"),
-        (Self::GiveBack, "give_back"),
+        (Self::WriteOutcomes, "record"),
+        (Self::ReleaseLeases, "give_back"),
         (Self::CleanUp, "clean_up"),
         (Self::Count, "count"),
         (Self::Audit, "audit"),
@@ -137,19 +139,22 @@ impl Call {
 
 /// The metric handles of a queue. They belong to the recorder that is installed when they are first used.
 #[derive(Debug)]
-pub(crate) struct Meters {
+pub(crate) struct QueueMeters {
     channels: Mutex<HashMap<ChannelName, Arc<ChannelMeters>>>,
-    calls: [Histogram; Call::ALL.len()],
+    calls: [Histogram; DatabaseCall::ALL.len()],
 }
 
-impl Default for Meters {
+impl Default for QueueMeters {
     fn default() -> Self {
-        Self { channels: Mutex::default(), calls: Call::ALL.map(|(_, call)| histogram!(CALLS, "call" => call)) }
+        Self {
+            channels: Mutex::default(),
+            calls: DatabaseCall::ALL.map(|(_, call)| histogram!(DB_CALL_DURATION_HISTOGRAM, "call" => call)),
+        }
     }
 }
 
-impl Meters {
-    pub(crate) fn of(&self, channel: &ChannelName) -> Arc<ChannelMeters> {
+impl QueueMeters {
+    pub(crate) fn for_channel(&self, channel: &ChannelName) -> Arc<ChannelMeters> {
         let mut channels = self.channels.locked();
         Arc::clone(channels.entry(channel.clone()).or_insert_with(|| Arc::new(ChannelMeters::new(channel))))
     }
@@ -163,36 +168,36 @@ impl Meters {
     }
 
     /// Keeps attempts that could not be written until the next time.
-    pub(crate) fn give_back_activity(&self, activity: &[(ChannelName, ActivityCounts)]) {
+    pub(crate) fn restore_activity(&self, activity: &[(ChannelName, ActivityCounts)]) {
         for (channel, counts) in activity {
-            self.of(channel).unwritten.locked().add(counts);
+            self.for_channel(channel).unwritten.locked().merge(counts);
         }
     }
 
     /// Measures the duration of a call. A call that is dropped before it ends counts as an error.
-    pub(crate) async fn time<T>(
+    pub(crate) async fn time_call<T>(
         &self,
-        call: Call,
-        asking: impl Future<Output = Result<T, QueueError>>,
+        call: DatabaseCall,
+        future: impl Future<Output = Result<T, QueueError>>,
     ) -> Result<T, QueueError> {
-        let mut timed = Timed { duration: &self.calls[call as usize], began: Instant::now(), ended: false };
-        let answer = asking.await;
-        timed.ended = true;
-        answer
+        let mut timer = CallTimer { duration: &self.calls[call as usize], began: Instant::now(), ended: false };
+        let result = future.await;
+        timer.ended = true;
+        result
     }
 }
 
-struct Timed<'a> {
+struct CallTimer<'a> {
     duration: &'a Histogram,
     began: Instant,
     ended: bool,
 }
 
-impl Drop for Timed<'_> {
+impl Drop for CallTimer<'_> {
     fn drop(&mut self) {
         self.duration.record(self.began.elapsed());
         if !self.ended {
-            count_error(Kind::GivenUp);
+            count_error(DatabaseErrorKind::GivenUp);
         }
     }
 }
@@ -202,8 +207,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_counted_in_its_own_place() {
-        assert!(Counted::ALL.iter().enumerate().all(|(place, (counted, _))| *counted as usize == place));
-        assert!(Call::ALL.iter().enumerate().all(|(place, (call, _))| *call as usize == place));
+    fn labels_are_listed_in_discriminant_order() {
+        assert!(OutcomeLabel::ALL.iter().enumerate().all(|(index, (label, _))| *label as usize == index));
+        assert!(DatabaseCall::ALL.iter().enumerate().all(|(index, (call, _))| *call as usize == index));
     }
 }

@@ -11,7 +11,7 @@ use super::fields::query;
 use super::problem::Problem;
 use super::view::time;
 use super::visit::Visit;
-use crate::identity::sent_announcements::{self, Progress, SentAnnouncement};
+use crate::identity::sent_announcements::{self, AnnouncementProgress, SentAnnouncement};
 use crate::model::names::ANNOUNCEMENT;
 use crate::queue::{self, Counted};
 
@@ -36,7 +36,7 @@ pub(super) async fn going_out(
     now: DateTime<Utc>,
 ) -> Result<Value, Problem> {
     let mut cards = Vec::new();
-    for sent in sent_announcements::going_out(connection).await? {
+    for sent in sent_announcements::announcements_in_progress(connection).await? {
         cards.push(shown(visit, connection, (sent.id, Some(&sent)), now).await?);
     }
     Ok(cards.into())
@@ -54,10 +54,11 @@ async fn shown(
     (id, sent): (Uuid, Option<&SentAnnouncement>),
     now: DateTime<Utc>,
 ) -> Result<Value, Problem> {
-    let progress = sent_announcements::progress(connection, id, sent.map(|sent| sent.sent_at)).await?;
+    let progress = sent_announcements::read_progress(connection, id, sent.map(|sent| sent.sent_at)).await?;
     let is_held = visit.held_channels.get().into_iter().flatten().any(|held| held.channel == ANNOUNCEMENT);
     let waiting = progress.waiting.least;
-    let bar = progress.stored().filter(|_| waiting > 0).map(|stored| progress.total.unwrap_or_default().max(stored));
+    let bar =
+        progress.stored_count().filter(|_| waiting > 0).map(|stored| progress.total.unwrap_or_default().max(stored));
     let id = id.to_string();
     let list = query(&[], &[("announcement", &id)]);
     Ok(json!({
@@ -74,7 +75,7 @@ async fn shown(
     }))
 }
 
-fn state(progress: &Progress, is_held: bool) -> &'static str {
+fn state(progress: &AnnouncementProgress, is_held: bool) -> &'static str {
     match progress.waiting {
         Counted { least: 1.., .. } if is_held => "An announcement waits, because its channel is held",
         Counted { least: 1.., .. } => "An announcement is going out by e-mail now",
@@ -84,14 +85,14 @@ fn state(progress: &Progress, is_held: bool) -> &'static str {
     }
 }
 
-fn counts(progress: &Progress) -> Value {
+fn counts(progress: &AnnouncementProgress) -> Value {
     let exactly = |least| Counted { least, more: false };
     // Without this number, an old announcement would look unsent.
-    let deleted = progress.total.zip(progress.stored()).map_or(0, |(total, stored)| total.saturating_sub(stored));
+    let deleted = progress.total.zip(progress.stored_count()).map_or(0, |(total, stored)| total.saturating_sub(stored));
     let always = [("Have it", progress.sent), ("Waiting", progress.waiting), ("Withdrawn", progress.withdrawn)];
     let rare = [
         ("Failed", progress.failed),
-        ("Opted out or disabled since", progress.needless),
+        ("Opted out or disabled since", progress.skipped),
         ("Deleted by cleanup or erased", exactly(deleted)),
     ];
     let total = progress.total.map(|total| ("People to e-mail", exactly(total)));

@@ -29,7 +29,7 @@ use super::unsent::{
     TEMPLATE_FIELDS,
 };
 use super::{ComposeError, Draft, EmailAddress, Mailbox, Mailer, Message};
-use crate::keys::seal_key::{SealKey, Unopened};
+use crate::keys::seal_key::{DecryptError, SealKey};
 use crate::queue::Reads;
 
 /// The first byte inside a seal or a body says what follows.
@@ -164,13 +164,13 @@ impl MessageContext<'_> {
             return Err((&BROKEN_SEAL).into());
         }
         let keys = &self.mailer.seal_keys;
-        SealKey::open(keys, stored.sender.as_deref(), &stored.recipients, sealed).map_err(|error| match error {
-            Unopened::MissingKey(id) => BuildMessageError::MissingSetting(
+        SealKey::open_mail(keys, stored.sender.as_deref(), &stored.recipients, sealed).map_err(|error| match error {
+            DecryptError::MissingKey(id) => BuildMessageError::MissingSetting(
                 &MISSING_SEAL_KEY,
                 format!("add the key with the id {id}; in Rust, to Settings.seal_keys or Mailer::with_seal_keys"),
             ),
-            Unopened::OtherVersion => BuildMessageError::UnreadablePayload,
-            Unopened::Broken => (&BROKEN_SEAL).into(),
+            DecryptError::UnknownVersion => BuildMessageError::UnreadablePayload,
+            DecryptError::AuthenticationFailed => (&BROKEN_SEAL).into(),
         })
     }
 

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::message::header_text::fold;
 use super::message::{Message, fields};
-use crate::identity::email_address::host_name;
+use crate::identity::email_address::normalize_host_name;
 use crate::keys::signing::{CryptographyFailed, SigningAlgorithm, SigningKey};
 
 /// The headers that a signature covers if a message has them: those that readers and mail clients rely on (RFC 6376
@@ -99,8 +99,8 @@ impl DkimSigner {
         if key.algorithm() == SigningAlgorithm::Es256 {
             return Err(DkimError::Algorithm);
         }
-        let domain = host_name(domain).ok_or(DkimError::Domain)?;
-        let selector = host_name(selector).ok_or(DkimError::Selector)?;
+        let domain = normalize_host_name(domain).ok_or(DkimError::Domain)?;
+        let selector = normalize_host_name(selector).ok_or(DkimError::Selector)?;
         Ok(Self { domain, selector, key, leaves_out_replaced: false })
     }
 

@@ -22,7 +22,7 @@ use crate::channels::mail::relays::MAIL_ERROR_KINDS;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
-use crate::identity::lookups::watched;
+use crate::identity::reference_lookups::track;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -97,7 +97,7 @@ impl Channel for Email {
             link_context: self.link_context.clone(),
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
-            prepare: |transport, lease| Box::pin(watched(prepare_mail(transport, lease))),
+            prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
 }

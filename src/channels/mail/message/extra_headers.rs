@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::IgnoredAny;
 
 use super::header_text;
-use crate::identity::email_address::breaks_a_line;
+use crate::identity::email_address::is_control_or_line_break;
 
 const MAX_HEADERS: usize = 30;
 /// With the longest name, the line stays below 998 octets.
@@ -37,7 +37,7 @@ pub(in crate::channels::mail) fn encode_all(headers: &BTreeMap<String, String>) 
 }
 
 fn encode_value(name: &str, value: &str) -> Option<String> {
-    if !(1..=MAX_VALUE_BYTES).contains(&value.len()) || value.chars().any(breaks_a_line) {
+    if !(1..=MAX_VALUE_BYTES).contains(&value.len()) || value.chars().any(is_control_or_line_break) {
         return None;
     }
     let lower = name.to_ascii_lowercase();

@@ -7,7 +7,7 @@ use encodify::Fold;
 use encodify::rfc2047::{B, Q_PHRASE, Q_TEXT, WordEncoder};
 
 use super::ComposeError;
-use crate::identity::email_address::breaks_a_line;
+use crate::identity::email_address::is_control_or_line_break;
 
 /// The longest line after folding (RFC 5322 2.1.1; RFC 2047 2 for lines with encoded words).
 const MAX_LINE_WIDTH: usize = 76;
@@ -62,7 +62,7 @@ fn value_start_column(name: &str) -> usize {
 /// [`ComposeError::HeaderText`] if it holds a control character or a line break of any script.
 #[doc(hidden)]
 pub fn check_header_text(text: &str) -> Result<(), ComposeError> {
-    if text.chars().any(breaks_a_line) { Err(ComposeError::HeaderText) } else { Ok(()) }
+    if text.chars().any(is_control_or_line_break) { Err(ComposeError::HeaderText) } else { Ok(()) }
 }
 
 /// ASCII that no reader takes for an encoded word (RFC 2047 6.2).

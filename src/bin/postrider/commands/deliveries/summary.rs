@@ -5,7 +5,7 @@ use std::fmt::Write;
 use chrono::{SecondsFormat, TimeDelta};
 use postrider::channels::name_receivers;
 use postrider::internal::diagnosis::{
-    Incident, Reason, Remedy, SentAnnouncement, Severity, Status, going_out, remedy_of, status,
+    Incident, Reason, Remedy, SentAnnouncement, Severity, Status, announcements_in_progress, remedy_of, status,
 };
 use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
 use serde::Serialize;
@@ -40,7 +40,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         return as_json(connection).await;
     }
     let status = status(connection, None, None).await.map_err(failed("looking for problems"))?;
-    let announcements = going_out(connection).await.map_err(failed("reading the announcements"))?;
+    let announcements = announcements_in_progress(connection).await.map_err(failed("reading the announcements"))?;
     if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
         tell(&status.headline.text);
         let is_well = faults.is_empty() && status.headline.severity == Severity::Notice;

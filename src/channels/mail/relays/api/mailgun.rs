@@ -7,7 +7,7 @@ use super::provider::{KeyStatus, MIB, OutgoingMail, Provider, ProviderAccount, P
 use super::refusal::ProviderRefusal;
 use crate::channels::mail::message::decomposed::UnsupportedError;
 use crate::channels::mail::relays::relay::RelayError;
-use crate::identity::email_address::host_name;
+use crate::identity::email_address::normalize_host_name;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Mailgun {
@@ -17,7 +17,7 @@ pub(crate) struct Mailgun {
 impl Mailgun {
     /// The user of the URL is the sending domain.
     pub(super) fn new(user: &str) -> Result<Self, RelayError> {
-        let domain = host_name(user).filter(|name| name.contains('.')).ok_or(RelayError::Credentials)?;
+        let domain = normalize_host_name(user).filter(|name| name.contains('.')).ok_or(RelayError::Credentials)?;
         Ok(Self { domain })
     }
 

@@ -3,11 +3,11 @@
 use sqlx::PgConnection;
 
 use super::AddressId;
-use super::accounts::lock_active;
-use super::acts::{ActError, Acted};
+use super::accounts::lock_active_account;
+use super::action_result::{ActError, Acted};
 use super::addresses::{Address, insert, lock_address};
-use super::notify::{self, To};
-use super::recovery::cancel_open;
+use super::notify::{self, AddressSelection};
+use super::recovery::cancel_open_recoveries;
 use crate::host::recorder::{Recorded, Recorder};
 use crate::identity::directory::Notice;
 use crate::identity::email_address::EmailAddress;
@@ -29,8 +29,8 @@ pub async fn remove_address(
     if found.is_primary {
         return Err(ActError::IsPrimary);
     }
-    end(connection, address).await?;
-    Ok(Acted::new((), tell(connection, recorder, &found, &Notice::AddressRemoved).await?))
+    mark_removed(connection, address).await?;
+    Ok(Acted::new((), notify_removed_address(connection, recorder, &found, &Notice::AddressRemoved).await?))
 }
 
 /// Replaces an address with a new one, which gets its own id and must be verified. The old address receives a notice
@@ -50,21 +50,21 @@ pub async fn replace_address(
 ) -> Result<Acted<AddressId>, ActError> {
     let (_, new) = EmailAddress::parse_with_name(new)?;
     let found = lock_address(connection, old).await?;
-    lock_active(connection, found.account_id).await?;
+    lock_active_account(connection, found.account_id).await?;
     let new = insert(connection, found.account_id, &new).await?;
     if found.is_primary {
-        cancel_open(connection, found.account_id).await?;
+        cancel_open_recoveries(connection, found.account_id).await?;
     }
-    end(connection, old).await?;
+    mark_removed(connection, old).await?;
     statement::query("update postrider_identity.email_addresses set replaced_by = $2 where id = $1")
         .bind(old)
         .bind(new)
         .execute(&mut *connection)
         .await?;
-    Ok(Acted::new(new, tell(connection, recorder, &found, &Notice::AddressReplaced).await?))
+    Ok(Acted::new(new, notify_removed_address(connection, recorder, &found, &Notice::AddressReplaced).await?))
 }
 
-async fn end(connection: &mut PgConnection, address: AddressId) -> Result<(), sqlx::Error> {
+async fn mark_removed(connection: &mut PgConnection, address: AddressId) -> Result<(), sqlx::Error> {
     statement::query(
         "update postrider_identity.email_addresses set removed_at = pg_catalog.statement_timestamp(), is_primary = false
           where id = $1",
@@ -75,12 +75,12 @@ async fn end(connection: &mut PgConnection, address: AddressId) -> Result<(), sq
     Ok(())
 }
 
-async fn tell(
+async fn notify_removed_address(
     connection: &mut PgConnection,
     recorder: &Recorder,
     ended: &Address,
     notice: &Notice,
 ) -> Result<Vec<Recorded>, ActError> {
-    let to = if ended.verified_at.is_some() { To::One(ended.id) } else { To::Nobody };
-    Ok(notify::write(connection, recorder, ended.account_id, notice, to).await?.recorded)
+    let to = if ended.verified_at.is_some() { AddressSelection::One(ended.id) } else { AddressSelection::Nobody };
+    Ok(notify::write_notification(connection, recorder, ended.account_id, notice, to).await?.recorded)
 }

@@ -11,18 +11,18 @@ tokio::task_local! {
     static HAS_LOOKED: Cell<bool>;
 }
 
-/// Runs the reads for one delivery, within which [`has_looked`] can answer.
-pub(crate) fn watched<F: Future>(reads: F) -> tokio::task::futures::TaskLocalFuture<Cell<bool>, F> {
+/// Runs the reads for one delivery, within which [`has_lookup`] can answer.
+pub(crate) fn track<F: Future>(reads: F) -> tokio::task::futures::TaskLocalFuture<Cell<bool>, F> {
     HAS_LOOKED.scope(Cell::new(false), reads)
 }
 
-/// Notes a look for a delivery's subject in the reference tables. Does nothing outside [`watched`].
-pub(super) fn note() {
+/// Notes a lookup of a delivery's subject in the reference tables. Does nothing outside [`watched`].
+pub(super) fn mark_lookup() {
     let _ = HAS_LOOKED.try_with(|has_looked| has_looked.set(true));
 }
 
 /// Whether the reads for this delivery have looked for its subject in the reference tables.
-pub(crate) fn has_looked() -> bool {
+pub(crate) fn has_lookup() -> bool {
     HAS_LOOKED.try_with(Cell::get).unwrap_or(false)
 }
 
