@@ -1,17 +1,17 @@
 //! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
 
 #[cfg(feature = "service")]
-pub use crate::service::http::admin::is_local;
+pub use crate::service::http::admin::is_local_request;
 #[cfg(feature = "service")]
 pub use crate::service::http::credentials::{CredentialRole, hash_password};
 #[cfg(feature = "embed")]
 pub use crate::service::http::server::bind;
 #[cfg(feature = "embed")]
-pub use crate::service::plan::custom_mail::renderer;
+pub use crate::service::plan::custom_mail::build_renderer;
 #[cfg(feature = "embed")]
-pub use crate::service::plan::webhooks::key as webhook_key;
+pub use crate::service::plan::webhooks::read_key as webhook_key;
 #[cfg(feature = "embed")]
-pub use crate::service::plan::{https_client, local_secrets};
+pub use crate::service::plan::{build_https_client, local_secrets};
 pub use crate::status::search::selection::retry_warning;
 pub use crate::status::{history, search};
 
@@ -52,6 +52,7 @@ pub mod failure {
 #[cfg(feature = "embed")]
 pub mod settings {
     pub use crate::service::settings::{
-        addresses, clean, doubts, guarded, key_variables, max_age, networks, number, refusal, secrecy,
+        addresses, clean, invalid_value, key_variables, networks, parse_channel_number, parse_max_age, redaction,
+        secret_arguments, warnings,
     };
 }

@@ -1,10 +1,10 @@
-//! Tells a host that it records an event for a channel that is switched off. The call succeeds, so nothing else would show it.
+//! Warns a host that it records an event for a channel that is switched off. The call succeeds, so nothing else would show it.
 
 use std::sync::Once;
 
 /// A kind of event that a built-in channel would turn into deliveries if it were on.
 #[derive(Debug)]
-pub(crate) struct SwitchedOff {
+pub(crate) struct DisabledChannelWarning {
     pub(crate) event: &'static str,
     pub(crate) channel: &'static str,
     /// The settings that switch the channel on.
@@ -14,7 +14,7 @@ pub(crate) struct SwitchedOff {
     pub(crate) logged: Once,
 }
 
-impl SwitchedOff {
+impl DisabledChannelWarning {
     pub(super) fn log_once(&self) {
         let Self { event, channel, settings, is_optional, logged } = self;
         logged.call_once(|| {

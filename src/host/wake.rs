@@ -21,27 +21,27 @@ use crate::model::mutex::IgnorePoison;
 use crate::primary::PrimaryTracker;
 use crate::queue::{CallPriority, PgQueue};
 
-const NOTIFICATION: &str = "postrider_wake";
+const NOTIFY_CHANNEL: &str = "postrider_wake";
 /// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
-const BEHIND: &str = "behind:";
-/// The shortest time between two notifications. Commits within this time share the next one.
-const BETWEEN_NOTIFICATIONS: Duration = Duration::from_millis(10);
-const BETWEEN_RECONNECTS: Duration = Duration::from_secs(2);
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const BEHIND_CURSOR_PREFIX: &str = "behind:";
+/// Commits within this time share the next notification.
+const MIN_NOTIFY_INTERVAL: Duration = Duration::from_millis(10);
+const RECONNECT_DELAY: Duration = Duration::from_secs(2);
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the last notifications.
-const AT_THE_END: Duration = Duration::from_secs(1);
+const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Wakes claimers. Cheap to clone. Does nothing without an engine.
 #[derive(Clone, Default)]
-pub(crate) struct Waker(Arc<Shared>);
+pub(crate) struct Waker(Arc<WakerState>);
 
 #[derive(Default)]
-struct Shared {
+struct WakerState {
     engine: OnceLock<Engine>,
     to_notify: Mutex<BTreeSet<ChannelName>>,
-    something: Notify,
+    pending_signal: Notify,
     listening: AtomicBool,
-    sender: OnceLock<String>,
+    origin_tag: OnceLock<String>,
 }
 
 impl std::fmt::Debug for Waker {
@@ -52,7 +52,7 @@ impl std::fmt::Debug for Waker {
 
 impl Waker {
     /// Creates a waker that wakes no claimer.
-    pub(crate) fn silent() -> Self {
+    pub(crate) fn detached() -> Self {
         Self::default()
     }
 
@@ -64,7 +64,7 @@ impl Waker {
         let Some(engine) = self.0.engine.get() else { return };
         channels.iter().for_each(|channel| engine.hint(channel));
         self.0.to_notify.locked().extend(channels.iter().cloned());
-        self.0.something.notify_one();
+        self.0.pending_signal.notify_one();
     }
 
     /// Returns whether this process receives the notifications of other processes. If not, only polling finds their
@@ -74,42 +74,45 @@ impl Waker {
     }
 
     /// The last word of this process's notifications. It is no channel's name, so other processes skip it.
-    fn sender(&self) -> &str {
-        self.0.sender.get_or_init(|| format!("from:{}", Uuid::new_v4().simple()))
+    fn origin_tag(&self) -> &str {
+        self.0.origin_tag.get_or_init(|| format!("from:{}", Uuid::new_v4().simple()))
     }
 
     /// Notifies other processes of commits and of deliveries that have come back, until `end`. The last notification
     /// matters most, because this process sends nothing more.
-    pub(crate) async fn notify_others(&self, queue: &PgQueue, end: &CancellationToken) {
+    pub(crate) async fn run_notifier(&self, queue: &PgQueue, end: &CancellationToken) {
         let notifying = async {
             while !end.is_cancelled() {
                 tokio::select! {
                     () = end.cancelled() => {}
-                    () = self.0.something.notified() => {}
+                    () = self.0.pending_signal.notified() => {}
                     () = queue.requeued_channels().changed.notified() => {}
                 }
-                self.notify(queue).await;
-                end.run_until_cancelled(sleep(BETWEEN_NOTIFICATIONS)).await;
+                self.flush_notifications(queue).await;
+                end.run_until_cancelled(sleep(MIN_NOTIFY_INTERVAL)).await;
             }
-            self.notify(queue).await;
+            self.flush_notifications(queue).await;
         };
         tokio::select! {
             () = notifying => {}
-            () = async { end.cancelled().await; sleep(AT_THE_END).await } => {}
+            () = async { end.cancelled().await; sleep(SHUTDOWN_FLUSH_TIMEOUT).await } => {}
         }
     }
 
-    async fn notify(&self, queue: &PgQueue) {
+    async fn flush_notifications(&self, queue: &PgQueue) {
         let committed = std::mem::take(&mut *self.0.to_notify.locked());
-        let returned =
-            queue.requeued_channels().take_unannounced().into_iter().map(|channel| format!("{BEHIND}{channel}"));
+        let returned = queue
+            .requeued_channels()
+            .take_unannounced()
+            .into_iter()
+            .map(|channel| format!("{BEHIND_CURSOR_PREFIX}{channel}"));
         let words: Vec<String> = returned.chain(committed.iter().map(ChannelName::to_string)).collect();
         if words.is_empty() {
             return;
         }
-        let payload = format!("{},{}", words.join(","), self.sender());
-        let notify = queue.notify(NOTIFICATION, &payload, CallPriority::Urgent);
-        if !matches!(timeout(CALL_TIMEOUT, notify).await, Ok(Ok(_))) {
+        let payload = format!("{},{}", words.join(","), self.origin_tag());
+        let notify = queue.notify(NOTIFY_CHANNEL, &payload, CallPriority::Urgent);
+        if !matches!(timeout(DATABASE_TIMEOUT, notify).await, Ok(Ok(_))) {
             tracing::debug!("cannot notify other processes; they find the deliveries by polling");
         }
     }
@@ -124,27 +127,27 @@ impl Waker {
         check_interval: Duration,
         end: &CancellationToken,
     ) {
-        let _also_after_a_panic = StopsListening(self);
+        let _guard = ListeningFlagGuard(self);
         let listening = async {
-            let mut told = false;
+            let mut has_warned = false;
             loop {
                 let mut listener = None;
                 let error = tokio::select! {
                     Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
                     () = server.wait_for_failover() => "the primary has moved".into(),
                 };
-                let heard_before = self.0.listening.swap(false, Ordering::Relaxed);
-                if heard_before || !told {
+                let was_listening = self.0.listening.swap(false, Ordering::Relaxed);
+                if was_listening || !has_warned {
                     tracing::warn!(
                         kind = %error,
                         "no notifications from other processes; deliveries that they record start up to a second later"
                     );
-                    told = true;
+                    has_warned = true;
                 }
                 if let Some(listener) = listener {
-                    discard(listener, queue.pool()).await;
+                    close_listener(listener, queue.pool()).await;
                 }
-                sleep(BETWEEN_RECONNECTS).await;
+                sleep(RECONNECT_DELAY).await;
             }
         };
         let _: Option<()> = end.run_until_cancelled(listening).await;
@@ -159,17 +162,17 @@ impl Waker {
         listener: &mut Option<PgListener>,
         channels: &[ChannelName],
         check_interval: Duration,
-    ) -> Result<std::convert::Infallible, Unheard> {
+    ) -> Result<std::convert::Infallible, ListenError> {
         let pool = queue.pool();
-        let listener = listener.insert(timeout(CALL_TIMEOUT, PgListener::connect_with(pool)).await??);
+        let listener = listener.insert(timeout(DATABASE_TIMEOUT, PgListener::connect_with(pool)).await??);
         listener.ignore_pool_close_event(true);
-        timeout(CALL_TIMEOUT, listener.listen(NOTIFICATION)).await??;
+        timeout(DATABASE_TIMEOUT, listener.listen(NOTIFY_CHANNEL)).await??;
         let echo = format!("echo:{}", Uuid::new_v4());
         let mut awaits_echo = true;
-        timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, CallPriority::Upkeep)).await??;
+        timeout(DATABASE_TIMEOUT, queue.notify(NOTIFY_CHANNEL, &echo, CallPriority::Upkeep)).await??;
         loop {
-            let patience = if awaits_echo { CALL_TIMEOUT } else { check_interval };
-            match timeout(patience, listener.try_recv()).await {
+            let wait = if awaits_echo { DATABASE_TIMEOUT } else { check_interval };
+            match timeout(wait, listener.try_recv()).await {
                 Ok(Ok(Some(notification))) if notification.payload() == echo => {
                     awaits_echo = false;
                     if !self.0.listening.swap(true, Ordering::Relaxed) {
@@ -177,37 +180,39 @@ impl Waker {
                             "receiving notifications from other processes; deliveries that they record start at once"
                         );
                         // Find deliveries that were committed before this process listened.
-                        self.hint_all(channels);
+                        self.wake_all_claimers(channels);
                     }
                 }
                 // These claimers were woken at the commit, so another claim would find nothing.
-                Ok(Ok(Some(notification))) if notification.payload().ends_with(self.sender()) => {}
-                Ok(Ok(Some(notification))) => self.hint_named(notification.payload(), queue, channels),
+                Ok(Ok(Some(notification))) if notification.payload().ends_with(self.origin_tag()) => {}
+                Ok(Ok(Some(notification))) => self.wake_from_payload(notification.payload(), queue, channels),
                 // The connection was lost and opened again. Notifications in between are lost.
-                Ok(Ok(None)) => self.hint_all(channels),
+                Ok(Ok(None)) => self.wake_all_claimers(channels),
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_elapsed) if awaits_echo => {
                     return Err("none arrived; a pooler in transaction mode may drop them".into());
                 }
                 Err(_elapsed) => {
                     awaits_echo = true;
-                    timeout(CALL_TIMEOUT, queue.notify(NOTIFICATION, &echo, CallPriority::Upkeep)).await??;
+                    timeout(DATABASE_TIMEOUT, queue.notify(NOTIFY_CHANNEL, &echo, CallPriority::Upkeep)).await??;
                 }
             }
         }
     }
 
-    fn hint_all(&self, channels: &[ChannelName]) {
+    fn wake_all_claimers(&self, channels: &[ChannelName]) {
         if let Some(engine) = self.0.engine.get() {
             channels.iter().for_each(|channel| engine.hint(channel));
         }
     }
 
-    fn hint_named(&self, payload: &str, queue: &PgQueue, channels: &[ChannelName]) {
+    fn wake_from_payload(&self, payload: &str, queue: &PgQueue, channels: &[ChannelName]) {
         let Some(engine) = self.0.engine.get() else { return };
         for word in payload.split(',') {
-            let behind = word.strip_prefix(BEHIND);
-            let Some(channel) = channels.iter().find(|one| one.as_str() == behind.unwrap_or(word)) else { continue };
+            let behind = word.strip_prefix(BEHIND_CURSOR_PREFIX);
+            let Some(channel) = channels.iter().find(|known| known.as_str() == behind.unwrap_or(word)) else {
+                continue;
+            };
             if behind.is_some() {
                 queue.rewind_cursors(channel, None);
             }
@@ -216,27 +221,27 @@ impl Waker {
     }
 }
 
-struct StopsListening<'a>(&'a Waker);
+struct ListeningFlagGuard<'a>(&'a Waker);
 
-impl Drop for StopsListening<'_> {
+impl Drop for ListeningFlagGuard<'_> {
     fn drop(&mut self) {
         self.0.0.listening.store(false, Ordering::Relaxed);
     }
 }
 
-/// Closes a listener whose connection may be silent. A dropped listener sends UNLISTEN and keeps its place in the pool
+/// Closes a listener whose connection may be silent. A dropped listener sends UNLISTEN and keeps its slot in the pool
 /// until the answer comes, without a deadline. So it gets a connection that answers first.
-async fn discard(mut listener: PgListener, pool: &PgPool) {
+async fn close_listener(mut listener: PgListener, pool: &PgPool) {
     let working = loop {
         match pool.acquire().await {
             Ok(connection) => break connection,
-            Err(_) => sleep(BETWEEN_RECONNECTS).await,
+            Err(_) => sleep(RECONNECT_DELAY).await,
         }
     };
-    if let Ok(Ok(silent)) = timeout(CALL_TIMEOUT, listener.acquire()).await {
+    if let Ok(Ok(silent)) = timeout(DATABASE_TIMEOUT, listener.acquire()).await {
         *silent = working.detach();
     }
 }
 
 /// Why notifications do not arrive, for the log.
-type Unheard = Box<dyn std::error::Error + Send + Sync>;
+type ListenError = Box<dyn std::error::Error + Send + Sync>;

@@ -145,7 +145,7 @@ pub async fn send_announcement(
     });
     log_action(connection, "announced", &action).await?;
     let recorded = recorder
-        .of_reference_domain()
+        .for_reference_domain()
         .record_reporting(connection, &AnnouncementSent { announcement }, progress)
         .await?;
     Ok(Acted::new(reach, vec![recorded]))

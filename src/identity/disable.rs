@@ -26,7 +26,7 @@ pub async fn disable_account(
     let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Administrator).await?;
     let mut recorded = revoked.into_recorded();
     if changed {
-        recorded.push(recorder.of_reference_domain().record(connection, &AccountDisabled { account, reason }).await?);
+        recorded.push(recorder.for_reference_domain().record(connection, &AccountDisabled { account, reason }).await?);
     }
     Ok(Acted::new(changed, recorded))
 }
@@ -44,8 +44,8 @@ pub async fn enable_account(
     let changed = set_state(connection, account, AccountState::Active).await?;
     let mut recorded = Vec::new();
     if changed {
-        recorded.push(recorder.of_reference_domain().record(connection, &AccountEnabled { account }).await?);
-        recorded.push(recorder.of_reference_domain().record(connection, &AccountChanged { account }).await?);
+        recorded.push(recorder.for_reference_domain().record(connection, &AccountEnabled { account }).await?);
+        recorded.push(recorder.for_reference_domain().record(connection, &AccountChanged { account }).await?);
     }
     Ok(Acted::new(changed, recorded))
 }

@@ -103,5 +103,5 @@ async fn record_group_changed<T>(
     group: GroupId,
     value: T,
 ) -> Result<Acted<T>, ActError> {
-    Ok(Acted::new(value, vec![recorder.of_reference_domain().record(connection, &GroupChanged { group }).await?]))
+    Ok(Acted::new(value, vec![recorder.for_reference_domain().record(connection, &GroupChanged { group }).await?]))
 }

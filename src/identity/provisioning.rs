@@ -24,7 +24,7 @@ pub async fn account_changed(
     recorder: &Recorder,
     account: AccountId,
 ) -> Result<Acted<()>, ActError> {
-    Ok(Acted::new((), vec![recorder.of_reference_domain().record(connection, &AccountChanged { account }).await?]))
+    Ok(Acted::new((), vec![recorder.for_reference_domain().record(connection, &AccountChanged { account }).await?]))
 }
 
 /// Returns the groups that an account is a member of.

@@ -49,7 +49,7 @@ pub async fn delete_account(
     }
     let groups = lock_account_groups(connection, account).await?;
     // Recorded first, because a receiver of security events may know the account by its address.
-    let purged = recorder.of_reference_domain().record(connection, &AccountPurged { account, groups }).await?;
+    let purged = recorder.for_reference_domain().record(connection, &AccountPurged { account, groups }).await?;
     let delete = "delete from postrider_identity.accounts where id = $1";
     statement::query(delete).bind(account).execute(connection).await?;
     Ok(revoked.with_event(purged))

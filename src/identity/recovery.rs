@@ -44,7 +44,7 @@ pub async fn request_recovery(
     .execute(&mut *connection)
     .await?;
     let event = RecoveryRequested { account, recovery, address };
-    Ok(Acted::new(recovery, vec![recorder.of_reference_domain().record(connection, &event).await?]))
+    Ok(Acted::new(recovery, vec![recorder.for_reference_domain().record(connection, &event).await?]))
 }
 
 /// A recovery that was used.

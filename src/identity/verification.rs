@@ -33,7 +33,7 @@ pub async fn request_verification(
         .execute(&mut *connection)
         .await?;
     let event = VerificationRequested { account: found.account_id, address };
-    Ok(Acted::new((), vec![recorder.of_reference_domain().record(connection, &event).await?]))
+    Ok(Acted::new((), vec![recorder.for_reference_domain().record(connection, &event).await?]))
 }
 
 /// An address that was verified by its link.

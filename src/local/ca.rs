@@ -67,7 +67,7 @@ impl Ca {
     }
 
     fn create(names: &[&str], set: impl FnOnce(&mut CertificateParams)) -> io::Result<Self> {
-        let (mut params, key) = request(names);
+        let (mut params, key) = generate_params_and_key(names);
         params.is_ca = Self::AUTHORITY;
         // OpenSSL takes a certificate for self-signed if subject and issuer are equal, so the authority needs a name.
         params.distinguished_name.push(DnType::CommonName, "Postrider tests");
@@ -100,7 +100,7 @@ impl Ca {
 
     /// Does the same and lets `set` change other parameters.
     pub fn certify_with(&self, names: &[&str], set: impl FnOnce(&mut CertificateParams)) -> Identity {
-        let (mut params, key) = request(names);
+        let (mut params, key) = generate_params_and_key(names);
         set(&mut params);
         Identity::new(params.signed_by(&key, &self.issuer).expect("valid parameters").der(), &key)
     }
@@ -112,7 +112,7 @@ impl Drop for Ca {
     }
 }
 
-fn request(names: &[&str]) -> (CertificateParams, KeyPair) {
+fn generate_params_and_key(names: &[&str]) -> (CertificateParams, KeyPair) {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     (CertificateParams::new(names).expect("names in ASCII"), KeyPair::generate().expect("random numbers"))
 }

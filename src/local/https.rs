@@ -19,13 +19,13 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 use super::ca::Identity;
-use super::listener::{accept_all, bind};
+use super::listener::{bind_loopback, spawn_accept_loop};
 use crate::model::mutex::IgnorePoison;
 
 /// Serves a router over TLS.
 pub struct Server {
     address: SocketAddr,
-    _accepting: JoinSet<()>,
+    _accept_loop: JoinSet<()>,
 }
 
 impl std::fmt::Debug for Server {
@@ -36,7 +36,7 @@ impl std::fmt::Debug for Server {
 
 /// Marks a response that is not sent: the server closes the connection instead.
 #[derive(Clone)]
-struct Withheld;
+struct HangUpMarker;
 
 impl Server {
     /// Starts the server. `router` gets the server's address, for pages that link to it.
@@ -44,7 +44,7 @@ impl Server {
     /// # Errors
     /// No port is free.
     pub async fn start(identity: Identity, router: impl FnOnce(SocketAddr) -> Router) -> io::Result<Self> {
-        let listener = bind().await?;
+        let listener = bind_loopback().await?;
         let address = listener.local_addr()?;
         Ok(Self::spawn(listener, address, identity, router(address)))
     }
@@ -52,13 +52,13 @@ impl Server {
     fn spawn(listener: TcpListener, address: SocketAddr, identity: Identity, router: Router) -> Self {
         let tls = TlsAcceptor::from(Arc::new(identity.server_config()));
         let router = TowerToHyperService::new(router);
-        let accepting = accept_all(listener, move |stream| {
+        let accepting = spawn_accept_loop(listener, move |stream| {
             let (handshake, router) = (tls.accept(stream), router.clone());
             let service = service_fn(move |request| {
                 let response = router.call(request);
                 async {
                     let Ok(response) = response.await;
-                    let is_sent = response.extensions().get::<Withheld>().is_none();
+                    let is_sent = response.extensions().get::<HangUpMarker>().is_none();
                     is_sent.then_some(response).ok_or("hung up")
                 }
             });
@@ -67,7 +67,7 @@ impl Server {
                 http1::Builder::new().serve_connection(stream, service).await.map_err(io::Error::other)
             }
         });
-        Self { address, _accepting: accepting }
+        Self { address, _accept_loop: accepting }
     }
 
     /// The server's address and port.
@@ -153,7 +153,7 @@ impl Receiver {
             match receive(Request { method, uri, headers, body }) {
                 Answer::Send(response) => response,
                 Answer::Silence => std::future::pending().await,
-                Answer::HangUp => axum::Extension(Withheld).into_response(),
+                Answer::HangUp => axum::Extension(HangUpMarker).into_response(),
             }
         };
         Router::new().fallback(handler)

@@ -7,12 +7,15 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-pub(super) async fn bind() -> io::Result<TcpListener> {
+pub(super) async fn bind_loopback() -> io::Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
 }
 
 /// Runs `serve` for each connection. Dropping the result closes the port and all connections.
-pub(super) fn accept_all<F>(listener: TcpListener, serve: impl Fn(TcpStream) -> F + Send + 'static) -> JoinSet<()>
+pub(super) fn spawn_accept_loop<F>(
+    listener: TcpListener,
+    serve: impl Fn(TcpStream) -> F + Send + 'static,
+) -> JoinSet<()>
 where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {

@@ -20,7 +20,7 @@ pub enum Exit {
     /// The database cannot be reached, or no `serve` answers.
     Unreachable = 7,
     /// `audit` or `doctor` found a problem, or `health` found `serve` not ready. The details are on stdout.
-    Found = 8,
+    ProblemFound = 8,
     /// SIGINT or SIGTERM interrupted the command.
     Interrupted = 130,
 }
@@ -53,7 +53,7 @@ struct SourceError {
 
 impl SourceError {
     /// The first message is the outermost error.
-    fn chain(messages: Vec<String>) -> Option<Self> {
+    fn from_messages(messages: Vec<String>) -> Option<Self> {
         messages.into_iter().rfold(None, |source, message| Some(Self { message, source: source.map(Box::new) }))
     }
 }
@@ -76,13 +76,13 @@ impl Failure {
         let mut causes = Vec::from_iter(self.causes().cloned());
         let mut next = Some(error);
         while let Some(error) = next {
-            let text = message(error);
+            let text = message_without_line_number(error);
             if !causes.last().unwrap_or(&self.what).ends_with(&text) {
                 causes.push(text);
             }
             next = error.source();
         }
-        self.source = SourceError::chain(causes);
+        self.source = SourceError::from_messages(causes);
         self
     }
 
@@ -100,7 +100,7 @@ impl Failure {
     /// Creates a failure with the error's own message, and its sources as causes.
     #[doc(hidden)]
     pub fn of(exit: Exit, error: &dyn Error) -> Self {
-        Self::new(exit, message(error)).because(error)
+        Self::new(exit, message_without_line_number(error)).because(error)
     }
 
     /// The failure with its causes, and the next steps if there are any: one line each.
@@ -125,11 +125,11 @@ impl Failure {
         self.exit == Exit::Unreachable
     }
 
-    pub(in crate::service) fn reworded(self, reword: impl Fn(&str) -> String) -> Self {
+    pub(in crate::service) fn map_messages(self, reword: impl Fn(&str) -> String) -> Self {
         Self {
             exit: self.exit,
             what: reword(&self.what),
-            source: SourceError::chain(self.causes().map(|cause| reword(cause)).collect()),
+            source: SourceError::from_messages(self.causes().map(|cause| reword(cause)).collect()),
             advice: self.advice.iter().map(|advice| reword(advice)).collect(),
         }
     }
@@ -168,26 +168,28 @@ impl From<ReceiverError> for Failure {
                 Self::of(Exit::Usage, &error).advise("pass --redirect-waiting, or wait until they are sent")
             }
             ReceiverError::Refused { why, next } => next.into_iter().fold(Self::new(Exit::Usage, why), Self::advise),
-            ReceiverError::Database(source) => Self::new(exit_of(&source), "nothing was changed").because(&source),
+            ReceiverError::Database(source) => {
+                Self::new(exit_code_for(&source), "nothing was changed").because(&source)
+            }
             error => Self::of(Exit::Failed, &error),
         }
     }
 }
 
 /// sqlx ends an error of the server with a line number of PostgreSQL's source code, which readers take for one of theirs.
-fn message(error: &dyn Error) -> String {
+fn message_without_line_number(error: &dyn Error) -> String {
     let text = error.to_string();
     let before = text.rsplit_once(" at line ").filter(|(_, line)| line.parse::<u32>().is_ok());
     before.map_or(text.as_str(), |(before, _)| before).to_owned()
 }
 
 /// Whether the server refused because the role lacks a privilege.
-pub fn is_denied(error: &sqlx::Error) -> bool {
+pub fn is_permission_denied(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "42501")
 }
 
 /// `Unreachable` if there was no connection or the server turned it away, otherwise `Failed`.
-pub fn exit_of(error: &sqlx::Error) -> Exit {
+pub fn exit_code_for(error: &sqlx::Error) -> Exit {
     use sqlx::Error as E;
     match error {
         // SQLSTATE classes 08 (connection), 53 (resources) and 57 (operator intervention).
@@ -206,22 +208,22 @@ mod tests {
 
     #[derive(Debug, thiserror::Error)]
     #[error("outer: {0}")]
-    struct Outer(#[source] std::io::Error);
+    struct OuterError(#[source] std::io::Error);
 
     #[test]
     fn the_sources_are_the_causes_without_their_secrets() {
         let failure = Failure::new(Exit::Failed, "it failed")
             .because(&std::io::Error::other("no login"))
             .because(&std::io::Error::other("hunter2 is wrong"))
-            .reworded(|text| text.replace("hunter2", "[hidden]"));
+            .map_messages(|text| text.replace("hunter2", "[hidden]"));
         let sources = Vec::from_iter(std::iter::successors(failure.source(), |&error| error.source()));
         assert_eq!(Vec::from_iter(sources.iter().map(ToString::to_string)), ["no login", "[hidden] is wrong"]);
         assert!(!format!("{sources:?}").contains("hunter2"));
     }
 
     #[test]
-    fn a_source_that_its_error_already_repeats_is_told_once() {
-        let error = Outer(std::io::Error::other("inner"));
+    fn a_source_that_its_error_already_repeats_is_printed_once() {
+        let error = OuterError(std::io::Error::other("inner"));
         let failure = Failure::new(Exit::Failed, "it failed").because(&error).advise("do this");
         assert_eq!(failure.to_string(), "it failed\n  because: outer: inner\n  next: do this");
     }

@@ -4,14 +4,17 @@ use std::error::Error;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-pub(super) use postrider::internal::database::{ANSWER_TIMEOUT, NoAnswer, Patience, connect};
-use postrider::internal::database::{Limits, ORDINARY_SILENCE, check_schema, no_identity_schema, open, schema_failure};
+pub(super) use postrider::internal::database::{COMMAND_TIMEOUT, ConnectAttempts, ResponseTimeoutError, connect};
+use postrider::internal::database::{
+    DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT, Limits, check_schema, connect_with_timeouts, missing_identity_schema_failure,
+    schema_failure,
+};
 use postrider::queue::{LONGEST_SILENCE, has_identity_schema, was_cut_off};
 use sqlx::{Connection, PgConnection};
 
 use super::arguments::Global;
 use super::database::Database;
-use super::failure::{Failure, exit_of};
+use super::failure::{Failure, exit_code_for};
 use super::tell::tell;
 
 /// How often a transaction is repeated after the server has ended its session.
@@ -44,15 +47,16 @@ impl Session<'_> {
                 tell(format!(
                     "the database ends a transaction that stalls for {:?}, because logins may wait for it; run the \
                      command on a machine that is less busy or nearer to the database",
-                    self.limits.silence
+                    self.limits.idle_in_transaction
                 ));
                 return Err(error);
             }
             // A second stall means a slow link and not a lost one. With the same limit, the command would never finish.
             if repeats > 0 {
-                self.limits.silence = (self.limits.silence * 2).min(ORDINARY_SILENCE);
+                self.limits.idle_in_transaction =
+                    (self.limits.idle_in_transaction * 2).min(DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT);
             }
-            let Ok(next) = open(self.database, Patience::Once, self.limits).await else {
+            let Ok(next) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.limits).await else {
                 return Err(error);
             };
             tell("the database ended the session and rolled back its last transaction; repeating that");
@@ -80,14 +84,14 @@ impl DerefMut for Session<'_> {
     }
 }
 
-/// Connects to the existing database, checks its schema and does `work`, within `ANSWER_TIMEOUT`. If the time runs
+/// Connects to the existing database, checks its schema and does `work`, within `COMMAND_TIMEOUT`. If the time runs
 /// out, the failure gives `hint` as the next step.
 pub(super) async fn ask<T>(
     global: &Global,
     hint: &str,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    ask_for(ANSWER_TIMEOUT, global, hint, work).await
+    ask_for(COMMAND_TIMEOUT, global, hint, work).await
 }
 
 /// Like [`ask`], but with the time limit `patience`.
@@ -97,7 +101,7 @@ pub(super) async fn ask_for<T>(
     hint: &str,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let limits = Limits { work: patience, silence: ORDINARY_SILENCE };
+    let limits = Limits { command: patience, idle_in_transaction: DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT };
     in_session(limits, global, hint, async move |session| work(&mut session.connection).await).await
 }
 
@@ -109,7 +113,7 @@ pub(super) async fn change_for<T>(
     hint: &str,
     work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    in_session(Limits { work: patience, silence: LONGEST_SILENCE }, global, hint, work).await
+    in_session(Limits { command: patience, idle_in_transaction: LONGEST_SILENCE }, global, hint, work).await
 }
 
 async fn in_session<T>(
@@ -119,7 +123,7 @@ async fn in_session<T>(
     work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let database = Database::existing(global).await?;
-    let done = match open(&database, Patience::Once, limits).await {
+    let done = match connect_with_timeouts(&database, ConnectAttempts::Once, limits).await {
         Ok(connection) => {
             let mut session = Session { connection, database: &database, limits };
             let work = async {
@@ -130,13 +134,13 @@ async fn in_session<T>(
                         if needs_identity(&failure)
                             && matches!(has_identity_schema(&mut session.connection).await, Ok(false)) =>
                     {
-                        Err(no_identity_schema(&database, "this command"))
+                        Err(missing_identity_schema_failure(&database, "this command"))
                     }
                     done => done,
                 }
             };
-            let unfinished = || database.unfinished(limits.work).advise(hint);
-            let done = tokio::time::timeout(limits.work, work).await.unwrap_or_else(|_| Err(unfinished()));
+            let unfinished = || database.timeout_failure(limits.command).advise(hint);
+            let done = tokio::time::timeout(limits.command, work).await.unwrap_or_else(|_| Err(unfinished()));
             // The work is done, so an error while closing does not matter.
             let _ = tokio::time::timeout(Duration::from_secs(1), session.connection.close()).await;
             done
@@ -158,5 +162,5 @@ fn needs_identity(failure: &Failure) -> bool {
 
 /// For `map_err`. `doing` names the step that failed, as in "**listing deliveries** failed".
 pub(super) fn failed(doing: &'static str) -> impl Fn(sqlx::Error) -> Failure {
-    move |error| Failure::new(exit_of(&error), format!("{doing} failed")).because(&error)
+    move |error| Failure::new(exit_code_for(&error), format!("{doing} failed")).because(&error)
 }

@@ -63,11 +63,11 @@ impl Database {
     }
 
     pub(super) async fn at(url: &str, global: &Global) -> Result<Self, Failure> {
-        Ok(Self { reached: service::Database::at(url, global.database_timeout).await?, server: None })
+        Ok(Self { reached: service::Database::from_url(url, global.database_timeout).await?, server: None })
     }
 
     fn private(global: &Global, options: PgConnectOptions, server: Option<PrivatePostgres>) -> Self {
-        Self { reached: service::Database::private(options, global.database_timeout), server }
+        Self { reached: service::Database::from_private_server(options, global.database_timeout), server }
     }
 
     async fn start(global: &Global, data: PathBuf) -> Result<Self, Failure> {

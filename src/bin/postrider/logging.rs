@@ -11,7 +11,7 @@ use tracing_subscriber::{EnvFilter, Registry, reload};
 use super::arguments::LogFormat;
 use super::failure::{Exit, Failure};
 use super::or_fail::OrFail;
-use super::{secrecy, tell};
+use super::{redaction, tell};
 
 /// Levels for dependencies that log hosts, requests or statements below WARN. A filter that names one of them overrides
 /// its level here. At WARN, hickory quotes the answers of name servers, and sqlx quotes the parts of a database URL
@@ -37,7 +37,7 @@ pub(super) fn start(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
     let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
     // The layer would report a failed write with `eprintln!`, which panics if stderr is full or closed.
-    let output = tracing_subscriber::fmt::layer().with_writer(|| secrecy::Stderr).log_internal_errors(false);
+    let output = tracing_subscriber::fmt::layer().with_writer(|| redaction::RedactingStderr).log_internal_errors(false);
     let subscriber = tracing_subscriber::registry().with(filter);
     // A second call, for example in a test, keeps the first subscriber.
     let _ = FILTER.set(handle);

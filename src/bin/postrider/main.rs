@@ -35,7 +35,7 @@ use std::time::Duration;
 use clap::FromArgMatches;
 use clap::parser::ValueSource;
 use postrider::internal::failure;
-use postrider::internal::settings::secrecy;
+use postrider::internal::settings::redaction;
 use postrider::model::time::duration;
 
 use self::arguments::{Arguments, Command, Global};

@@ -14,7 +14,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 use super::arguments::addresses;
-use super::connection::NoAnswer;
+use super::connection::ResponseTimeoutError;
 use super::failure::{Exit, Failure};
 
 /// `serve` answers these requests from memory, so a slow database does not delay them.
@@ -26,7 +26,7 @@ const MOST_BYTES: usize = 8 * 1024 * 1024;
 pub(super) struct Served {
     /// The address of `postrider serve`.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
-          value_parser = addresses::listen)]
+          value_parser = addresses::parse_listen_address)]
     listen: SocketAddr,
 }
 
@@ -46,7 +46,7 @@ impl Served {
         };
         match tokio::time::timeout(ANSWER_TIMEOUT, exchange(address, path)).await {
             Ok(answer) => answer.map_err(|error| failure(&*error)),
-            Err(_) => Err(failure(&NoAnswer(ANSWER_TIMEOUT))),
+            Err(_) => Err(failure(&ResponseTimeoutError(ANSWER_TIMEOUT))),
         }
     }
 }

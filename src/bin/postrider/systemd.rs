@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Command;
 use postrider::keys::text_file::{self, SMALL};
 
-use crate::settings::{every_argument, with_default};
+use crate::settings::{map_arguments, with_default};
 
 /// systemd puts this before the name of each file of the folder that it loads.
 const PREFIX: &str = "postrider_";
@@ -82,7 +82,7 @@ fn values(file: &Path, holds: Holds, warnings: &mut Vec<String>) -> Option<Vec<O
 
 /// Sets the default in the command and its subcommands, wherever they have the setting.
 fn with_setting(command: Command, setting: &str, values: &[OsString]) -> Command {
-    every_argument(command, &|argument| match argument.get_id() == setting {
+    map_arguments(command, &|argument| match argument.get_id() == setting {
         true => with_default(argument, values.to_vec()),
         false => argument,
     })

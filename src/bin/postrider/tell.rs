@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use chrono::{SecondsFormat, Utc};
 use serde_json::json;
 
-use super::secrecy::hide;
+use super::redaction::redact;
 use super::suggestions::completed;
 
 static IN_JSON: AtomicBool = AtomicBool::new(false);
@@ -19,7 +19,7 @@ pub(super) fn in_json() {
 
 /// Writes a line to stderr. Ignores an error, because there is no other place to report it.
 pub(super) fn tell(line: impl Display) {
-    let line = hide(&completed(&line.to_string()));
+    let line = redact(&completed(&line.to_string()));
     let _ = if IN_JSON.load(Ordering::Relaxed) {
         let level = if line.starts_with("error: ") { "ERROR" } else { "INFO" };
         let at = Utc::now().to_rfc3339_opts(SecondsFormat::Micros, true);

@@ -1,6 +1,6 @@
 //! Channels: the trait that a host implements for each kind of delivery, and the list of channels that it registers.
 
-mod either;
+mod policy_fallback;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use postrider_actors::{ChannelName, ChannelTiming, ConfigError, ErrorKind, Trans
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use self::either::policy_of;
+use self::policy_fallback::policy_unless_reentrant;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -80,17 +80,17 @@ pub trait Channel: Send + Sync + 'static {
     /// The channel's name in rows, metrics and the command line.
     #[allow(clippy::expect_used)] // a mistake in the source code that every start shows
     fn name(&self) -> ChannelName {
-        policy_of(self).expect("a channel implements `policy`, or `name` and `max_age`").name().clone()
+        policy_unless_reentrant(self).expect("a channel implements `policy`, or `name` and `max_age`").name().clone()
     }
 
     /// The maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
     fn max_age(&self) -> Duration {
-        policy_of(self).map_or(ChannelPolicy::DEFAULT_MAX_AGE, |policy| policy.max_age())
+        policy_unless_reentrant(self).map_or(ChannelPolicy::DEFAULT_MAX_AGE, |policy| policy.max_age())
     }
 
     /// The limits on the attempts of the channel and of one owner in it.
     fn limits(&self) -> Limits {
-        policy_of(self).map(|policy| policy.limits()).unwrap_or_default()
+        policy_unless_reentrant(self).map(|policy| policy.limits()).unwrap_or_default()
     }
 
     /// The deliveries that `event` causes in this channel; none if the event does not concern the channel. Called in
@@ -129,10 +129,10 @@ pub struct Page {
 
 /// The channels that a host registers. Each name is unique.
 #[derive(Clone)]
-pub struct Channels(Arc<[Registered]>);
+pub struct Channels(Arc<[RegisteredChannel]>);
 
 #[derive(Clone)]
-struct Registered {
+struct RegisteredChannel {
     channel: Arc<dyn Channel>,
     policy: ChannelPolicy,
 }
@@ -143,13 +143,13 @@ impl Channels {
     /// # Errors
     /// If two channels have the same name.
     pub fn new(channels: Vec<Arc<dyn Channel>>) -> Result<Self, ConfigError> {
-        let mut registered: Vec<Registered> = Vec::with_capacity(channels.len());
+        let mut registered: Vec<RegisteredChannel> = Vec::with_capacity(channels.len());
         for channel in channels {
             let policy = channel.policy();
             if registered.iter().any(|earlier| earlier.policy.name() == policy.name()) {
                 return Err(ConfigError::DuplicateChannel { channel: policy.name().to_string() });
             }
-            registered.push(Registered { channel, policy });
+            registered.push(RegisteredChannel { channel, policy });
         }
         Ok(Self(registered.into()))
     }
@@ -157,7 +157,7 @@ impl Channels {
     /// Replaces the policy of each channel by the result of `change`, for example to apply an operator's settings. A
     /// channel keeps its name.
     pub fn with_policies(&self, change: impl Fn(ChannelPolicy) -> ChannelPolicy) -> Self {
-        let changed = self.0.iter().map(|Registered { channel, policy }| Registered {
+        let changed = self.0.iter().map(|RegisteredChannel { channel, policy }| RegisteredChannel {
             channel: Arc::clone(channel),
             policy: change(policy.clone()).with_name(policy.name()),
         });
@@ -181,23 +181,23 @@ impl Channels {
 
     /// The channels' names and maximum ages.
     pub fn policies(&self) -> Vec<postrider_actors::ChannelPolicy> {
-        self.timed_policies().into_iter().map(|(policy, _)| policy).collect()
+        self.policies_with_timing().into_iter().map(|(policy, _)| policy).collect()
     }
 }
 
 impl Channels {
     /// Each channel with its policy.
-    pub(crate) fn registered(&self) -> impl Iterator<Item = (&Arc<dyn Channel>, &ChannelPolicy)> {
-        self.0.iter().map(|Registered { channel, policy }| (channel, policy))
+    pub(crate) fn iter_with_policies(&self) -> impl Iterator<Item = (&Arc<dyn Channel>, &ChannelPolicy)> {
+        self.0.iter().map(|RegisteredChannel { channel, policy }| (channel, policy))
     }
 
-    pub(crate) fn timed_policies(&self) -> Vec<(postrider_actors::ChannelPolicy, ChannelTiming)> {
+    pub(crate) fn policies_with_timing(&self) -> Vec<(postrider_actors::ChannelPolicy, ChannelTiming)> {
         self.0.iter().map(|registered| registered.policy.for_engine()).collect()
     }
 
     /// Each channel with its own error kinds.
-    pub(crate) fn declared(&self) -> Vec<(postrider_actors::ChannelPolicy, Vec<ErrorKind>)> {
-        self.0.iter().map(|Registered { policy, .. }| (policy.for_engine().0, policy.all_errors())).collect()
+    pub(crate) fn policies_with_error_kinds(&self) -> Vec<(postrider_actors::ChannelPolicy, Vec<ErrorKind>)> {
+        self.0.iter().map(|RegisteredChannel { policy, .. }| (policy.for_engine().0, policy.all_errors())).collect()
     }
 }
 

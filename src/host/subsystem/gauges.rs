@@ -10,14 +10,14 @@ use tokio_util::sync::CancellationToken;
 use crate::queue::PgQueue;
 use crate::telemetry::metrics::{ACTOR_RESTARTS_COUNTER, ACTORS_GAUGE, DB_CONNECTIONS_GAUGE, MAX_DB_CONNECTIONS_GAUGE};
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The metrics of one kind of actor.
 struct ActorKindMetrics {
     name: &'static str,
     states: [Gauge; ActorState::ALL.len()],
     restarts: Counter,
-    counted: u64,
+    reported_restarts: u64,
 }
 
 /// Publishes until the subsystem ends, and once more then.
@@ -36,14 +36,14 @@ impl GaugePublisher {
             name,
             states: ActorState::ALL.map(|state| gauge!(ACTORS_GAUGE, "actor" => name, "state" => state.as_str())),
             restarts: counter!(ACTOR_RESTARTS_COUNTER, "actor" => name),
-            counted: 0,
+            reported_restarts: 0,
         });
         let connections = |state: &'static str| gauge!(DB_CONNECTIONS_GAUGE, "state" => state);
         Self { engine, queue, kinds, in_use: connections("in_use"), idle: connections("idle") }
     }
 
-    pub(crate) async fn publish_gauges(&mut self, end: CancellationToken) {
-        let mut pace = tokio::time::interval(INTERVAL);
+    pub(crate) async fn run(&mut self, end: CancellationToken) {
+        let mut pace = tokio::time::interval(PUBLISH_INTERVAL);
         loop {
             tokio::select! {
                 () = end.cancelled() => break,
@@ -61,8 +61,8 @@ impl GaugePublisher {
                 gauge.set(of_kind().filter(|actor| actor.state == *state).count() as f64);
             }
             let restarts = of_kind().map(|actor| actor.restarts).sum();
-            kind.restarts.increment(restarts - kind.counted);
-            kind.counted = restarts;
+            kind.restarts.increment(restarts - kind.reported_restarts);
+            kind.reported_restarts = restarts;
         }
         let connections = self.queue.connection_counts();
         self.idle.set(connections.idle);

@@ -25,7 +25,7 @@ pub(crate) struct PausedAttempt {
 }
 
 #[derive(Debug)]
-struct Request {
+struct PauseRequest {
     channel: ChannelName,
     moment: Moment,
     reached: oneshot::Sender<PausedAttempt>,
@@ -33,23 +33,23 @@ struct Request {
 
 /// The pauses that no attempt has reached yet. Empty outside of tests.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Pauses(Arc<Mutex<Vec<Request>>>);
+pub(crate) struct PauseRequests(Arc<Mutex<Vec<PauseRequest>>>);
 
-impl Pauses {
+impl PauseRequests {
     pub(crate) fn request(&self, channel: ChannelName, moment: Moment) -> oneshot::Receiver<PausedAttempt> {
         let (reached, attempt) = oneshot::channel();
-        self.0.locked().push(Request { channel, moment, reached });
+        self.0.locked().push(PauseRequest { channel, moment, reached });
         attempt
     }
 
-    fn take(&self, channel: &ChannelName, moment: Moment) -> Option<Request> {
+    fn take(&self, channel: &ChannelName, moment: Moment) -> Option<PauseRequest> {
         let mut requests = self.0.locked();
         requests.retain(|request| !request.reached.is_closed());
-        let place = requests.iter().position(|request| request.channel == *channel && request.moment == moment)?;
-        Some(requests.remove(place))
+        let index = requests.iter().position(|request| request.channel == *channel && request.moment == moment)?;
+        Some(requests.remove(index))
     }
 
-    pub(super) async fn pass(&self, lease: &Lease, moment: Moment) {
+    pub(super) async fn pause_if_requested(&self, lease: &Lease, moment: Moment) {
         let Some(request) = self.take(&lease.delivery.channel, moment) else { return };
         let (resume, resumed) = oneshot::channel();
         let _ = request.reached.send(PausedAttempt { delivery: lease.delivery.id, _resume: resume });

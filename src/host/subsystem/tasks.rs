@@ -19,7 +19,7 @@ use crate::telemetry::failures::FailureLog;
 use crate::telemetry::observers::ObserverTask;
 
 /// The values that every task can use.
-struct Shared {
+struct TaskContext {
     engine: Engine,
     queue: Arc<PgQueue>,
     /// Cancelled when the actors have ended. Each task then ends within a few seconds.
@@ -27,14 +27,14 @@ struct Shared {
 }
 
 /// The tasks of one subsystem, while it starts.
-pub(super) struct Tasks {
-    shared: Arc<Shared>,
+pub(super) struct BackgroundTasks {
+    shared: Arc<TaskContext>,
     intensity: RestartIntensity,
     running: TaskTracker,
     all: Vec<SupervisedTask>,
 }
 
-impl Tasks {
+impl BackgroundTasks {
     /// Starts the tasks that every subsystem has.
     pub(super) fn start(
         engine: &Engine,
@@ -42,64 +42,75 @@ impl Tasks {
         intensity: RestartIntensity,
         failures: Arc<FailureLog>,
     ) -> Self {
-        let shared = Shared { engine: engine.clone(), queue: Arc::clone(queue), end: CancellationToken::new() };
+        let shared = TaskContext { engine: engine.clone(), queue: Arc::clone(queue), end: CancellationToken::new() };
         let mut tasks =
             Self { shared: Arc::new(shared), intensity, running: TaskTracker::new(), all: queue.background_tasks() };
-        tasks.spawn("heartbeat", (), |(), Shared { engine, queue, end }| {
+        tasks.spawn("heartbeat", (), |(), TaskContext { engine, queue, end }| {
             Box::pin(queue.run_heartbeats(|| faults_by_channel(engine), || engine.health(), end.clone()))
         });
         let gauges = Mutex::new(GaugePublisher::new(engine.clone(), Arc::clone(queue)));
-        tasks.spawn("metrics", gauges, |gauges, Shared { end, .. }| {
-            Box::pin(async { gauges.lock().await.publish_gauges(end.clone()).await })
+        tasks.spawn("metrics", gauges, |gauges, TaskContext { end, .. }| {
+            Box::pin(async { gauges.lock().await.run(end.clone()).await })
         });
-        tasks.spawn("failure log", failures, |failures, Shared { end, .. }| Box::pin(failures.run_writer(end.clone())));
+        tasks.spawn("failure log", failures, |failures, TaskContext { end, .. }| {
+            Box::pin(failures.run_writer(end.clone()))
+        });
         tasks
     }
 
     /// Starts the exchange of wake-ups with other processes.
-    pub(super) fn wake(&mut self, waker: &Waker, server: &PrimaryTracker, check_interval: Duration) {
-        self.spawn("notifier", waker.clone(), |waker, Shared { queue, end, .. }| {
-            Box::pin(waker.notify_others(queue, end))
+    pub(super) fn spawn_notifier_and_listener(
+        &mut self,
+        waker: &Waker,
+        server: &PrimaryTracker,
+        check_interval: Duration,
+    ) {
+        self.spawn("notifier", waker.clone(), |waker, TaskContext { queue, end, .. }| {
+            Box::pin(waker.run_notifier(queue, end))
         });
-        let channels: Vec<_> = self.shared.engine.health().channels.into_iter().map(|one| one.channel).collect();
-        let own = (waker.clone(), server.clone(), channels, check_interval);
-        self.spawn("listener", own, |(waker, server, channels, check_interval), Shared { queue, end, .. }| {
+        let channels: Vec<_> = self.shared.engine.health().channels.into_iter().map(|health| health.channel).collect();
+        let state = (waker.clone(), server.clone(), channels, check_interval);
+        self.spawn("listener", state, |(waker, server, channels, check_interval), TaskContext { queue, end, .. }| {
             Box::pin(waker.listen(queue, server, channels, *check_interval, end))
         });
     }
 
-    pub(super) fn observe(&mut self, observer: ObserverTask) {
-        self.spawn(&format!("observer {}", observer.name()), Mutex::new(observer), |observer, Shared { end, .. }| {
-            Box::pin(async { observer.lock().await.run(end.clone()).await })
-        });
+    pub(super) fn spawn_observer(&mut self, observer: ObserverTask) {
+        self.spawn(
+            &format!("observer {}", observer.name()),
+            Mutex::new(observer),
+            |observer, TaskContext { end, .. }| Box::pin(async { observer.lock().await.run(end.clone()).await }),
+        );
     }
 
-    /// `own` is the state that the task keeps over its restarts.
+    /// The task keeps `state` over its restarts.
     fn spawn<T: Send + Sync + 'static>(
         &mut self,
         name: &str,
-        own: T,
-        work: for<'a> fn(&'a T, &'a Shared) -> TaskFuture<'a>,
+        state: T,
+        work: for<'a> fn(&'a T, &'a TaskContext) -> TaskFuture<'a>,
     ) {
         let (task, shared) = (SupervisedTask::new(name, self.intensity), Arc::clone(&self.shared));
         self.all.push(task.clone());
         let supervised: TaskFuture<'_> =
-            Box::pin(async move { task.keep_running(Box::pin(shared.end.cancelled()), &|| work(&own, &shared)).await });
+            Box::pin(
+                async move { task.keep_running(Box::pin(shared.end.cancelled()), &|| work(&state, &shared)).await },
+            );
         self.running.spawn(supervised);
     }
 
     /// Ends the tasks and closes the connections after the actors, however those end. Returns the tasks, and a tracker that
     /// waits for the closing.
     pub(super) fn end_with_actors(self) -> (Vec<SupervisedTask>, TaskTracker) {
-        let (ending, closing) = (Ending(self.shared), TaskTracker::new());
+        let (guard, closing) = (CloseConnectionsOnDrop(self.shared), TaskTracker::new());
         self.running.close();
         closing.spawn(async move {
-            let Ending(shared) = &ending;
+            let CloseConnectionsOnDrop(shared) = &guard;
             shared.engine.ended().await;
             shared.end.cancel();
             self.running.wait().await;
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, shared.queue.close()).await;
-            drop(ending);
+            drop(guard);
         });
         closing.close();
         (self.all, closing)
@@ -107,9 +118,9 @@ impl Tasks {
 }
 
 /// A runtime that ends drops its tasks, while the host's handle may keep the queue alive. So the last step is a drop.
-struct Ending(Arc<Shared>);
+struct CloseConnectionsOnDrop(Arc<TaskContext>);
 
-impl Drop for Ending {
+impl Drop for CloseConnectionsOnDrop {
     fn drop(&mut self) {
         self.0.queue.drop_idle_connections();
     }

@@ -5,41 +5,41 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
 
-use super::pauses::{Moment, Pauses};
+use super::pauses::{Moment, PauseRequests};
 use crate::outbound::{refusal_log, track_last_request};
 use crate::queue::{Effect, Reads};
 
-/// A transport that adds the code of the receiver's answer to each outcome, and makes the pauses that tests request.
-pub(super) struct WatchedTransport {
+/// A transport that adds the code of the receiver's response to each outcome, and makes the pauses that tests request.
+pub(super) struct InstrumentedTransport {
     pub(super) inner: Arc<dyn Transport<Effect>>,
-    pub(super) pauses: Pauses,
+    pub(super) pauses: PauseRequests,
     pub(super) reads: Reads,
 }
 
 #[async_trait]
-impl Transport<Effect> for WatchedTransport {
+impl Transport<Effect> for InstrumentedTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        keep_code(lease, self.inner.attempt(lease)).await
+        attach_reply_code(lease, self.inner.attempt(lease)).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        let _least_wait = LeastWait { reads: &self.reads, lease, running };
-        self.pauses.pass(lease, Moment::BeforeSend).await;
-        let attempted = keep_code(lease, self.inner.attempt_with(lease, running)).await;
-        self.pauses.pass(lease, Moment::AfterSend).await;
+        let _min_delay = MinRetryDelayGuard { reads: &self.reads, lease, running };
+        self.pauses.pause_if_requested(lease, Moment::BeforeSend).await;
+        let attempted = attach_reply_code(lease, self.inner.attempt_with(lease, running)).await;
+        self.pauses.pause_if_requested(lease, Moment::AfterSend).await;
         attempted
     }
 }
 
-/// Tells the queue the least wait that the transport has set, because a verdict has only the total. It does so when it
+/// Reports to the queue the minimum delay that the transport has set, because a verdict has only the total. It does so when it
 /// drops, which also happens if the sender ends the attempt at its time limit.
-struct LeastWait<'a> {
+struct MinRetryDelayGuard<'a> {
     reads: &'a Reads,
     lease: &'a Lease,
     running: &'a RunningAttempt,
 }
 
-impl Drop for LeastWait<'_> {
+impl Drop for MinRetryDelayGuard<'_> {
     fn drop(&mut self) {
         let wait = postrider_actors::internal::min_retry_wait(self.running);
         if !wait.is_zero() {
@@ -48,7 +48,7 @@ impl Drop for LeastWait<'_> {
     }
 }
 
-async fn keep_code(lease: &Lease, attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
+async fn attach_reply_code(lease: &Lease, attempt: impl Future<Output = Attempted<Effect>>) -> Attempted<Effect> {
     let attempt = refusal_log::with_delivery_id(lease.delivery.id, attempt);
     let (Attempted { outcome, effect }, last) = track_last_request(attempt).await;
     Attempted { outcome, effect: Some(effect.unwrap_or_else(Effect::none).with_last_request(last)) }

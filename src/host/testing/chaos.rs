@@ -13,8 +13,8 @@ use crate::host::subsystem::pauses::{Moment, PausedAttempt};
 use crate::queue::{self, DeliveryRow};
 
 /// Half of the default lease, so that a test cannot pass because a lease ran out.
-const DEADLINE: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(10);
+const DEFAULT_STEP_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Kills actors in the middle of a send. For tests only.
 ///
@@ -52,7 +52,7 @@ impl std::fmt::Debug for ChaosError {
 impl Chaos {
     /// Takes the actors that run now. A host of `Postrider` passes `post.subsystem()`.
     pub fn new(subsystem: Subsystem) -> Self {
-        Self { subsystem, deadline: DEADLINE }
+        Self { subsystem, deadline: DEFAULT_STEP_TIMEOUT }
     }
 
     /// Sets the longest time that each step waits; 30 s by default.
@@ -69,8 +69,10 @@ impl Chaos {
     pub fn pause(&self, channel: &str, moment: Moment) -> Result<Pause, ChaosError> {
         self.check_running()?;
         let channels = self.subsystem.engine.health().channels;
-        let names = || channels.iter().map(|one| &one.channel);
-        let name = names().find(|name| name.as_str() == channel).ok_or_else(|| unknown("channel", channel, names()))?;
+        let names = || channels.iter().map(|health| &health.channel);
+        let name = names()
+            .find(|name| name.as_str() == channel)
+            .ok_or_else(|| unknown_name_error("channel", channel, names()))?;
         let attempt = self.subsystem.pauses.request(name.clone(), moment);
         Ok(Pause { chaos: self.clone(), channel: channel.to_owned(), attempt })
     }
@@ -84,43 +86,48 @@ impl Chaos {
     /// # Errors
     /// No actor has this name, or the actors have ended for good.
     pub async fn kill(&self, name: &str) -> Result<(), ChaosError> {
-        if self.actors(name).is_empty() {
+        if self.find_actors(name).is_empty() {
             if let Some(task) = self.subsystem.tasks.iter().find(|task| task.health().name == name) {
                 return self.kill_task(name, task).await;
             }
             let actors = self.subsystem.engine.health().actors.into_iter().map(|actor| actor.child.to_string());
-            return Err(unknown("actor", name, actors.chain(self.subsystem.tasks().into_iter().map(|task| task.name))));
+            return Err(unknown_name_error(
+                "actor",
+                name,
+                actors.chain(self.subsystem.tasks().into_iter().map(|task| task.name)),
+            ));
         }
         // A kill would miss an actor that waits for its restart.
         let is_up = |actor: &ActorHealth| !matches!(actor.state, ActorState::Restarting | ActorState::Down);
-        let before = self.until(name, || Some(self.actors(name)).filter(|actors| actors.iter().all(is_up))).await?;
+        let before =
+            self.poll_until(name, || Some(self.find_actors(name)).filter(|actors| actors.iter().all(is_up))).await?;
         before.iter().for_each(|actor| self.subsystem.engine.crash(&actor.child));
         let is_back = |(now, before): (&ActorHealth, &ActorHealth)| {
             now.restarts > before.restarts && now.state != ActorState::Restarting
         };
-        self.until(name, || self.actors(name).iter().zip(&before).all(is_back).then_some(())).await
+        self.poll_until(name, || self.find_actors(name).iter().zip(&before).all(is_back).then_some(())).await
     }
 
     /// Some tasks run only while they have work, so this waits for a run.
     async fn kill_task(&self, name: &str, task: &SupervisedTask) -> Result<(), ChaosError> {
-        let before = self.until(name, || Some(task.health().restarts).filter(|_| task.crash())).await?;
+        let before = self.poll_until(name, || Some(task.health().restarts).filter(|_| task.crash())).await?;
         let is_back = |now: TaskHealth| now.restarts > before && now.state != ActorState::Restarting;
-        self.until(name, || is_back(task.health()).then_some(())).await
+        self.poll_until(name, || is_back(task.health()).then_some(())).await
     }
 
-    fn actors(&self, name: &str) -> Vec<ActorHealth> {
+    fn find_actors(&self, name: &str) -> Vec<ActorHealth> {
         self.subsystem.engine.health().actors.into_iter().filter(|actor| has_name(&actor.child, name)).collect()
     }
 
     /// Waits until `found` returns a value.
-    async fn until<T>(&self, name: &str, found: impl Fn() -> Option<T>) -> Result<T, ChaosError> {
+    async fn poll_until<T>(&self, name: &str, found: impl Fn() -> Option<T>) -> Result<T, ChaosError> {
         let began = Instant::now();
         while began.elapsed() <= self.deadline {
             self.check_running()?;
             if let Some(found) = found() {
                 return Ok(found);
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(ChaosError(format!("{name} did not restart within {:?}; the log says why", self.deadline)))
     }
@@ -134,7 +141,7 @@ impl Chaos {
         Ok(())
     }
 
-    async fn read(&self, id: DeliveryId) -> Result<Option<DeliveryRow>, sqlx::Error> {
+    async fn read_delivery(&self, id: DeliveryId) -> Result<Option<DeliveryRow>, sqlx::Error> {
         queue::get(&mut *self.subsystem.pool.acquire().await?, id).await
     }
 }
@@ -143,8 +150,8 @@ fn has_name(child: &ChildId, name: &str) -> bool {
     child.to_string().strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ' ']))
 }
 
-fn unknown(kind: &str, name: &str, known: impl Iterator<Item = impl Display>) -> ChaosError {
-    let known: Vec<String> = known.map(|one| one.to_string()).collect();
+fn unknown_name_error(kind: &str, name: &str, known: impl Iterator<Item = impl Display>) -> ChaosError {
+    let known: Vec<String> = known.map(|name| name.to_string()).collect();
     ChaosError(format!("no {kind} named {name:?} runs here; use one of: {}", known.join(", ")))
 }
 
@@ -199,7 +206,7 @@ impl Paused {
         let mut state = "the database does not answer".to_owned();
         let polling = async {
             loop {
-                match chaos.read(id).await {
+                match chaos.read_delivery(id).await {
                     Ok(Some(row)) if row.status == Status::Succeeded.as_str() => return Some(row),
                     Ok(Some(DeliveryRow { status, attempts, last_error, .. })) => {
                         let error = last_error.as_deref().unwrap_or("none");
@@ -211,7 +218,7 @@ impl Paused {
                     Ok(None) => state = "it was deleted".to_owned(),
                     Err(error) => state = error.to_string(),
                 }
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         let row = timeout(chaos.deadline, polling).await.ok().flatten();

@@ -14,14 +14,13 @@ use crate::host::subsystem::slots;
 use crate::outbound::classify;
 use crate::queue::{self, Effect, PgQueue};
 
-const LEASE: Duration = Duration::from_secs(60);
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// The most deliveries of a channel that are claimed together.
-const SLOTS: NonZeroUsize = NonZeroUsize::MIN.saturating_add(99);
+const LEASE_DURATION: Duration = Duration::from_secs(60);
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
+const CLAIM_BATCH_SIZE: NonZeroUsize = NonZeroUsize::MIN.saturating_add(99);
 /// The clock moves to the next delivery, and perhaps on to its probe.
-const MOST_MOVES: u32 = 4;
+const MAX_CLOCK_ADVANCES: u32 = 4;
 /// Connections for one call of the queue and those that it keeps for channels.
-const CONNECTIONS: u32 = 4;
+const MAX_CONNECTIONS: u32 = 4;
 
 /// An attempt that was made in a test.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,33 +75,33 @@ pub async fn deliver_all(
     mut receiver: impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
     let options = queue::connect_options(pool.connect_options().as_ref().clone());
-    let own_pool = queue::pool_options(TIMEOUT).max_connections(CONNECTIONS).connect_lazy_with(options);
-    let channels = &slots::decide(channels, NonZeroUsize::MIN, usize::MAX);
-    let queue = slots::schedule(PgQueue::new(own_pool), channels, NonZeroUsize::MIN);
-    let done = run(pool, &queue, channels, &mut receiver).await;
+    let own_pool = queue::pool_options(DATABASE_TIMEOUT).max_connections(MAX_CONNECTIONS).connect_lazy_with(options);
+    let channels = &slots::allocate(channels, NonZeroUsize::MIN, usize::MAX);
+    let queue = slots::attach_schedulers(PgQueue::new(own_pool), channels, NonZeroUsize::MIN);
+    let done = drain_queue(pool, &queue, channels, &mut receiver).await;
     queue.close().await;
     done
 }
 
-async fn run(
+async fn drain_queue(
     pool: &PgPool,
     queue: &PgQueue,
     channels: &Channels,
     receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
     let (mut attempts, mut moves) = (Vec::new(), 0);
-    let policies = channels.timed_policies();
+    let policies = channels.policies_with_timing();
     loop {
         let before = attempts.len();
         for (policy, timing) in &policies {
             let backoff = timing.backoff.unwrap_or_default();
-            let mut leases = queue.claim(&policy.name, SLOTS, LEASE, Search::All).await?;
+            let mut leases = queue.claim(&policy.name, CLAIM_BATCH_SIZE, LEASE_DURATION, Search::All).await?;
             // One claim looks at a bounded number of owners.
             while leases.is_empty() && queue.next_look(&policy.name) == Some(Duration::ZERO) {
-                leases = queue.claim(&policy.name, SLOTS, LEASE, Search::Ahead).await?;
+                leases = queue.claim(&policy.name, CLAIM_BATCH_SIZE, LEASE_DURATION, Search::Ahead).await?;
             }
             let ended: Vec<Ended<Effect>> =
-                leases.iter().map(|lease| attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
+                leases.iter().map(|lease| simulate_attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
             if !ended.is_empty() {
                 queue.record(policy, &ended).await?;
             }
@@ -113,7 +112,7 @@ async fn run(
         }
         // If nothing is claimed although the clock was moved, an operator holds the rest.
         let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
-        match next_due(pool, &names).await?.filter(|_| moves < MOST_MOVES) {
+        match time_until_next_due(pool, &names).await?.filter(|_| moves < MAX_CLOCK_ADVANCES) {
             Some(due_in) => {
                 // A delivery that is due already may wait for a probe, which comes each second.
                 let wait = if due_in.is_zero() { Duration::from_secs(1) } else { due_in };
@@ -126,8 +125,8 @@ async fn run(
     }
 }
 
-/// Asks the test for its answer, and judges it as a sender does.
-fn attempt(
+/// Asks the test for the outcome, and judges it as a sender does.
+fn simulate_attempt(
     lease: &Lease,
     policy: &ChannelPolicy,
     backoff: Backoff,
@@ -145,7 +144,7 @@ fn attempt(
 }
 
 /// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.
-async fn next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
+async fn time_until_next_due(pool: &PgPool, channels: &[&str]) -> Result<Option<Duration>, sqlx::Error> {
     let micros: Option<i64> = sqlx::query_scalar(
         "select (extract(epoch from min(greatest(d.due_at, d.ready_at, l.turn_at)) - pg_catalog.statement_timestamp())
                  * 1000000)::bigint

@@ -7,8 +7,7 @@ use serde_json::Value;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-/// The most deliveries that an error lists.
-const LISTED: i64 = 10;
+const MAX_DELIVERIES_IN_ERROR: i64 = 10;
 
 /// A delivery that a test expects. Only what is set is compared.
 ///
@@ -72,7 +71,7 @@ impl Expected {
         let latest = sqlx::query_as(
             "select d.channel, d.owner, d.subject, d.payload from postrider.deliveries d order by d.id desc limit $1",
         );
-        let latest = latest.bind(LISTED).fetch_all(connection).await?;
+        let latest = latest.bind(MAX_DELIVERIES_IN_ERROR).fetch_all(connection).await?;
         Err(NotRecorded::Missing { expected: self.clone(), latest: Latest(latest) })
     }
 }
@@ -101,11 +100,11 @@ pub enum NotRecorded {
     Database(#[from] sqlx::Error),
 }
 
-type Row = (String, String, Option<String>, Value);
+type DeliverySummaryRow = (String, String, Option<String>, Value);
 
 /// The latest deliveries, for people to read.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Latest(Vec<Row>);
+pub struct Latest(Vec<DeliverySummaryRow>);
 
 impl fmt::Display for Latest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -7,11 +7,11 @@ use tokio::time::{sleep, timeout};
 use crate::host::subsystem::Subsystem;
 use crate::model::names;
 
-const DEADLINE: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One mail that waits or has failed, those that wait first. A mail that was recorded for later does not count.
-const NOT_SENT: &str = "
+const UNSENT_MAIL_SQL: &str = "
     select d.status = 'pending',
            pg_catalog.format('%s has the status %s after %s attempts, last error %s',
                              d.id, d.status, d.attempt, coalesce(d.last_error, 'none'))
@@ -56,19 +56,20 @@ pub async fn all_mail_sent(subsystem: &Subsystem) -> Result<(), MailNotSent> {
     let mut state = "the database does not answer".to_owned();
     let polling = async {
         while !subsystem.engine.has_ended() {
-            let look = sqlx::query_as::<_, (bool, String)>(NOT_SENT).bind(channels).bind(subsystem.replica());
-            match look.fetch_optional(&subsystem.pool).await {
+            let query = sqlx::query_as::<_, (bool, String)>(UNSENT_MAIL_SQL).bind(channels).bind(subsystem.replica());
+            match query.fetch_optional(&subsystem.pool).await {
                 Ok(None) => return Ok(()),
                 Ok(Some((false, mail))) => return Err(format!("a mail has failed: {mail}")),
                 Ok(Some((true, mail))) => state = mail,
                 Err(error) => state = error.to_string(),
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err("these actors have ended; after a reload or a new start, pass the new subsystem".to_owned())
     };
-    let ended = timeout(DEADLINE, polling).await;
-    let waits =
-        |_| Err(format!("a mail still waits after {DEADLINE:?}: {state}; `postrider deliveries explain ID` says why"));
+    let ended = timeout(WAIT_TIMEOUT, polling).await;
+    let waits = |_| {
+        Err(format!("a mail still waits after {WAIT_TIMEOUT:?}: {state}; `postrider deliveries explain ID` says why"))
+    };
     ended.unwrap_or_else(waits).map_err(MailNotSent)
 }

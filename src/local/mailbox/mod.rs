@@ -18,47 +18,47 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use self::received::Received;
-use super::listener::{accept_all, bind};
+use super::listener::{bind_loopback, spawn_accept_loop};
 use crate::model::mutex::IgnorePoison;
 
 /// More than the largest mail has when it is encoded.
-const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
-const LONGEST_LINE: u64 = 4096;
-const EXTENSIONS: &str = "250-mailbox.example.com\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 AUTH PLAIN";
+const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
+const MAX_LINE_BYTES: u64 = 4096;
+const EHLO_REPLY: &str = "250-mailbox.example.com\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 AUTH PLAIN";
 
 #[derive(Default)]
-struct State {
+struct MailboxState {
     received: Mutex<Vec<Received>>,
-    refusals: Mutex<HashMap<String, Refusal>>,
+    refusals: Mutex<HashMap<String, RecipientRefusal>>,
     /// The credentials that AUTH PLAIN must send. If empty, no login is needed.
     login: Mutex<String>,
     connections: AtomicUsize,
     down: AtomicBool,
-    answers_to_lose: AtomicUsize,
-    answer_after: Mutex<Duration>,
+    replies_to_drop: AtomicUsize,
+    reply_delay: Mutex<Duration>,
     changed: Notify,
 }
 
 /// The reply for a refused recipient, and whether it is used only once.
 #[derive(Clone)]
-struct Refusal {
+struct RecipientRefusal {
     reply: String,
     once: bool,
 }
 
-impl State {
-    fn loses_an_answer(&self) -> bool {
+impl MailboxState {
+    fn should_drop_reply(&self) -> bool {
         let one_less = |left: usize| left.checked_sub(1);
-        self.answers_to_lose.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok()
+        self.replies_to_drop.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok()
     }
 
-    fn keep(&self, received: Received) {
+    fn store(&self, received: Received) {
         self.received.locked().push(received);
         self.changed.notify_one();
     }
 
     /// The reply to RCPT if the recipient is refused.
-    fn refusal(&self, recipient: &str) -> Option<String> {
+    fn next_refusal(&self, recipient: &str) -> Option<String> {
         let mut refusals = self.refusals.locked();
         let refusal = refusals.get(recipient)?.clone();
         if refusal.once {
@@ -71,8 +71,8 @@ impl State {
 /// A mail server on loopback that keeps every message in memory. Dropping it ends the server and its connections.
 pub struct Mailbox {
     address: SocketAddr,
-    state: Arc<State>,
-    _listening: JoinSet<()>,
+    state: Arc<MailboxState>,
+    _accept_loop: JoinSet<()>,
 }
 
 impl std::fmt::Debug for Mailbox {
@@ -88,14 +88,15 @@ impl Mailbox {
     /// # Errors
     /// If no port is free.
     pub async fn start(tls: Option<TlsAcceptor>) -> io::Result<Self> {
-        Self::spawn(bind().await?, tls)
+        Self::spawn(bind_loopback().await?, tls)
     }
 
     fn spawn(listener: TcpListener, tls: Option<TlsAcceptor>) -> io::Result<Self> {
-        let (address, state) = (listener.local_addr()?, Arc::<State>::default());
+        let (address, state) = (listener.local_addr()?, Arc::<MailboxState>::default());
         let shared = Arc::clone(&state);
-        let listening = accept_all(listener, move |stream| greet(stream, tls.clone(), Arc::clone(&shared)));
-        Ok(Self { address, state, _listening: listening })
+        let listening =
+            spawn_accept_loop(listener, move |stream| handle_connection(stream, tls.clone(), Arc::clone(&shared)));
+        Ok(Self { address, state, _accept_loop: listening })
     }
 
     /// The address and port of the server.
@@ -130,7 +131,10 @@ impl Mailbox {
 
     /// Answers every RCPT for `address` with this line from now on.
     pub fn refuse_saying(&self, address: &str, reply: &str) {
-        self.state.refusals.locked().insert(address.to_owned(), Refusal { reply: reply.to_owned(), once: false });
+        self.state
+            .refusals
+            .locked()
+            .insert(address.to_owned(), RecipientRefusal { reply: reply.to_owned(), once: false });
     }
 
     /// Refuses the next RCPT for `address` with `code` and accepts later ones, as a greylisting server does.
@@ -138,7 +142,7 @@ impl Mailbox {
         self.state
             .refusals
             .locked()
-            .insert(address.to_owned(), Refusal { reply: format!("{code} not here"), once: true });
+            .insert(address.to_owned(), RecipientRefusal { reply: format!("{code} not here"), once: true });
     }
 
     /// Requires this login by AUTH PLAIN (RFC 4616) from now on.
@@ -153,12 +157,12 @@ impl Mailbox {
 
     /// Accepts the next `messages` messages, but disconnects instead of confirming them.
     pub fn lose_answers(&self, messages: usize) {
-        self.state.answers_to_lose.store(messages, Ordering::SeqCst);
+        self.state.replies_to_drop.store(messages, Ordering::SeqCst);
     }
 
     /// Waits for `time` before it confirms a message, from now on.
     pub fn answer_after(&self, time: Duration) {
-        *self.state.answer_after.locked() = time;
+        *self.state.reply_delay.locked() = time;
     }
 
     /// Takes the server down or brings it back. While it is down, it closes each new connection at once and each open
@@ -168,7 +172,7 @@ impl Mailbox {
     }
 }
 
-async fn greet(stream: TcpStream, tls: Option<TlsAcceptor>, state: Arc<State>) -> io::Result<()> {
+async fn handle_connection(stream: TcpStream, tls: Option<TlsAcceptor>, state: Arc<MailboxState>) -> io::Result<()> {
     if state.down.load(Ordering::SeqCst) {
         return Ok(());
     }
@@ -176,23 +180,27 @@ async fn greet(stream: TcpStream, tls: Option<TlsAcceptor>, state: Arc<State>) -
     stream.set_nodelay(true)?;
     let connection = state.connections.fetch_add(1, Ordering::SeqCst);
     match tls {
-        Some(tls) => serve(tls.accept(stream).await?, &state, connection).await,
-        None => serve(stream, &state, connection).await,
+        Some(tls) => run_smtp_session(tls.accept(stream).await?, &state, connection).await,
+        None => run_smtp_session(stream, &state, connection).await,
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, connection: usize) -> io::Result<()> {
+async fn run_smtp_session(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    state: &MailboxState,
+    connection: usize,
+) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let (mut from, mut to) = (None, None);
     let mut logged_in = false;
-    say(&mut stream, "220 mailbox.example.com ESMTP").await?;
+    write_reply(&mut stream, "220 mailbox.example.com ESMTP").await?;
     while let Some(line) = read_line(&mut stream).await? {
         if state.down.load(Ordering::SeqCst) {
             return Ok(());
         }
         let command = line.get(..4).unwrap_or_default().to_ascii_uppercase();
         let reply = match command.as_str() {
-            "EHLO" => EXTENSIONS,
+            "EHLO" => EHLO_REPLY,
             "AUTH" => {
                 let required = state.login.locked().clone();
                 logged_in = required.is_empty() || line.split(' ').nth(2) == Some(&required);
@@ -200,13 +208,13 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
             }
             "MAIL" if !logged_in && !state.login.locked().is_empty() => "530 5.7.0 log in first",
             "MAIL" => {
-                (from, to) = (path(&line), None);
+                (from, to) = (parse_envelope_address(&line), None);
                 "250 2.1.0 ok"
             }
             "RCPT" => {
-                let recipient = path(&line);
-                if let Some(refusal) = recipient.as_deref().and_then(|recipient| state.refusal(recipient)) {
-                    say(&mut stream, &refusal).await?;
+                let recipient = parse_envelope_address(&line);
+                if let Some(refusal) = recipient.as_deref().and_then(|recipient| state.next_refusal(recipient)) {
+                    write_reply(&mut stream, &refusal).await?;
                     continue;
                 }
                 to = recipient;
@@ -214,16 +222,16 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
             }
             "DATA" => {
                 let (Some(from), Some(to)) = (from.take(), to.take()) else {
-                    say(&mut stream, "503 5.5.1 MAIL and RCPT first").await?;
+                    write_reply(&mut stream, "503 5.5.1 MAIL and RCPT first").await?;
                     continue;
                 };
-                say(&mut stream, "354 go on").await?;
+                write_reply(&mut stream, "354 go on").await?;
                 let bytes = read_message(&mut stream).await?;
-                state.keep(Received { from, to, bytes, connection });
-                if state.loses_an_answer() {
+                state.store(Received { from, to, bytes, connection });
+                if state.should_drop_reply() {
                     return Ok(());
                 }
-                let wait = *state.answer_after.locked();
+                let wait = *state.reply_delay.locked();
                 tokio::time::sleep(wait).await;
                 "250 2.0.0 kept"
             }
@@ -231,15 +239,15 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &State, conne
                 (from, to) = (None, None);
                 "250 2.0.0 ok"
             }
-            "QUIT" => return say(&mut stream, "221 2.0.0 bye").await,
+            "QUIT" => return write_reply(&mut stream, "221 2.0.0 bye").await,
             _ => "502 5.5.2 no such command",
         };
-        say(&mut stream, reply).await?;
+        write_reply(&mut stream, reply).await?;
     }
     Ok(())
 }
 
-async fn say(stream: &mut (impl AsyncWrite + Unpin), reply: &str) -> io::Result<()> {
+async fn write_reply(stream: &mut (impl AsyncWrite + Unpin), reply: &str) -> io::Result<()> {
     stream.write_all(format!("{reply}\r\n").as_bytes()).await?;
     stream.flush().await
 }
@@ -247,7 +255,7 @@ async fn say(stream: &mut (impl AsyncWrite + Unpin), reply: &str) -> io::Result<
 /// Reads a line and removes its line break. Returns `None` at the end of the connection.
 async fn read_line(stream: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Option<String>> {
     let mut line = Vec::new();
-    let read = (&mut *stream).take(LONGEST_LINE).read_until(b'\n', &mut line).await?;
+    let read = (&mut *stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await?;
     Ok((read > 0).then(|| String::from_utf8_lossy(&line).trim_end().to_owned()))
 }
 
@@ -256,7 +264,8 @@ async fn read_message(stream: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result
     let mut message = Vec::new();
     loop {
         let start = message.len();
-        if (&mut *stream).take(LONGEST_LINE).read_until(b'\n', &mut message).await? == 0 || start > LARGEST_MESSAGE {
+        if (&mut *stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut message).await? == 0 || start > MAX_MESSAGE_BYTES
+        {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         if &message[start..] == b".\r\n" {
@@ -270,7 +279,7 @@ async fn read_message(stream: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result
 }
 
 /// The address between the angle brackets.
-fn path(line: &str) -> Option<String> {
+fn parse_envelope_address(line: &str) -> Option<String> {
     let (_, rest) = line.split_once('<')?;
     Some(rest.split_once('>')?.0.to_owned())
 }

@@ -36,18 +36,18 @@ impl Received {
         fields.find(|(field, _)| field.eq_ignore_ascii_case(name)).map(|(_, value)| value.to_owned())
     }
 
-    fn parsed(&self) -> Option<Message<'_>> {
+    fn parse(&self) -> Option<Message<'_>> {
         MessageParser::default().parse(&self.bytes)
     }
 
     /// The decoded subject.
     pub fn subject(&self) -> Option<String> {
-        self.parsed()?.subject().map(str::to_owned)
+        self.parse()?.subject().map(str::to_owned)
     }
 
     /// The decoded plain text, with `\n` as line break. `None` if the mail has only HTML.
     pub fn plain_text(&self) -> Option<String> {
-        self.parsed()?.text_bodies().find_map(|part| match &part.body {
+        self.parse()?.text_bodies().find_map(|part| match &part.body {
             PartType::Text(text) => Some(text.replace("\r\n", "\n")),
             _ => None,
         })
@@ -55,7 +55,7 @@ impl Received {
 
     /// The decoded HTML, with `\n` as line break. `None` if the mail has only plain text.
     pub fn html(&self) -> Option<String> {
-        self.parsed()?.html_bodies().find_map(|part| match &part.body {
+        self.parse()?.html_bodies().find_map(|part| match &part.body {
             PartType::Html(html) => Some(html.replace("\r\n", "\n")),
             _ => None,
         })
@@ -66,7 +66,7 @@ impl Received {
         let (text, html) = (self.plain_text().unwrap_or_default(), self.html().unwrap_or_default());
         let in_text = LinkFinder::new().kinds(&[LinkKind::Url]).links(&text).map(|link| link.as_str().to_owned());
         let mut links = Vec::new();
-        for link in in_text.chain(anchors(&html)) {
+        for link in in_text.chain(extract_hrefs(&html)) {
             if !links.contains(&link) {
                 links.push(link);
             }
@@ -76,7 +76,7 @@ impl Received {
 }
 
 /// The `href` of each `<a>`, without the escapes of HTML.
-fn anchors(html: &str) -> impl Iterator<Item = String> {
+fn extract_hrefs(html: &str) -> impl Iterator<Item = String> {
     html.split('<').filter_map(|tag| {
         let tag = tag.strip_prefix(['a', 'A']).filter(|rest| rest.starts_with(char::is_whitespace))?;
         let value = tag.to_ascii_lowercase().match_indices("href").find_map(|(at, name)| {

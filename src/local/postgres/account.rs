@@ -13,7 +13,7 @@ use super::error::Error;
 
 /// The system user that PostgreSQL runs as. PostgreSQL refuses to run as root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Account {
+pub(super) enum SystemAccount {
     /// The caller, if it is not root.
     Caller,
     /// Another user of the system, if the caller is root.
@@ -23,26 +23,26 @@ pub(super) enum Account {
     Namespace { uid: u32, gid: u32 },
 }
 
-impl Account {
+impl SystemAccount {
     /// Returns the first account that can enter `folder` and run the binaries.
     pub(super) fn choose(binaries: &Binaries, folder: &Path) -> Result<Self, Error> {
         if !is_root() {
             return Ok(Self::Caller);
         }
-        let users: Vec<_> = ["postgres", "nobody"].into_iter().filter_map(passwd_entry).collect();
+        let users: Vec<_> = ["postgres", "nobody"].into_iter().filter_map(look_up_user_ids).collect();
         let plain = users.iter().map(|&(uid, gid)| Self::User { uid, gid });
-        let shown = users.iter().map(|&(uid, gid)| Self::Namespace { uid, gid });
+        let namespaced = users.iter().map(|&(uid, gid)| Self::Namespace { uid, gid });
         plain
-            .chain(shown)
+            .chain(namespaced)
             .find(|account| account.can_run(binaries, folder))
             .ok_or_else(|| Error::NoAccount { folder: folder.to_owned() })
     }
 
     fn can_run(self, binaries: &Binaries, folder: &Path) -> bool {
-        let mut command = Command::new(binaries.program("postgres"));
+        let mut command = Command::new(binaries.program_path("postgres"));
         command.arg("--version").current_dir(folder);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        self.apply(&mut command, libc::SIGKILL);
+        self.configure_command(&mut command, libc::SIGKILL);
         command.status().is_ok_and(|status| status.success())
     }
 
@@ -51,7 +51,7 @@ impl Account {
     /// The command gets a process group of its own, so that Ctrl-C in a terminal reaches only the owner, which stops
     /// the server when it no longer needs it. The kernel sends the command `death_signal` when the thread that spawned
     /// it ends.
-    pub(super) fn apply(self, command: &mut Command, death_signal: i32) {
+    pub(super) fn configure_command(self, command: &mut Command, death_signal: i32) {
         // Postrider's variables may hold keys, which the database must not see.
         let is_withheld = |name: &[u8]| name.starts_with(b"PG") || name.starts_with(b"POSTRIDER_");
         for (name, _) in env::vars_os().filter(|(name, _)| is_withheld(name.as_encoded_bytes())) {
@@ -77,8 +77,8 @@ impl Account {
     }
 
     /// Makes this account the owner of `path`, but not of the folder's contents.
-    pub(super) fn give(self, path: &Path) -> Result<(), Error> {
-        match self.owner() {
+    pub(super) fn chown(self, path: &Path) -> Result<(), Error> {
+        match self.file_owner_ids() {
             Some((uid, gid)) => chown(path, Some(uid), Some(gid)).map_err(Error::io("change the owner of", path)),
             None => Ok(()),
         }
@@ -86,21 +86,21 @@ impl Account {
 
     /// Makes this account the owner of the folder and everything in it, unless it already owns the folder. A cluster
     /// can change its account when it is moved or when the modes of its parent folders change.
-    pub(super) fn give_tree(self, folder: &Path) -> Result<(), Error> {
-        let Some((uid, gid)) = self.owner() else { return Ok(()) };
+    pub(super) fn chown_recursively(self, folder: &Path) -> Result<(), Error> {
+        let Some((uid, gid)) = self.file_owner_ids() else { return Ok(()) };
         let found = fs::symlink_metadata(folder).map_err(Error::io("read", folder))?;
         if found.uid() == uid {
             return Ok(());
         }
         // Change the folder itself last, so that the next start repeats an interrupted run.
-        give_contents(folder, uid, gid)
+        chown_contents(folder, uid, gid)
             .and_then(|()| lchown(folder, Some(uid), Some(gid)))
             .map_err(Error::io("change the owner of", folder))
     }
 
     /// Returns the user and group that must own the files, as seen outside any namespace. Returns `None` if the caller
     /// owns them anyway.
-    fn owner(self) -> Option<(u32, u32)> {
+    fn file_owner_ids(self) -> Option<(u32, u32)> {
         match self {
             Self::Caller => None,
             Self::User { uid, gid } => Some((uid, gid)),
@@ -109,11 +109,11 @@ impl Account {
     }
 }
 
-fn give_contents(folder: &Path, uid: u32, gid: u32) -> io::Result<()> {
+fn chown_contents(folder: &Path, uid: u32, gid: u32) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
-            give_contents(&entry.path(), uid, gid)?;
+            chown_contents(&entry.path(), uid, gid)?;
         }
         lchown(entry.path(), Some(uid), Some(gid))?;
     }
@@ -127,13 +127,13 @@ pub(super) fn is_root() -> bool {
 }
 
 /// Returns the XDG base directory that `variable` names, or `fallback` below the home folder.
-pub(super) fn base_folder(variable: &str, fallback: &str) -> Option<PathBuf> {
+pub(super) fn xdg_base_folder(variable: &str, fallback: &str) -> Option<PathBuf> {
     let absolute = |name: &str| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     absolute(variable).or_else(|| Some(absolute("HOME")?.join(fallback)))
 }
 
 /// Reads the ids of a user and its group from /etc/passwd, which lists system users. initdb needs an entry there too.
-fn passwd_entry(name: &str) -> Option<(u32, u32)> {
+fn look_up_user_ids(name: &str) -> Option<(u32, u32)> {
     let passwd = fs::read_to_string("/etc/passwd").ok()?;
     let mut fields = passwd.lines().map(|line| line.split(':')).find(|fields| fields.clone().next() == Some(name))?;
     Some((fields.nth(2)?.parse().ok()?, fields.next()?.parse().ok()?))

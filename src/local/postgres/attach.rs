@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 use super::error::Error;
-use super::folder::{self, Holder};
-use super::{USER, folder::PORT};
+use super::folder::{self, FolderLockState};
+use super::{SUPERUSER, folder::PORT};
 
 /// The content of a data folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,15 +43,15 @@ pub fn look(data: &Path) -> Result<Found, Error> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Found::Nothing),
         result => result.map_err(Error::io("find", data))?,
     };
-    match folder::holder(&root)? {
-        Holder::Nobody => Ok(Found::Nothing),
-        Holder::Free if folder::holds_cluster(&root.join("pg"))? => Ok(Found::Stopped),
-        Holder::Free => Ok(Found::Nothing),
-        Holder::Owned => Ok(Found::Running(Attached { run_folder: folder::run_folder(&root) })),
+    match folder::read_lock_state(&root)? {
+        FolderLockState::Uninitialized => Ok(Found::Nothing),
+        FolderLockState::Unlocked if folder::has_complete_cluster(&root.join("pg"))? => Ok(Found::Stopped),
+        FolderLockState::Unlocked => Ok(Found::Nothing),
+        FolderLockState::Locked => Ok(Found::Running(Attached { run_folder: folder::socket_folder(&root) })),
     }
 }
 
 pub(super) fn connect_options(run_folder: &Path, database: &str) -> PgConnectOptions {
     let options = PgConnectOptions::new_without_pgpass().socket(run_folder).port(PORT);
-    options.username(USER).database(database).ssl_mode(PgSslMode::Disable)
+    options.username(SUPERUSER).database(database).ssl_mode(PgSslMode::Disable)
 }

@@ -33,14 +33,17 @@ impl Binaries {
     pub fn find(explicit: Option<&Path>) -> Result<Self, Error> {
         let named = env::var_os("POSTRIDER_PG_BIN").filter(|value| !value.is_empty()).map(PathBuf::from);
         match explicit.map(Path::to_owned).or(named) {
-            Some(folder) => Self::first_of([folder.clone()], &folder.display().to_string()),
+            Some(folder) => Self::find_first_supported([folder.clone()], &folder.display().to_string()),
             None => {
                 let unpacked = Self::unpacked_folder().map(|folder| folder.join("bin"));
                 let searched = match &unpacked {
                     Some(folder) => format!("PATH, /usr/lib/postgresql and {}", folder.display()),
                     None => "PATH and /usr/lib/postgresql".to_owned(),
                 };
-                Self::first_of(on_path().into_iter().chain(packaged()).chain(unpacked), &searched)
+                Self::find_first_supported(
+                    folders_on_path().into_iter().chain(package_folders()).chain(unpacked),
+                    &searched,
+                )
             }
         }
     }
@@ -53,7 +56,7 @@ impl Binaries {
         if account::is_root() {
             return Some("/usr/local/lib/postrider/postgres".into());
         }
-        Some(account::base_folder("XDG_DATA_HOME", ".local/share")?.join("postrider/postgres"))
+        Some(account::xdg_base_folder("XDG_DATA_HOME", ".local/share")?.join("postrider/postgres"))
     }
 
     /// Returns the folder that holds the binaries.
@@ -74,27 +77,27 @@ impl Binaries {
         self.major
     }
 
-    pub(super) fn program(&self, name: &str) -> PathBuf {
+    pub(super) fn program_path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
     /// Returns the first folder with supported binaries, or the first problem that was found.
-    fn first_of(folders: impl IntoIterator<Item = PathBuf>, searched: &str) -> Result<Self, Error> {
-        let mut refusal = None;
+    fn find_first_supported(folders: impl IntoIterator<Item = PathBuf>, searched: &str) -> Result<Self, Error> {
+        let mut first_error = None;
         for folder in folders {
             let has = |name| folder.join(name).is_file();
             if !has("initdb") || !has("postgres") {
                 continue;
             }
-            match Self::examine(folder) {
+            match Self::from_folder(folder) {
                 Ok(found) => return Ok(found),
-                Err(error) => _ = refusal.get_or_insert(error),
+                Err(error) => _ = first_error.get_or_insert(error),
             }
         }
-        Err(refusal.unwrap_or_else(|| Error::BinariesMissing { searched: searched.to_owned() }))
+        Err(first_error.unwrap_or_else(|| Error::BinariesMissing { searched: searched.to_owned() }))
     }
 
-    fn examine(folder: PathBuf) -> Result<Self, Error> {
+    fn from_folder(folder: PathBuf) -> Result<Self, Error> {
         // Use an absolute path, because the programs will run in another working folder.
         let folder = fs::canonicalize(&folder).map_err(Error::io("find", &folder))?;
         let program = folder.join("postgres");
@@ -123,7 +126,7 @@ fn parse_version(printed: &str) -> Option<(String, u32)> {
 }
 
 /// Returns the real folders of the `initdb` programs on `PATH`. Links such as `/usr/local/bin/initdb` are followed.
-fn on_path() -> Vec<PathBuf> {
+fn folders_on_path() -> Vec<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path)
         .filter_map(|folder| fs::canonicalize(folder.join("initdb")).ok())
@@ -132,7 +135,7 @@ fn on_path() -> Vec<PathBuf> {
 }
 
 /// Returns the folders of distribution packages, the newest release first.
-fn packaged() -> Vec<PathBuf> {
+fn package_folders() -> Vec<PathBuf> {
     let releases = |parent: &str, prefix: &str| -> Vec<(u32, PathBuf)> {
         let entries = fs::read_dir(parent).into_iter().flatten().flatten();
         let release = |name: &OsStr| name.to_str()?.strip_prefix(prefix)?.parse().ok();
@@ -159,7 +162,7 @@ mod tests {
 
     #[test]
     fn nothing_found_names_the_package_and_the_script() {
-        let error = Binaries::first_of([PathBuf::from("/nonexistent")], "PATH").unwrap_err().to_string();
+        let error = Binaries::find_first_supported([PathBuf::from("/nonexistent")], "PATH").unwrap_err().to_string();
         assert!(error.contains("apt-get install postgresql") && error.contains("scripts/get-postgres.sh"), "{error}");
     }
 }

@@ -46,7 +46,7 @@ pub enum Error {
     #[error("neither HOME nor XDG_STATE_HOME is set; name a data folder with --data")]
     NoHome,
     /// Another live process owns the data folder.
-    #[error("data folder {} is in use by {}", folder.display(), owner(*pid))]
+    #[error("data folder {} is in use by {}", folder.display(), describe_process(*pid))]
     InUse {
         /// The data folder.
         folder: PathBuf,
@@ -159,6 +159,6 @@ impl Error {
     }
 }
 
-fn owner(pid: Option<u32>) -> String {
+fn describe_process(pid: Option<u32>) -> String {
     pid.map_or_else(|| "another process".to_owned(), |pid| format!("pid {pid}"))
 }

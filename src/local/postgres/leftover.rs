@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::error::Error;
-use super::folder::absent_is_fine;
+use super::folder::ignore_not_found;
 use super::server::SHUTDOWN_STEPS;
 
 /// Stops a server that still runs on `cluster`. The caller holds the lock of the data folder, so the server's owner is
@@ -16,17 +16,17 @@ use super::server::SHUTDOWN_STEPS;
 ///
 /// If the pid file names a process that is no longer a server, for example after a reboot, the file is removed.
 /// PostgreSQL would otherwise take that process for a server and refuse to start.
-pub(super) fn stop(cluster: &Path) -> Result<(), Error> {
+pub(super) fn stop_orphaned_server(cluster: &Path) -> Result<(), Error> {
     let Some(pid) = postmaster_pid(cluster) else { return Ok(()) };
-    if !runs_on(pid, cluster) {
+    if !is_server_of_cluster(pid, cluster) {
         return remove_pid_file(cluster);
     }
     tracing::info!(pid, "stopping a private PostgreSQL whose program has ended");
-    for (signal, patience) in SHUTDOWN_STEPS {
-        super::server::send(pid, signal);
-        let deadline = Instant::now() + patience;
+    for (signal, timeout) in SHUTDOWN_STEPS {
+        super::server::send_signal(pid, signal);
+        let deadline = Instant::now() + timeout;
         while Instant::now() < deadline {
-            if !runs_on(pid, cluster) {
+            if !is_server_of_cluster(pid, cluster) {
                 return remove_pid_file(cluster);
             }
             thread::sleep(Duration::from_millis(10));
@@ -48,15 +48,15 @@ fn postmaster_pid(cluster: &Path) -> Option<u32> {
 /// before they have ended.
 fn remove_pid_file(cluster: &Path) -> Result<(), Error> {
     let path = cluster.join("postmaster.pid");
-    absent_is_fine(fs::remove_file(&path)).map_err(Error::io("remove", &path))
+    ignore_not_found(fs::remove_file(&path)).map_err(Error::io("remove", &path))
 }
 
 /// Returns true if `pid` is a server on `cluster`, which means that it was started with that path or works in it. Both
 /// are checked, because another user's working folder cannot always be read. A zombie does not count, because its
 /// command line is empty.
-fn runs_on(pid: u32, cluster: &Path) -> bool {
+fn is_server_of_cluster(pid: u32, cluster: &Path) -> bool {
     if !Path::new("/proc/self").exists() {
-        return is_listed_with(pid, cluster).unwrap_or_else(|| is_alive(pid));
+        return is_server_according_to_ps(pid, cluster).unwrap_or_else(|| is_alive(pid));
     }
     let process = Path::new("/proc").join(pid.to_string());
     let command_line = fs::read(process.join("cmdline")).unwrap_or_default();
@@ -66,7 +66,7 @@ fn runs_on(pid: u32, cluster: &Path) -> bool {
 }
 
 /// Asks `ps` whether `pid` was started with the path `cluster`, because macOS has no /proc. `None` if `ps` does not work.
-fn is_listed_with(pid: u32, cluster: &Path) -> Option<bool> {
+fn is_server_according_to_ps(pid: u32, cluster: &Path) -> Option<bool> {
     // In another locale, `ps` would escape the characters of a path that are not ASCII.
     let mut ps = Command::new("ps");
     let listed =
@@ -80,7 +80,7 @@ pub(super) fn is_alive(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
     match stat {
         Ok(stat) => !stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),
-        Err(_) => !Path::new("/proc/self").exists() && super::server::send(pid, 0),
+        Err(_) => !Path::new("/proc/self").exists() && super::server::send_signal(pid, 0),
     }
 }
 
@@ -99,9 +99,9 @@ mod tests {
         shell.args(["-c", "echo started; read line", "-D"]).arg(cluster).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut server = shell.spawn().unwrap();
         std::io::Read::read_exact(server.stdout.as_mut().unwrap(), &mut [0]).unwrap();
-        assert_eq!(is_listed_with(server.id(), cluster), Some(true));
-        assert_eq!(is_listed_with(std::process::id(), cluster), Some(false));
+        assert_eq!(is_server_according_to_ps(server.id(), cluster), Some(true));
+        assert_eq!(is_server_according_to_ps(std::process::id(), cluster), Some(false));
         server.wait().unwrap();
-        assert_eq!(is_listed_with(server.id(), cluster), Some(false));
+        assert_eq!(is_server_according_to_ps(server.id(), cluster), Some(false));
     }
 }

@@ -34,9 +34,9 @@ use std::time::{Duration, Instant};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection};
 
-use account::Account;
-use folder::Folder;
-use server::Server;
+use account::SystemAccount;
+use folder::LockedDataFolder;
+use server::ServerProcess;
 
 use crate::model::mutex::IgnorePoison;
 
@@ -46,7 +46,7 @@ pub use error::Error;
 pub use options::{Options, default_data_folder};
 
 /// The superuser's name in every private PostgreSQL.
-const USER: &str = "postgres";
+const SUPERUSER: &str = "postgres";
 
 /// A running private PostgreSQL.
 ///
@@ -54,17 +54,17 @@ const USER: &str = "postgres";
 /// never more than 20 s.
 #[derive(Debug)]
 pub struct PrivatePostgres {
-    running: Arc<Running>,
+    running: Arc<RunningServer>,
 }
 
 #[derive(Debug)]
-struct Running {
-    server: Server,
+struct RunningServer {
+    server: ServerProcess,
     run_folder: PathBuf,
     log: PathBuf,
     log_start: u64,
     /// `None` once the server was stopped.
-    folder: Mutex<Option<Folder>>,
+    folder: Mutex<Option<LockedDataFolder>>,
 }
 
 impl PrivatePostgres {
@@ -76,7 +76,7 @@ impl PrivatePostgres {
     /// [`Error::NoAccount`] if the caller is root and no other user can enter the folder. See [`Error`] for the others.
     pub async fn start(options: Options) -> Result<Self, Error> {
         let data = options.data.clone();
-        off_runtime(&data, move || Self::start_blocking(options)).await
+        run_blocking(&data, move || Self::start_blocking(options)).await
     }
 
     /// Starts the server like [`PrivatePostgres::start`], for callers without an async runtime.
@@ -84,28 +84,28 @@ impl PrivatePostgres {
     /// # Errors
     /// See [`PrivatePostgres::start`].
     pub fn start_blocking(options: Options) -> Result<Self, Error> {
-        let folder = Folder::open(&options.data)?;
-        let cluster = folder.cluster();
-        let complete = folder::holds_cluster(&cluster)?;
+        let folder = LockedDataFolder::open(&options.data)?;
+        let cluster = folder.cluster_path();
+        let complete = folder::has_complete_cluster(&cluster)?;
         if complete {
-            check_release(&cluster, &options.binaries)?;
+            check_major_version(&cluster, &options.binaries)?;
         }
-        let account = Account::choose(&options.binaries, folder.root())?;
+        let account = SystemAccount::choose(&options.binaries, folder.root())?;
         if complete {
-            leftover::stop(&cluster)?;
-            account.give_tree(&cluster)?;
+            leftover::stop_orphaned_server(&cluster)?;
+            account.chown_recursively(&cluster)?;
         } else {
-            make_cluster(&options, &folder, account)?;
+            run_initdb(&options, &folder, account)?;
         }
-        let run_folder = folder.new_run_folder(account)?;
+        let run_folder = folder.create_socket_folder(account)?;
         let deadline = Instant::now() + options.start_timeout;
         loop {
             let log_start = log_length(&folder)?;
-            let server = spawn(&options, &folder, account, &run_folder)?;
+            let server = spawn_server(&options, &folder, account, &run_folder)?;
             let log = folder.log_path();
             let Err(reason) = wait_until_ready(&server, &cluster, deadline) else {
                 let folder = Mutex::new(Some(folder));
-                let running = Arc::new(Running { server, run_folder, log, log_start, folder });
+                let running = Arc::new(RunningServer { server, run_folder, log, log_start, folder });
                 return Ok(Self { running });
             };
             server.stop();
@@ -126,7 +126,7 @@ impl PrivatePostgres {
     /// [`Error::Database`].
     pub async fn ensure_database(&self, name: &str) -> Result<(), Error> {
         let ensure = async {
-            let mut connection = self.connect_options(USER).connect().await?;
+            let mut connection = self.connect_options(SUPERUSER).connect().await?;
             let exists = sqlx::query("select from pg_database where datname = $1").bind(name);
             if exists.fetch_optional(&mut connection).await?.is_none() {
                 let create = format!("create database \"{}\"", name.replace('"', "\"\""));
@@ -152,7 +152,7 @@ impl PrivatePostgres {
             text.bytes().map(|b| if plain(b) { char::from(b).into() } else { format!("%{b:02X}") }).collect()
         };
         let (database, host) = (encode(database), encode(&self.running.run_folder.to_string_lossy()));
-        format!("postgresql:///{database}?host={host}&port={}&user={USER}&sslmode=disable", folder::PORT)
+        format!("postgresql:///{database}?host={host}&port={}&user={SUPERUSER}&sslmode=disable", folder::PORT)
     }
 
     /// Returns a shell command that opens psql on `database`. Only root and the server's own user can reach the socket.
@@ -160,7 +160,7 @@ impl PrivatePostgres {
     pub fn psql_command(&self, database: &str) -> String {
         let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
         let host = quote(&self.running.run_folder.to_string_lossy());
-        format!("psql -h {host} -U {USER} -d {}", quote(database))
+        format!("psql -h {host} -U {SUPERUSER} -d {}", quote(database))
     }
 
     /// Returns the server's process id, for display. The process may have ended.
@@ -177,9 +177,9 @@ impl PrivatePostgres {
     }
 
     /// Waits until the server has ended and returns [`Error::Ended`] with its exit status. Use it in a `select!` beside
-    /// work that needs the server. It also completes after [`PrivatePostgres::stop`].
+    /// work that needs the server. It also completes after [`PrivatePostgres::stop_orphaned_server`].
     pub async fn ended(&self) -> Error {
-        let status = self.running.server.ended().await.to_string();
+        let status = self.running.server.wait_for_exit().await.to_string();
         let log = self.running.log.clone();
         let tail = folder::log_tail(&log, self.running.log_start);
         Error::Ended { status, log, tail }
@@ -194,7 +194,7 @@ impl PrivatePostgres {
     /// [`Error::DoesNotStop`]. The folder then stays locked.
     pub async fn stop(&self) -> Result<(), Error> {
         let running = Arc::clone(&self.running);
-        off_runtime(&self.running.log, move || running.stop()).await
+        run_blocking(&self.running.log, move || running.stop()).await
     }
 }
 
@@ -206,25 +206,24 @@ impl Drop for PrivatePostgres {
     }
 }
 
-impl Running {
+impl RunningServer {
     fn stop(&self) -> Result<(), Error> {
         let mut folder = self.folder.locked();
         if !self.server.stop() {
             return Err(Error::DoesNotStop { pid: self.server.pid() });
         }
         match folder.take() {
-            Some(folder) => folder.remove_run_folder(),
+            Some(folder) => folder.remove_socket_folder(),
             None => Ok(()),
         }
     }
 }
 
-/// Runs the blocking function `act` on a thread for blocking work.
-async fn off_runtime<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     path: &Path,
-    act: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
-    match tokio::task::spawn_blocking(act).await {
+    match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
@@ -234,7 +233,7 @@ async fn off_runtime<T: Send + 'static>(
     }
 }
 
-fn check_release(cluster: &Path, binaries: &Binaries) -> Result<(), Error> {
+fn check_major_version(cluster: &Path, binaries: &Binaries) -> Result<(), Error> {
     let path = cluster.join("PG_VERSION");
     let made_by = std::fs::read_to_string(&path).map_err(Error::io("read", &path))?.trim().to_owned();
     if made_by == binaries.major().to_string() {
@@ -243,56 +242,66 @@ fn check_release(cluster: &Path, binaries: &Binaries) -> Result<(), Error> {
     Err(Error::OtherRelease { cluster: cluster.to_owned(), made_by, binaries: binaries.major() })
 }
 
-fn make_cluster(options: &Options, folder: &Folder, account: Account) -> Result<(), Error> {
-    let unfinished = folder.new_cluster(account)?;
+fn run_initdb(options: &Options, folder: &LockedDataFolder, account: SystemAccount) -> Result<(), Error> {
+    let unfinished = folder.create_staging_cluster(account)?;
     let log_start = log_length(folder)?;
-    let program = options.binaries.program("initdb");
+    let program = options.binaries.program_path("initdb");
     let mut command = Command::new(&program);
     command.args(["--encoding=UTF8", "--locale=C", "--auth=trust", "--no-instructions"]);
-    command.arg(format!("--username={USER}")).arg("--pgdata").arg(&unfinished);
+    command.arg(format!("--username={SUPERUSER}")).arg("--pgdata").arg(&unfinished);
     if options.throw_away {
         command.arg("--no-sync");
     }
-    confine(&mut command, folder, account, libc::SIGTERM)?;
+    prepare_command(&mut command, folder, account, libc::SIGTERM)?;
     let status = command.status().map_err(Error::io("run", &program))?;
     if !status.success() {
         let log = folder.log_path();
         let tail = folder::log_tail(&log, log_start);
         return Err(Error::InitFailed { status: status.to_string(), log, tail });
     }
-    folder.accept_cluster(&unfinished)
+    folder.promote_staging_cluster(&unfinished)
 }
 
-fn spawn(options: &Options, folder: &Folder, account: Account, run_folder: &Path) -> Result<Server, Error> {
-    let program = options.binaries.program("postgres");
+fn spawn_server(
+    options: &Options,
+    folder: &LockedDataFolder,
+    account: SystemAccount,
+    run_folder: &Path,
+) -> Result<ServerProcess, Error> {
+    let program = options.binaries.program_path("postgres");
     let mut command = Command::new(&program);
-    command.arg("-D").arg(folder.cluster());
+    command.arg("-D").arg(folder.cluster_path());
     for (name, value) in &options.settings {
         command.arg("-c").arg(format!("{name}={value}"));
     }
     // These come last, because PostgreSQL uses the last value of a setting.
     command.args(["-c", "listen_addresses=", "-c", &format!("port={}", folder::PORT), "-k"]).arg(run_folder);
-    confine(&mut command, folder, account, libc::SIGINT)?;
-    Server::spawn(command).map_err(Error::io("run", &program))
+    prepare_command(&mut command, folder, account, libc::SIGINT)?;
+    ServerProcess::spawn(command).map_err(Error::io("run", &program))
 }
 
 /// Makes the command run as `account` in the data folder, without input and with all output in the log.
-fn confine(command: &mut Command, folder: &Folder, account: Account, death_signal: i32) -> Result<(), Error> {
+fn prepare_command(
+    command: &mut Command,
+    folder: &LockedDataFolder,
+    account: SystemAccount,
+    death_signal: i32,
+) -> Result<(), Error> {
     let log = folder.open_log()?;
     let again = log.try_clone().map_err(Error::io("open", &folder.log_path()))?;
     command.stdin(Stdio::null()).stdout(log).stderr(again).current_dir(folder.root());
-    account.apply(command, death_signal);
+    account.configure_command(command, death_signal);
     Ok(())
 }
 
-fn log_length(folder: &Folder) -> Result<u64, Error> {
+fn log_length(folder: &LockedDataFolder) -> Result<u64, Error> {
     let log = folder.open_log()?;
     Ok(log.metadata().map_err(Error::io("read", &folder.log_path()))?.len())
 }
 
 /// Waits until the last line of the server's pid file says that it accepts connections, as pg_ctl does. A standby
 /// counts too.
-fn wait_until_ready(server: &Server, cluster: &Path, deadline: Instant) -> Result<(), String> {
+fn wait_until_ready(server: &ServerProcess, cluster: &Path, deadline: Instant) -> Result<(), String> {
     let path = cluster.join("postmaster.pid");
     loop {
         if let Some(status) = server.exit_status() {

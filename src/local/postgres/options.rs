@@ -16,7 +16,7 @@ pub fn default_data_folder() -> Result<PathBuf, Error> {
     if account::is_root() {
         return Ok("/var/lib/postrider".into());
     }
-    let state = account::base_folder("XDG_STATE_HOME", ".local/state").ok_or(Error::NoHome)?;
+    let state = account::xdg_base_folder("XDG_STATE_HOME", ".local/state").ok_or(Error::NoHome)?;
     Ok(state.join("postrider"))
 }
 

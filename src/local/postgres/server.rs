@@ -13,47 +13,54 @@ use tokio::sync::watch;
 use crate::model::mutex::IgnorePoison;
 
 /// The time limit for a fast shutdown (SIGINT), which ends sessions and writes a checkpoint.
-const FAST_SHUTDOWN: Duration = Duration::from_secs(10);
+const FAST_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for an immediate shutdown (SIGQUIT), which makes the next start run a recovery. The server itself
 /// kills its remaining child processes after 5 s.
-const IMMEDIATE_SHUTDOWN: Duration = Duration::from_secs(7);
+const IMMEDIATE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(7);
 /// The signals that stop a server, each with the time to wait for its effect.
-pub(super) const SHUTDOWN_STEPS: [(i32, Duration); 3] =
-    [(libc::SIGINT, FAST_SHUTDOWN), (libc::SIGQUIT, IMMEDIATE_SHUTDOWN), (libc::SIGKILL, Duration::from_secs(2))];
+pub(super) const SHUTDOWN_STEPS: [(i32, Duration); 3] = [
+    (libc::SIGINT, FAST_SHUTDOWN_TIMEOUT),
+    (libc::SIGQUIT, IMMEDIATE_SHUTDOWN_TIMEOUT),
+    (libc::SIGKILL, Duration::from_secs(2)),
+];
 
 /// A child process and the thread that spawned it and waits for it.
 ///
 /// The thread lives until the child has ended. The kernel's signal for the death of a parent follows the thread that
 /// spawned the child, and a runtime's worker thread may end long before the process.
 #[derive(Debug)]
-pub(super) struct Server {
+pub(super) struct ServerProcess {
     pid: u32,
-    end: Arc<End>,
+    exit: Arc<ExitState>,
 }
 
 #[derive(Debug)]
-struct End {
+struct ExitState {
     /// Set when the child was reaped. From then on, its pid may belong to another process.
     status: Mutex<Option<ExitStatus>>,
     reaped: Condvar,
-    told: watch::Sender<Option<ExitStatus>>,
+    status_sender: watch::Sender<Option<ExitStatus>>,
 }
 
-impl Server {
+impl ServerProcess {
     pub(super) fn spawn(mut command: Command) -> io::Result<Self> {
-        let end = Arc::new(End { status: Mutex::new(None), reaped: Condvar::new(), told: watch::Sender::new(None) });
+        let exit = Arc::new(ExitState {
+            status: Mutex::new(None),
+            reaped: Condvar::new(),
+            status_sender: watch::Sender::new(None),
+        });
         let (started, starting) = mpsc::channel();
-        let theirs = Arc::clone(&end);
+        let shared = Arc::clone(&exit);
         thread::Builder::new().name("private-postgres".into()).spawn(move || match command.spawn() {
             Ok(child) => {
                 // This cannot fail, because the receiver waits below.
                 _ = started.send(Ok(child.id()));
-                reap(child, &theirs);
+                reap(child, &shared);
             }
             Err(error) => _ = started.send(Err(error)),
         })?;
         let pid = starting.recv().map_err(io::Error::other)??;
-        Ok(Self { pid, end })
+        Ok(Self { pid, exit })
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -62,13 +69,13 @@ impl Server {
 
     /// Returns the exit status, or `None` while the server runs.
     pub(super) fn exit_status(&self) -> Option<ExitStatus> {
-        *self.end.status.locked()
+        *self.exit.status.locked()
     }
 
     /// Waits until the server has ended and returns its exit status.
-    pub(super) async fn ended(&self) -> ExitStatus {
-        let mut told = self.end.told.subscribe();
-        match told.wait_for(Option::is_some).await {
+    pub(super) async fn wait_for_exit(&self) -> ExitStatus {
+        let mut status_receiver = self.exit.status_sender.subscribe();
+        match status_receiver.wait_for(Option::is_some).await {
             Ok(status) => status.unwrap_or_default(),
             // This cannot happen, because the sender lives in `self`.
             Err(_) => ExitStatus::default(),
@@ -78,19 +85,19 @@ impl Server {
     /// Stops the server and waits for its end. Tries a fast shutdown, then an immediate one, then SIGKILL. Returns
     /// false if the process still runs, which only happens if the kernel cannot kill it. Calling it again does nothing.
     pub(super) fn stop(&self) -> bool {
-        SHUTDOWN_STEPS.into_iter().any(|(signal, patience)| {
-            let status = self.end.status.locked();
+        SHUTDOWN_STEPS.into_iter().any(|(signal, timeout)| {
+            let status = self.exit.status.locked();
             if status.is_none() {
-                send(self.pid, signal);
+                send_signal(self.pid, signal);
             }
-            let waited = self.end.reaped.wait_timeout_while(status, patience, |status| status.is_none());
+            let waited = self.exit.reaped.wait_timeout_while(status, timeout, |status| status.is_none());
             waited.unwrap_or_else(PoisonError::into_inner).0.is_some()
         })
     }
 }
 
 /// Waits for the child's end and reaps it under the lock, so that no signal goes to a pid that was reused.
-fn reap(mut child: Child, end: &End) {
+fn reap(mut child: Child, exit: &ExitState) {
     let pid = child.id();
     // SAFETY: waitid writes to `info`, which lives on this stack. WNOWAIT leaves the child to be reaped below.
     unsafe {
@@ -99,16 +106,16 @@ fn reap(mut child: Child, end: &End) {
             && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
         {}
     }
-    let mut status = end.status.locked();
+    let mut status = exit.status.locked();
     let ended = child.wait().unwrap_or_else(|_| ExitStatus::from_raw(libc::SIGKILL));
     *status = Some(ended);
     drop(status);
-    end.reaped.notify_all();
-    end.told.send_replace(Some(ended));
+    exit.reaped.notify_all();
+    exit.status_sender.send_replace(Some(ended));
 }
 
 /// Sends a signal. Returns false if the process does not exist or may not be signalled.
-pub(super) fn send(pid: u32, signal: i32) -> bool {
+pub(super) fn send_signal(pid: u32, signal: i32) -> bool {
     let Ok(pid) = libc::pid_t::try_from(pid) else { return false };
     // SAFETY: kill has no effect on memory. `pid` is positive, so it names one process and never a group.
     pid > 0 && unsafe { libc::kill(pid, signal) == 0 }

@@ -2,17 +2,20 @@
 
 use sqlx::PgConnection;
 
-use super::check::Check;
+use super::check::CheckResult;
 use crate::channels::built_in;
-use crate::host::subsystem::{SMALLEST_POOL, default_pool_size};
+use crate::host::subsystem::{MIN_POOL_SIZE, default_pool_size};
 
-pub async fn examine(connection: &mut PgConnection, pool_size: Option<u32>) -> Result<Vec<Check>, sqlx::Error> {
+pub async fn run_checks(
+    connection: &mut PgConnection,
+    pool_size: Option<u32>,
+) -> Result<Vec<CheckResult>, sqlx::Error> {
     let needed = pool_size.unwrap_or(default_pool_size(built_in().len()));
-    Ok(vec![snapshots(&mut *connection).await?, room(connection, needed).await?])
+    Ok(vec![check_old_transactions(&mut *connection).await?, check_connection_limits(connection, needed).await?])
 }
 
 #[derive(sqlx::FromRow)]
-struct Holder {
+struct OldestTransaction {
     what: String,
     name: String,
     minutes: i64,
@@ -21,9 +24,9 @@ struct Holder {
 
 /// Warns of an old transaction or a replication slot without a reader. While a transaction holds an old snapshot,
 /// vacuum cannot remove rows that were deleted since.
-async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> {
-    const NAME: &str = "transactions";
-    let oldest: Option<Holder> = sqlx::query_as(
+async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckResult, sqlx::Error> {
+    const CHECK_NAME: &str = "transactions";
+    let oldest: Option<OldestTransaction> = sqlx::query_as(
         "select h.what, h.name, (extract(epoch from clock_timestamp() - h.since) / 60)::bigint as minutes, h.ended_by
            from (select 'transaction' as what, format('%s (pid %s)', coalesce(nullif(a.application_name, ''), a.backend_type), a.pid) as name,
                         a.xact_start as since, format('select pg_terminate_backend(%s);', a.pid) as ended_by
@@ -53,15 +56,15 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
     .fetch_one(connection)
     .await?;
     Ok(match (oldest, slot) {
-        (Some(Holder { what, name, minutes, ended_by }), _) => Check::warn(
-            NAME,
+        (Some(OldestTransaction { what, name, minutes, ended_by }), _) => CheckResult::warn(
+            CHECK_NAME,
             format!(
                 "a {what} of {name} has been open for {minutes} minutes, so vacuum cannot remove old rows and claims become slower"
             ),
             format!("let its program finish it, or end it in psql: {ended_by}"),
         ),
-        (None, Some(slot)) => Check::warn(
-            NAME,
+        (None, Some(slot)) => CheckResult::warn(
+            CHECK_NAME,
             format!("replication slot {slot} has no reader, so the server keeps all WAL for it until the disk is full"),
             format!(
                 "start its reader, or drop the slot in psql: select pg_drop_replication_slot('{}');",
@@ -69,20 +72,20 @@ async fn snapshots(connection: &mut PgConnection) -> Result<Check, sqlx::Error> 
             ),
         ),
         // A busy host always has some, so this is no reason for a warning.
-        (None, None) if hidden > 0 => Check::pass(
-            NAME,
+        (None, None) if hidden > 0 => CheckResult::pass(
+            CHECK_NAME,
             format!(
                 "no transaction of this role is older than 5 minutes; other roles have {hidden} whose age this role \
                  cannot see without pg_monitor"
             ),
         ),
-        (None, None) => Check::pass(NAME, "none is older than 5 minutes"),
+        (None, None) => CheckResult::pass(CHECK_NAME, "none is older than 5 minutes"),
     })
 }
 
 /// A limit on connections, and how many of them are taken.
 #[derive(Debug, sqlx::FromRow)]
-struct Room {
+struct ConnectionLimit {
     /// The server, database or role that has the limit.
     of: String,
     most: i64,
@@ -92,8 +95,8 @@ struct Room {
 }
 
 /// Checks the limits of the server, the database and the role.
-pub async fn room(connection: &mut PgConnection, needed: u32) -> Result<Check, sqlx::Error> {
-    let rooms: Vec<Room> = sqlx::query_as(
+pub async fn check_connection_limits(connection: &mut PgConnection, needed: u32) -> Result<CheckResult, sqlx::Error> {
+    let limits: Vec<ConnectionLimit> = sqlx::query_as(
         "with sessions as (select a.datname, a.usename from pg_stat_activity a
                             where a.backend_type = 'client backend'
                                -- Without pg_monitor, a role does not see the type of other roles' sessions.
@@ -114,41 +117,46 @@ pub async fn room(connection: &mut PgConnection, needed: u32) -> Result<Check, s
     )
     .fetch_all(connection)
     .await?;
-    Ok(judge_room(&rooms, needed.into()))
+    Ok(evaluate_connection_limits(&limits, needed.into()))
 }
 
-fn judge_room(rooms: &[Room], needed: i64) -> Check {
-    const NAME: &str = "connections";
-    let Some(Room { of, most, used, raise }) = rooms.iter().min_by_key(|room| room.most - room.used) else {
-        return Check::pass(NAME, "no limit is visible to this role");
+fn evaluate_connection_limits(limits: &[ConnectionLimit], needed: i64) -> CheckResult {
+    const CHECK_NAME: &str = "connections";
+    let Some(ConnectionLimit { of, most, used, raise }) = limits.iter().min_by_key(|limit| limit.most - limit.used)
+    else {
+        return CheckResult::pass(CHECK_NAME, "no limit is visible to this role");
     };
     let found = format!("{used} of {most} of {of} in use");
     // A second replica, or the next one of an upgrade, may be busy at the same time, and the host needs as many.
     if most - used >= needed && *most >= 3 * needed {
-        return Check::pass(NAME, found);
+        return CheckResult::pass(CHECK_NAME, found);
     }
-    Check::warn(
-        NAME,
+    CheckResult::warn(
+        CHECK_NAME,
         format!("{found}: each busy replica opens up to {needed}, and logins fail if that leaves your service none"),
         format!(
-            "set --actors-pool-size (at least {SMALLEST_POOL}) so that all replicas leave room for your own pools, or: {raise}"
+            "set --actors-pool-size (at least {MIN_POOL_SIZE}) so that all replicas leave room for your own pools, or: {raise}"
         ),
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::check::Verdict;
+    use super::super::check::CheckVerdict;
     use super::*;
 
     #[test]
-    fn the_narrowest_limit_is_told_with_how_to_raise_it() {
-        let room = |of: &str, most, used| Room { of: of.to_owned(), most, used, raise: format!("raise {of}") };
-        let wide = judge_room(&[room("the server", 97, 10), room("role app", 40, 3)], 12);
-        assert_eq!((wide.verdict, wide.found.as_str()), (Verdict::Pass, "3 of 40 of role app in use"));
-        let narrow = judge_room(&[room("the server", 97, 10), room("role app", 6, 0)], 16);
-        assert!(narrow.verdict == Verdict::Warn && narrow.mend.is_some_and(|mend| mend.ends_with("raise role app")));
-        let small = [room("the server", 22, 1)];
-        assert_eq!([14, 4].map(|needed| judge_room(&small, needed).verdict), [Verdict::Warn, Verdict::Pass]);
+    fn the_tightest_limit_is_reported_with_how_to_raise_it() {
+        let limit =
+            |of: &str, most, used| ConnectionLimit { of: of.to_owned(), most, used, raise: format!("raise {of}") };
+        let wide = evaluate_connection_limits(&[limit("the server", 97, 10), limit("role app", 40, 3)], 12);
+        assert_eq!((wide.verdict, wide.found.as_str()), (CheckVerdict::Pass, "3 of 40 of role app in use"));
+        let narrow = evaluate_connection_limits(&[limit("the server", 97, 10), limit("role app", 6, 0)], 16);
+        assert!(narrow.verdict == CheckVerdict::Warn && narrow.mend.is_some_and(|fix| fix.ends_with("raise role app")));
+        let small = [limit("the server", 22, 1)];
+        assert_eq!(
+            [14, 4].map(|needed| evaluate_connection_limits(&small, needed).verdict),
+            [CheckVerdict::Warn, CheckVerdict::Pass]
+        );
     }
 }

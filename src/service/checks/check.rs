@@ -6,12 +6,12 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use crate::service::failure::{Exit, Failure};
-use crate::service::settings::naming::Naming;
+use crate::service::settings::naming::SettingNameStyle;
 
 /// How a check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum CheckVerdict {
     Pass,
     /// It works, but needs attention.
     Warn,
@@ -19,7 +19,7 @@ pub enum Verdict {
     Fail,
 }
 
-impl Verdict {
+impl CheckVerdict {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Pass => "pass",
@@ -31,61 +31,64 @@ impl Verdict {
 
 /// The name of a check, its result, and how to fix the problem.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Check {
+pub struct CheckResult {
     pub name: &'static str,
     #[serde(rename = "result")]
-    pub verdict: Verdict,
+    pub verdict: CheckVerdict,
     pub found: String,
     /// Always `None` if the check passed.
     pub mend: Option<String>,
     /// `serve` could deliver nothing, so it does not start.
     #[serde(skip)]
-    pub stops_all: bool,
+    pub is_fatal: bool,
 }
 
-impl Check {
+impl CheckResult {
     pub fn pass(name: &'static str, found: impl Into<String>) -> Self {
-        Self { name, verdict: Verdict::Pass, found: found.into(), mend: None, stops_all: false }
+        Self { name, verdict: CheckVerdict::Pass, found: found.into(), mend: None, is_fatal: false }
     }
 
-    pub fn warn(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
-        Self { name, verdict: Verdict::Warn, found: found.into(), mend: Some(mend.into()), stops_all: false }
+    pub fn warn(name: &'static str, found: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { name, verdict: CheckVerdict::Warn, found: found.into(), mend: Some(fix.into()), is_fatal: false }
     }
 
-    pub fn fail(name: &'static str, found: impl Into<String>, mend: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Fail, ..Self::warn(name, found, mend) }
+    pub fn fail(name: &'static str, found: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { verdict: CheckVerdict::Fail, ..Self::warn(name, found, fix) }
     }
 
     /// A failed check, with the message and the next steps of `failure`.
-    pub fn failed(name: &'static str, failure: &Failure) -> Self {
-        let (found, mend) = failure.told();
-        Self { name, verdict: Verdict::Fail, found, mend, stops_all: false }
+    pub fn from_failure(name: &'static str, failure: &Failure) -> Self {
+        let (found, fix) = failure.told();
+        Self { name, verdict: CheckVerdict::Fail, found, mend: fix, is_fatal: false }
     }
 
     /// Logs a check that did not pass.
-    pub(in crate::service) fn log(&self, naming: Naming) {
-        if let Self { name, found, mend: Some(mend), stops_all: false, .. } = self {
-            tracing::warn!(check = name, next = naming.reword(mend), "{}", naming.reword(found));
+    pub(in crate::service) fn log(&self, naming: SettingNameStyle) {
+        if let Self { name, found, mend: Some(fix), is_fatal: false, .. } = self {
+            tracing::warn!(check = name, next = naming.rewrite_flags(fix), "{}", naming.rewrite_flags(found));
         }
     }
 
     /// Marks a failed check that stops every delivery.
-    pub fn stopping_all(self) -> Self {
-        Self { stops_all: true, ..self }
+    pub fn into_fatal(self) -> Self {
+        Self { is_fatal: true, ..self }
     }
 }
 
 /// The time limit for each group of checks.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub async fn asked(name: &'static str, asking: impl Future<Output = Result<Vec<Check>, sqlx::Error>>) -> Vec<Check> {
-    match timeout(CHECK_TIMEOUT, asking).await {
+pub async fn run_with_timeout(
+    name: &'static str,
+    future: impl Future<Output = Result<Vec<CheckResult>, sqlx::Error>>,
+) -> Vec<CheckResult> {
+    match timeout(CHECK_TIMEOUT, future).await {
         Ok(Ok(checks)) => checks,
         Ok(Err(error)) => {
             let failure = Failure::new(Exit::Failed, "the check failed").because(&error);
-            vec![Check::failed(name, &failure.advise("look into the server's log"))]
+            vec![CheckResult::from_failure(name, &failure.advise("look into the server's log"))]
         }
-        Err(_) => vec![Check::fail(
+        Err(_) => vec![CheckResult::fail(
             name,
             format!("the check did not finish within {CHECK_TIMEOUT:?}"),
             "find out what the server is busy with: select pid, state, query from pg_stat_activity;",

@@ -32,7 +32,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
         let mut lines = Vec::new();
         let mut has_failed = false;
         for (relay, mailer) in settings.mailer_for_each_relay()? {
-            let result = attempt(&mailer, &letter).await;
+            let result = send_once(&mailer, &letter).await;
             has_failed |= result.is_err();
             lines.push(match result {
                 Ok(code) => format!("{relay} accepted the message ({code})"),
@@ -49,7 +49,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
 }
 
 /// Returns the code of the acceptance, or else the relay's refusals. If there was no reply, it returns the fault and the next step.
-async fn attempt(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
+async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
     let sending = mailer.send(DeliveryId::from_uuid(Uuid::now_v7()), letter);
     let ((outcome, last), refusals) = refusal_log::capture(track_last_request(sending)).await;
     match outcome {

@@ -2,7 +2,7 @@
 
 pub mod activity;
 pub mod check;
-mod copy;
+mod database_copy;
 #[cfg(feature = "cli")]
 pub mod direct_mail;
 mod published_keys;

@@ -2,24 +2,24 @@
 
 use serde_json::Value;
 
-use super::check::Check;
+use super::check::CheckResult;
 use crate::keys::signing::{SigningKey, SigningKeys};
 use crate::outbound::json::get_json;
 use crate::outbound::{Destination, HttpsClient};
 use crate::service::plan;
 use crate::service::settings::Settings;
 
-const NAME: &str = "published keys";
-const COMPARE: &str = "make the URL reachable from this machine, or compare the issuer's key set yourself with the \
+const CHECK_NAME: &str = "published keys";
+const COMPARE_MANUALLY_HINT: &str = "make the URL reachable from this machine, or compare the issuer's key set yourself with the \
                        output of `postrider keys jwks FILE`";
-const NAME_IT: &str = "name the URL of the key set with --jwks-uri (POSTRIDER_JWKS_URI)";
+const SET_JWKS_URI_HINT: &str = "name the URL of the key set with --jwks-uri (POSTRIDER_JWKS_URI)";
 
 /// Returns nothing if the settings lack an issuer or usable keys, because other checks report that.
-pub(super) async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Check> {
-    let (Ok(issuer), Ok(keys)) = (plan::issuer(&settings.issuer), plan::signing_keys(settings)) else {
+pub(super) async fn run_checks(settings: &Settings, jwks_uri: Option<&str>) -> Vec<CheckResult> {
+    let (Ok(issuer), Ok(keys)) = (plan::validate_issuer(&settings.issuer), plan::read_signing_keys(settings)) else {
         return Vec::new();
     };
-    let Ok(client) = plan::client(settings) else { return Vec::new() };
+    let Ok(client) = plan::build_client(settings) else { return Vec::new() };
     let jwks_uri = match jwks_uri {
         Some(uri) => uri.to_owned(),
         None => match find_jwks_uri(&client, &issuer).await {
@@ -29,53 +29,62 @@ pub(super) async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<
     };
     match get_json(&client, &jwks_uri).await {
         Ok(set) => match set.get("keys").and_then(Value::as_array) {
-            Some(published) => compare(&keys, published, &jwks_uri),
-            None => vec![Check::warn(NAME, format!("{jwks_uri} is no key set: it has no `keys`"), NAME_IT)],
+            Some(published) => compare_keys(&keys, published, &jwks_uri),
+            None => vec![CheckResult::warn(
+                CHECK_NAME,
+                format!("{jwks_uri} is no key set: it has no `keys`"),
+                SET_JWKS_URI_HINT,
+            )],
         },
-        Err(why) => vec![Check::warn(NAME, format!("{jwks_uri} could not be read: {why}"), COMPARE)],
+        Err(why) => {
+            vec![CheckResult::warn(CHECK_NAME, format!("{jwks_uri} could not be read: {why}"), COMPARE_MANUALLY_HINT)]
+        }
     }
 }
 
 /// Reads the URL of the key set from the issuer's metadata (OpenID Connect Discovery 1.0, 4).
-async fn find_jwks_uri(client: &HttpsClient, issuer: &str) -> Result<String, Check> {
+async fn find_jwks_uri(client: &HttpsClient, issuer: &str) -> Result<String, CheckResult> {
     let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
     let metadata = get_json(client, &url)
         .await
-        .map_err(|why| Check::warn(NAME, format!("{url} could not be read: {why}"), NAME_IT))?;
+        .map_err(|why| CheckResult::warn(CHECK_NAME, format!("{url} could not be read: {why}"), SET_JWKS_URI_HINT))?;
     let text = |member: &str| metadata.get(member).and_then(Value::as_str);
     match text("issuer") {
-        Some(named) if named != issuer => Err(Check::fail(
-            NAME,
+        Some(named) if named != issuer => Err(CheckResult::fail(
+            CHECK_NAME,
             format!("the issuer calls itself {named:?}, but --issuer is {issuer:?}: clients refuse the tokens"),
             "give --issuer (POSTRIDER_ISSUER) exactly as the issuer's metadata has it",
         )),
         _ => match text("jwks_uri").map(|uri| Destination::parse_with(uri, client.policy())) {
             Some(Ok(destination)) => Ok(destination.as_str().to_owned()),
-            Some(Err(error)) => {
-                Err(Check::warn(NAME, format!("{url} has a jwks_uri that is refused: {error}"), NAME_IT))
-            }
-            None => Err(Check::warn(NAME, format!("{url} names no jwks_uri"), NAME_IT)),
+            Some(Err(error)) => Err(CheckResult::warn(
+                CHECK_NAME,
+                format!("{url} has a jwks_uri that is refused: {error}"),
+                SET_JWKS_URI_HINT,
+            )),
+            None => Err(CheckResult::warn(CHECK_NAME, format!("{url} names no jwks_uri"), SET_JWKS_URI_HINT)),
         },
     }
 }
 
 /// Returns one check for each key with a problem, or one for all keys.
-fn compare(keys: &SigningKeys, published: &[Value], jwks_uri: &str) -> Vec<Check> {
+fn compare_keys(keys: &SigningKeys, published: &[Value], jwks_uri: &str) -> Vec<CheckResult> {
     let signs = |key: &SigningKey| keys.signer(key.algorithm()).is_some_and(|signer| signer.kid() == key.kid());
-    let problems: Vec<Check> = keys.iter().filter_map(|key| problem(key, signs(key), published, jwks_uri)).collect();
+    let problems: Vec<CheckResult> =
+        keys.iter().filter_map(|key| check_key(key, signs(key), published, jwks_uri)).collect();
     if problems.is_empty() {
         let kids: Vec<&str> = keys.iter().map(SigningKey::kid).collect();
-        return vec![Check::pass(NAME, format!("{jwks_uri} has {}", kids.join(", ")))];
+        return vec![CheckResult::pass(CHECK_NAME, format!("{jwks_uri} has {}", kids.join(", ")))];
     }
     problems
 }
 
-fn problem(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -> Option<Check> {
+fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -> Option<CheckResult> {
     let (kid, algorithm) = (key.kid(), key.algorithm().as_str());
     let text = |jwk: &Value, member: &str| jwk.get(member).and_then(Value::as_str).map(str::to_owned);
     let publish = format!("add this key to the issuer's key set: {}", key.jwk());
     let named = published.iter().find(|jwk| text(jwk, "kid").as_deref() == Some(kid));
-    let (found, mend) = match (named, published.iter().find(|jwk| key.is_published_as(jwk))) {
+    let (found, fix) = match (named, published.iter().find(|jwk| key.is_published_as(jwk))) {
         (Some(named), _) if key.is_published_as(named) => match text(named, "alg") {
             Some(other) if other != algorithm => (
                 format!("{jwks_uri} has {kid} for the algorithm {other:?}, but it signs with {algorithm}"),
@@ -98,5 +107,5 @@ fn problem(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -
         (None, None) => (format!("{jwks_uri} lacks {kid}, which does not sign yet"), publish),
     };
     // A key that does not sign yet does no harm.
-    Some(if signs { Check::fail(NAME, found, mend) } else { Check::warn(NAME, found, mend) })
+    Some(if signs { CheckResult::fail(CHECK_NAME, found, fix) } else { CheckResult::warn(CHECK_NAME, found, fix) })
 }

@@ -2,7 +2,7 @@
 
 use sqlx::PgConnection;
 
-use super::check::Check;
+use super::check::CheckResult;
 use crate::channels::scim::destinations;
 use crate::channels::webhook::WebhookKey;
 use crate::channels::webhook::key_check::WebhookKeyCheck;
@@ -10,11 +10,13 @@ use crate::identity::{clients, streams};
 use crate::keys::secrets::{SecretError, SecretRef, Secrets};
 use crate::keys::signing::SigningKeys;
 
-/// The most receivers that one check names.
-const NAMED: usize = 5;
+const MAX_LISTED_RECEIVERS: usize = 5;
 
 /// Reads the secret of each receiver that is switched on. A receiver without one gets nothing, and all others do.
-pub async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets) -> Result<Vec<Check>, sqlx::Error> {
+pub async fn check_secrets(
+    connection: &mut PgConnection,
+    secrets: &dyn Secrets,
+) -> Result<Vec<CheckResult>, sqlx::Error> {
     if !crate::queue::has_identity_schema(connection).await? {
         return Ok(Vec::new());
     }
@@ -29,36 +31,39 @@ pub async fn examine(connection: &mut PgConnection, secrets: &dyn Secrets) -> Re
             used.push((format!("event stream of {}", stream.receiver), secret));
         }
     }
-    Ok((!used.is_empty()).then(|| judge(&used, secrets)).into_iter().collect())
+    Ok((!used.is_empty()).then(|| check_secrets_resolve(&used, secrets)).into_iter().collect())
 }
 
-fn judge(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> Check {
-    const NAME: &str = "secrets";
+fn check_secrets_resolve(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> CheckResult {
+    const CHECK_NAME: &str = "secrets";
     let missing = |(receiver, secret): &(String, SecretRef)| {
         let error = secrets.resolve(secret).err()?;
-        let told = match &error {
+        let cause = match &error {
             SecretError::NotConfigured => "no folder of secrets is set".to_owned(),
             _ => error.to_string(),
         };
-        Some(format!("{receiver} ({secret}): {told}"))
+        Some(format!("{receiver} ({secret}): {cause}"))
     };
     let missing: Vec<String> = used.iter().filter_map(missing).collect();
     if missing.is_empty() {
-        return Check::pass(NAME, format!("{} can be read", used.len()));
+        return CheckResult::pass(CHECK_NAME, format!("{} can be read", used.len()));
     }
-    let others = missing.len().saturating_sub(NAMED);
+    let others = missing.len().saturating_sub(MAX_LISTED_RECEIVERS);
     let more = if others > 0 { format!("; and {others} more") } else { String::new() };
-    Check::warn(
-        NAME,
+    CheckResult::warn(
+        CHECK_NAME,
         format!("deliveries to some receivers wait: {}{more}", missing[..missing.len() - others].join("; ")),
         "put each secret into a file in the folder of --secrets (POSTRIDER_SECRETS), as its only line",
     )
 }
 
 /// Compares `key` with the endpoints and with the keys of the last start. There is no check if it fits.
-pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Result<Vec<Check>, sqlx::Error> {
-    const NAME: &str = "webhook key";
-    const NEXT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
+pub async fn check_webhook_key(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+) -> Result<Vec<CheckResult>, sqlx::Error> {
+    const CHECK_NAME: &str = "webhook key";
+    const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
     let WebhookKeyCheck {
         undecryptable: unopened,
@@ -68,27 +73,27 @@ pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Res
     } = WebhookKeyCheck::read(connection, key).await?;
     let is_another = lacks_a_last_key && !has_a_last_key;
     let check = if unopened > 0 {
-        Check::fail(
-            NAME,
+        CheckResult::fail(
+            CHECK_NAME,
             format!("it does not open the secret or headers of at least {unopened} of the endpoints"),
-            NEXT,
+            FIX_HINT,
         )
     } else if is_another && derived > 0 {
-        Check::fail(
-            NAME,
+        CheckResult::fail(
+            CHECK_NAME,
             format!(
                 "the last start had another key, so at least {derived} of the endpoints would get wrong signatures"
             ),
-            NEXT,
+            FIX_HINT,
         )
     } else if is_another {
-        Check::warn(NAME, "the last start had another key", NEXT)
+        CheckResult::warn(CHECK_NAME, "the last start had another key", FIX_HINT)
     } else if lacks_a_last_key && derived > 0 {
         // Nothing records from which key a receiver got its secret.
-        Check::warn(
-            NAME,
+        CheckResult::warn(
+            CHECK_NAME,
             format!("the last start had a further key, which at least {derived} of the endpoints may still need"),
-            NEXT,
+            FIX_HINT,
         )
     } else {
         return Ok(Vec::new());
@@ -97,22 +102,25 @@ pub async fn webhook_key(connection: &mut PgConnection, key: &WebhookKey) -> Res
 }
 
 /// Names the clients, and the streams if `with_streams`, whose algorithm none of the keys has.
-pub async fn algorithms(
+pub async fn check_signing_algorithms(
     connection: &mut PgConnection,
     keys: &SigningKeys,
     with_streams: bool,
-) -> Result<Check, sqlx::Error> {
-    const NAME: &str = "algorithms";
-    let told = clients(connection).await?.into_iter().filter(|client| client.backchannel_logout_uri.is_some());
-    let mut needs: Vec<_> = told.map(|client| (format!("client {}", client.id), client.algorithm)).collect();
+) -> Result<CheckResult, sqlx::Error> {
+    const CHECK_NAME: &str = "algorithms";
+    let logout_clients =
+        clients(connection).await?.into_iter().filter(|client| client.backchannel_logout_uri.is_some());
+    let mut needs: Vec<_> = logout_clients.map(|client| (format!("client {}", client.id), client.algorithm)).collect();
     let streams = streams(connection).await?.into_iter().filter(|stream| with_streams && stream.status != "disabled");
     needs.extend(streams.map(|stream| (format!("event stream of {}", stream.receiver), stream.algorithm)));
     needs.retain(|(_, needed)| keys.iter().all(|key| key.algorithm().as_str() != needed));
-    let Some((_, first)) = needs.first() else { return Ok(Check::pass(NAME, "each receiver has a signing key")) };
+    let Some((_, first)) = needs.first() else {
+        return Ok(CheckResult::pass(CHECK_NAME, "each receiver has a signing key"));
+    };
     let named: Vec<String> =
-        needs.iter().take(NAMED).map(|(receiver, needed)| format!("{receiver} ({needed})")).collect();
-    Ok(Check::fail(
-        NAME,
+        needs.iter().take(MAX_LISTED_RECEIVERS).map(|(receiver, needed)| format!("{receiver} ({needed})")).collect();
+    Ok(CheckResult::fail(
+        CHECK_NAME,
         format!("no signing key fits {} of the receivers, so their deliveries wait: {}", needs.len(), named.join(", ")),
         format!(
             "add a --signing-key from `postrider keys generate --algorithm {first} FILE`, or set the receiver's --algorithm"
@@ -125,7 +133,7 @@ pub async fn algorithms(
 mod tests {
     use crate::keys::secrets::LocalSecrets;
 
-    use super::super::check::Verdict;
+    use super::super::check::CheckVerdict;
     use super::*;
 
     #[test]
@@ -134,13 +142,16 @@ mod tests {
         std::fs::create_dir_all(folder.join("okta")).unwrap();
         std::fs::write(folder.join("slack"), "Bearer x").unwrap();
         let used = ["slack", "okta", "aws"].map(|name| (name.to_uppercase(), format!("file:{name}").parse().unwrap()));
-        let check = judge(&used, &LocalSecrets::new(Some(folder.clone())));
-        assert_eq!(check.verdict, Verdict::Warn);
+        let check = check_secrets_resolve(&used, &LocalSecrets::new(Some(folder.clone())));
+        assert_eq!(check.verdict, CheckVerdict::Warn);
         for part in ["OKTA (file:okta)", "/okta: it is a folder", "AWS (file:aws)", "/aws: the file does not exist"] {
             assert!(check.found.contains(part), "{part}: {}", check.found);
         }
         assert!(!check.found.contains("SLACK"));
-        assert_eq!(judge(&used[..1], &LocalSecrets::new(Some(folder.clone()))).verdict, Verdict::Pass);
+        assert_eq!(
+            check_secrets_resolve(&used[..1], &LocalSecrets::new(Some(folder.clone()))).verdict,
+            CheckVerdict::Pass
+        );
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -3,60 +3,61 @@
 
 use postrider_actors::Reason;
 
-use super::check::Check;
+use super::check::CheckResult;
 use super::published_keys;
 use crate::channels::mail::relays::{KeyStatus, Smtp};
 use crate::keys::signing::SigningKeys;
 use crate::model::cause::ErrorCause;
-use crate::service::plan::mail::{MailPlan, host_of};
-use crate::service::plan::{self, HostParts, engine};
+use crate::service::plan::mail::{MailChannels, url_host};
+use crate::service::plan::{self, HostComponents, engine};
 use crate::service::settings::Settings;
-use crate::service::settings::naming::Naming;
+use crate::service::settings::naming::SettingNameStyle;
 
-const HOW_TO_READ_REFUSAL: &str =
+const READ_REFUSAL_HINT: &str =
     "; to read the relay's reply, run `postrider test email --direct --to ADDRESS` with the same settings";
-const SETTINGS_OF_SERVE: &str = "run this command with the same flags or environment as `postrider serve`";
+const USE_SERVE_SETTINGS_HINT: &str = "run this command with the same flags or environment as `postrider serve`";
 
 /// `jwks_uri` is where the issuer publishes its keys, if its metadata does not say so.
-pub async fn examine(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Check> {
+pub async fn run_checks(settings: &Settings, jwks_uri: Option<&str>) -> Vec<CheckResult> {
     // Without any channel, the settings of `serve` were probably not passed, and each missing one gets a warning.
-    let is_login = settings.signs() || !settings.has_channel();
-    let mut checks = vec![timing(settings)];
-    checks.extend(is_login.then(|| signing_keys(settings)));
-    checks.extend(link_keys(settings));
-    checks.extend(custom_mail(settings));
-    checks.extend(unsealed_mail(settings));
-    checks.extend(webhook_key(settings));
-    checks.extend(proxy());
-    checks.extend(way_out(settings).await);
-    checks.extend(published_keys::examine(settings, jwks_uri).await);
+    let is_login = settings.is_signing_enabled() || !settings.has_enabled_channel();
+    let mut checks = vec![check_timing(settings)];
+    checks.extend(is_login.then(|| check_signing_keys(settings)));
+    checks.extend(check_link_keys(settings));
+    checks.extend(check_custom_mail(settings));
+    checks.extend(check_missing_seal_key(settings));
+    checks.extend(check_webhook_key(settings));
+    checks.extend(check_proxy_variables());
+    checks.extend(check_roots_and_dns(settings).await);
+    checks.extend(published_keys::run_checks(settings, jwks_uri).await);
     if is_login || settings.has_relay() {
-        checks.extend(relays(settings).await);
+        checks.extend(check_relays(settings).await);
     }
     checks
 }
 
-fn timing(settings: &Settings) -> Check {
-    match settings.prove() {
+fn check_timing(settings: &Settings) -> CheckResult {
+    match settings.validate_timing() {
         // If `serve` accepts the settings, the channel that they do not fit is switched off.
-        Err(error) if plan::Plan::new(settings, &HostParts::default()).is_err() => {
-            Check::failed("timing", &engine::refused(&error))
+        Err(error) if plan::StartupPlan::new(settings, &HostComponents::default()).is_err() => {
+            CheckResult::from_failure("timing", &engine::invalid_config_failure(&error))
         }
-        _ => Check::pass("timing", "these settings can keep the guarantees"),
+        _ => CheckResult::pass("timing", "these settings can keep the guarantees"),
     }
 }
 
-fn signing_keys(settings: &Settings) -> Check {
-    const NAME: &str = "signing keys";
+fn check_signing_keys(settings: &Settings) -> CheckResult {
+    const CHECK_NAME: &str = "signing keys";
     if settings.signing_keys.is_empty() {
-        return Check::warn(NAME, "not checked, because none was given", SETTINGS_OF_SERVE);
+        return CheckResult::warn(CHECK_NAME, "not checked, because none was given", USE_SERVE_SETTINGS_HINT);
     }
-    match plan::signing_keys(settings) {
+    match plan::read_signing_keys(settings) {
         Ok(keys) => {
-            let told: Vec<String> = keys.iter().map(|key| format!("{} {}", key.algorithm(), key.kid())).collect();
-            Check::pass(NAME, told.join(", "))
+            let descriptions: Vec<String> =
+                keys.iter().map(|key| format!("{} {}", key.algorithm(), key.kid())).collect();
+            CheckResult::pass(CHECK_NAME, descriptions.join(", "))
         }
-        Err(failure) => Check::failed(NAME, &failure),
+        Err(failure) => CheckResult::from_failure(CHECK_NAME, &failure),
     }
 }
 
@@ -64,24 +65,24 @@ impl Settings {
     /// The signing keys if they can be read, and whether they sign for streams too.
     #[doc(hidden)]
     pub fn signing(&self) -> Option<(SigningKeys, bool)> {
-        Some((plan::signing_keys(self).ok()?, self.ssf))
+        Some((plan::read_signing_keys(self).ok()?, self.ssf))
     }
 }
 
 /// `None` if no seal key, sender's domain or template is set.
-fn custom_mail(settings: &Settings) -> Option<Check> {
-    const NAME: &str = "mail settings";
-    let plan = || MailPlan::new(settings, HostParts::default().directory());
+fn check_custom_mail(settings: &Settings) -> Option<CheckResult> {
+    const CHECK_NAME: &str = "mail settings";
+    let plan = || MailChannels::new(settings, HostComponents::default().directory());
     Some(match settings.has_custom_mail().then(plan)? {
-        Ok(_) => Check::pass(NAME, "seal keys, domains and templates can be used"),
-        Err(failure) => Check::failed(NAME, &failure),
+        Ok(_) => CheckResult::pass(CHECK_NAME, "seal keys, domains and templates can be used"),
+        Err(failure) => CheckResult::from_failure(CHECK_NAME, &failure),
     })
 }
 
 /// `None` if there is a seal key, or no mail is sent.
-pub(crate) fn unsealed_mail(settings: &Settings) -> Option<Check> {
+pub(crate) fn check_missing_seal_key(settings: &Settings) -> Option<CheckResult> {
     (settings.has_relay() && settings.seal_keys.is_empty()).then(|| {
-        Check::warn(
+        CheckResult::warn(
             "seal keys",
             "there is no seal key, so whoever reads the database or a backup can read the links and codes in your own \
              mail, also for days after it was sent",
@@ -92,61 +93,60 @@ pub(crate) fn unsealed_mail(settings: &Settings) -> Option<Check> {
 }
 
 /// `None` if there are no link keys.
-fn link_keys(settings: &Settings) -> Option<Check> {
+fn check_link_keys(settings: &Settings) -> Option<CheckResult> {
     match settings.read_link_keys() {
-        Ok(keys) => keys.map(|_| Check::pass("link keys", "can be read")),
-        Err(failure) => Some(Check::failed("link keys", &failure)),
+        Ok(keys) => keys.map(|_| CheckResult::pass("link keys", "can be read")),
+        Err(failure) => Some(CheckResult::from_failure("link keys", &failure)),
     }
 }
 
 /// `None` if no webhooks are sent.
-fn webhook_key(settings: &Settings) -> Option<Check> {
-    Some(match crate::service::plan::webhooks::key(&settings.webhook_key).transpose()? {
-        Ok(_) => Check::pass("webhook key", "can be read"),
-        Err(failure) => Check::failed("webhook key", &failure),
+fn check_webhook_key(settings: &Settings) -> Option<CheckResult> {
+    Some(match crate::service::plan::webhooks::read_key(&settings.webhook_key).transpose()? {
+        Ok(_) => CheckResult::pass("webhook key", "can be read"),
+        Err(failure) => CheckResult::from_failure("webhook key", &failure),
     })
 }
 
 /// A proxy would look up the receivers' names itself, so their addresses could not be checked.
-fn proxy() -> Option<Check> {
+fn check_proxy_variables() -> Option<CheckResult> {
     let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let name = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"].into_iter().find(is_set)?;
-    Some(Check::warn(
+    Some(CheckResult::warn(
         "proxy",
         format!("{name} is set, but Postrider uses no proxy, because it checks each receiver's address itself"),
         "allow direct connections from this machine to the receivers",
     ))
 }
 
-/// Checks the root certificates and the name servers.
-async fn way_out(settings: &Settings) -> Vec<Check> {
-    const NAMES: &str = "name servers";
-    let client = match plan::client(settings) {
+async fn check_roots_and_dns(settings: &Settings) -> Vec<CheckResult> {
+    const DNS_CHECK_NAME: &str = "name servers";
+    let client = match plan::build_client(settings) {
         Ok(client) => client,
-        Err(failure) => return vec![Check::failed("way out", &failure)],
+        Err(failure) => return vec![CheckResult::from_failure("way out", &failure)],
     };
-    let roots = Check::pass("roots", "found root certificates to verify receivers");
+    let roots = CheckResult::pass("roots", "found root certificates to verify receivers");
     // Any name shows whether a server answers. The issuer's host should have an address too.
-    let host = match host_of(&settings.issuer) {
+    let host = match url_host(&settings.issuer) {
         host if host.is_empty() => "example.com".to_owned(),
         host => host,
     };
     let names = match client.has_address(&host).await {
         Ok(true) => match client.failing_name_servers(&host).await.first() {
-            None => Check::pass(NAMES, format!("{host} has an address")),
-            Some((server, fault)) => Check::warn(
-                NAMES,
+            None => CheckResult::pass(DNS_CHECK_NAME, format!("{host} has an address")),
+            Some((server, fault)) => CheckResult::warn(
+                DNS_CHECK_NAME,
                 format!("name server {server} does not work, which slows look-ups down: {fault}"),
                 "repair it, or remove it from /etc/resolv.conf",
             ),
         },
-        Ok(false) => Check::warn(
-            NAMES,
+        Ok(false) => CheckResult::warn(
+            DNS_CHECK_NAME,
             format!("{host} has no address, says the name server"),
             "use a name server that knows public names: set --name-server, or change /etc/resolv.conf",
         ),
-        Err(error) => Check::fail(
-            NAMES,
+        Err(error) => CheckResult::fail(
+            DNS_CHECK_NAME,
             format!("cannot look up {host}: {error}"),
             "open port 53 (UDP and TCP) to the name server, or set another with --name-server (POSTRIDER_NAME_SERVER)",
         ),
@@ -155,67 +155,67 @@ async fn way_out(settings: &Settings) -> Vec<Check> {
 }
 
 /// Logs a relay that does not work. `serve` starts without it, because it may come back, and other channels need none.
-pub(crate) async fn watch_relays(smtp: Option<Smtp>, naming: Naming) {
+pub(crate) async fn log_relay_problems(smtp: Option<Smtp>, naming: SettingNameStyle) {
     if let Some(smtp) = smtp {
-        tried(&smtp).await.iter().for_each(|check| check.log(naming));
+        check_relay_logins(&smtp).await.iter().for_each(|check| check.log(naming));
     }
 }
 
 /// Opens a session with each relay and logs in, but sends no message.
-async fn relays(settings: &Settings) -> Vec<Check> {
-    const NAME: &str = "mail relay";
-    let smtp = match settings.relays_alone() {
+async fn check_relays(settings: &Settings) -> Vec<CheckResult> {
+    const CHECK_NAME: &str = "mail relay";
+    let smtp = match settings.build_relay_check_client() {
         Ok(Some(smtp)) => smtp,
         Ok(None) => {
-            return vec![Check::warn(
-                NAME,
+            return vec![CheckResult::warn(
+                CHECK_NAME,
                 "not checked, because none was given; without one, `serve` sends no e-mail",
-                SETTINGS_OF_SERVE,
+                USE_SERVE_SETTINGS_HINT,
             )];
         }
-        Err(failure) => return vec![Check::failed(NAME, &failure)],
+        Err(failure) => return vec![CheckResult::from_failure(CHECK_NAME, &failure)],
     };
-    tried(&smtp).await
+    check_relay_logins(&smtp).await
 }
 
-async fn tried(smtp: &Smtp) -> Vec<Check> {
-    const NAME: &str = "mail relay";
-    let judged = |(relay, tried): (String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)| match tried {
-        Ok(KeyStatus::Restricted) => Check::pass(
-            NAME,
+async fn check_relay_logins(smtp: &Smtp) -> Vec<CheckResult> {
+    const CHECK_NAME: &str = "mail relay";
+    let evaluate = |(relay, result): (String, Result<KeyStatus, (Reason, Option<ErrorCause>)>)| match result {
+        Ok(KeyStatus::Restricted) => CheckResult::pass(
+            CHECK_NAME,
             format!(
                 "{relay} accepts the key, which may not read the account; `postrider test email --to ADDRESS` shows whether it may send"
             ),
         ),
-        Ok(KeyStatus::InSandbox) => Check::warn(
-            NAME,
+        Ok(KeyStatus::InSandbox) => CheckResult::warn(
+            CHECK_NAME,
             format!("{relay} accepts the key, but is in a sandbox, which refuses or discards real mail"),
             "leave the provider's sandbox before you send to your users",
         ),
-        Ok(KeyStatus::Unknown(status)) => Check::warn(
-            NAME,
+        Ok(KeyStatus::Unknown(status)) => CheckResult::warn(
+            CHECK_NAME,
             format!("cannot tell whether {relay} accepts the key: it answered the check with HTTP status {status}"),
             "send a mail with `postrider test email --to ADDRESS`",
         ),
-        Ok(KeyStatus::Valid) => Check::pass(
-            NAME,
+        Ok(KeyStatus::Valid) => CheckResult::pass(
+            CHECK_NAME,
             format!(
                 "{relay} is reachable and accepts the credentials; `postrider test email --to ADDRESS` shows whether it relays"
             ),
         ),
         Err((reason, cause)) => {
-            let mut advice = cause.map_or_else(|| mend(reason).to_owned(), ErrorCause::message_for_mail);
+            let mut advice = cause.map_or_else(|| relay_fix_hint(reason).to_owned(), ErrorCause::message_for_mail);
             if matches!(reason, Reason::Code(code) if code.get() >= 400) {
-                advice.push_str(HOW_TO_READ_REFUSAL);
+                advice.push_str(READ_REFUSAL_HINT);
             }
-            Check::fail(NAME, format!("{relay} does not work: {reason}"), advice)
+            CheckResult::fail(CHECK_NAME, format!("{relay} does not work: {reason}"), advice)
         }
     };
-    smtp.check_relays().await.into_iter().map(judged).collect()
+    smtp.check_relays().await.into_iter().map(evaluate).collect()
 }
 
 /// The next step for an operator whose relay failed its test without a known cause.
-fn mend(reason: Reason) -> &'static str {
+fn relay_fix_hint(reason: Reason) -> &'static str {
     match reason {
         Reason::Code(code) => code.kind().map_or(ErrorCause::SessionRefused.message(), |kind| kind.meaning()),
         Reason::Secret => {

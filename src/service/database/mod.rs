@@ -12,7 +12,7 @@ use sqlx::postgres::PgConnectOptions;
 
 pub use self::connection::*;
 pub use self::migration::migrate;
-use super::failure::{Exit, Failure, is_denied};
+use super::failure::{Exit, Failure, is_permission_denied};
 use super::settings::Settings;
 use crate::model::time::duration;
 use crate::primary::{Primary, UrlError};
@@ -23,46 +23,51 @@ pub struct Database {
     /// The server that was the primary at first.
     pub options: PgConnectOptions,
     pub primary: Primary,
-    pub(super) timeout: Duration,
+    pub(super) connect_timeout: Duration,
     is_private: bool,
 }
 
 impl std::fmt::Debug for Database {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Database").field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("Database").field("timeout", &self.connect_timeout).finish_non_exhaustive()
     }
 }
 
 impl Database {
     /// The one that the host has `given` in code, or else the one that the settings name.
-    pub(super) async fn of(settings: &Settings, given: Option<Primary>) -> Result<Self, Failure> {
+    pub(super) async fn from_settings(settings: &Settings, given: Option<Primary>) -> Result<Self, Failure> {
         match (given, settings.database_url.as_deref().filter(|url| !url.is_empty())) {
             (Some(primary), _) => Ok(Self::new(primary, settings.database_timeout)),
-            (None, Some(url)) => Self::at(url, settings.database_timeout).await,
+            (None, Some(url)) => Self::from_url(url, settings.database_timeout).await,
             (None, None) => Err(Failure::new(Exit::Usage, "no database: --database-url (DATABASE_URL) is not set")
                 .advise("set it to the database of your own transactions, such as postgresql://app@db.internal/app")),
         }
     }
 
-    pub async fn at(url: &str, timeout: Duration) -> Result<Self, Failure> {
+    pub async fn from_url(url: &str, timeout: Duration) -> Result<Self, Failure> {
         let url = url.parse().map_err(|error| url_failure(&error))?;
         let primary = Primary::find(url, timeout).await.map_err(|error| {
             let what = "cannot connect to a primary among the hosts of --database-url (DATABASE_URL)";
             Failure::new(Exit::Unreachable, what)
                 .because(&error)
                 .advise("check that the primary runs and is in the list")
-                .advise(connection::WAIT_LONGER)
+                .advise(connection::RAISE_TIMEOUT_HINT)
         })?;
         Ok(Self::new(primary, timeout))
     }
 
     /// The program's private PostgreSQL.
-    pub fn private(options: PgConnectOptions, timeout: Duration) -> Self {
+    pub fn from_private_server(options: PgConnectOptions, timeout: Duration) -> Self {
         Self { is_private: true, ..Self::new(options.into(), timeout) }
     }
 
     fn new(primary: Primary, timeout: Duration) -> Self {
-        Self { options: primary.options(), primary, timeout: timeout.min(duration::MAX_DURATION), is_private: false }
+        Self {
+            options: primary.options(),
+            primary,
+            connect_timeout: timeout.min(duration::MAX_DURATION),
+            is_private: false,
+        }
     }
 
     /// True for a private PostgreSQL, also if another process runs it. The start always migrates it, because no operator does.
@@ -71,12 +76,12 @@ impl Database {
     }
 
     /// The failure for work that ran out of time. The server may have answered many of its statements.
-    pub fn unfinished(&self, within: Duration) -> Failure {
-        Failure::new(Exit::Unreachable, format!("the work in the {} did not finish within {within:?}", self.shown()))
+    pub fn timeout_failure(&self, within: Duration) -> Failure {
+        Failure::new(Exit::Unreachable, format!("the work in the {} did not finish within {within:?}", self.describe()))
     }
 
     /// Describes the database for people, without the password.
-    pub fn shown(&self) -> String {
+    pub fn describe(&self) -> String {
         let (user, port) = (self.options.get_username(), self.options.get_port());
         let host = match self.options.get_socket() {
             Some(socket) => socket.display().to_string(),
@@ -90,7 +95,7 @@ impl Database {
 /// Checks that the schema fits this release. If the role may not read it, the error says what to grant.
 pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
     let checked = crate::queue::check_schema(&mut *connection).await;
-    if matches!(&checked, Err(SchemaError::Database(error)) if is_denied(error)) {
+    if matches!(&checked, Err(SchemaError::Database(error)) if is_permission_denied(error)) {
         check_table_privileges(connection).await?;
     }
     checked

@@ -8,14 +8,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::primary::Primary;
 
-const BETWEEN_LOOKS: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Logs the progress of the session `backend`, and returns when the primary no longer has it. A statement of a migration may
 /// take hours, so its own connection cannot tell a long one from a network that has lost the server's last message.
-pub(super) async fn watch(primary: &Primary, backend: i32) {
+pub(super) async fn watch_migration(primary: &Primary, backend: i32) {
     loop {
-        sleep(BETWEEN_LOOKS).await;
-        match timeout(BETWEEN_LOOKS, look(primary.options(), backend)).await {
+        sleep(POLL_INTERVAL).await;
+        match timeout(POLL_INTERVAL, poll_migration(primary.options(), backend)).await {
             Ok(Ok((true, _))) => return,
             Ok(Ok((_, Some(line)))) => tracing::info!("{line}"),
             // The migration goes on unwatched, for example if the role has no second connection.
@@ -25,9 +25,9 @@ pub(super) async fn watch(primary: &Primary, backend: i32) {
 }
 
 /// Whether the session is gone, and a line about its index.
-async fn look(options: PgConnectOptions, backend: i32) -> Result<(bool, Option<String>), sqlx::Error> {
+async fn poll_migration(options: PgConnectOptions, backend: i32) -> Result<(bool, Option<String>), sqlx::Error> {
     let mut connection = crate::queue::connect_options(options).connect().await?;
-    let seen = sqlx::query_as(
+    let progress = sqlx::query_as(
         "select not pg_is_in_recovery() and not exists (select from pg_stat_activity a where a.pid = $1),
                 (select format('index %s: %s', p.index_relid::regclass,
                                case when p.phase like 'waiting%' and p.current_locker_pid <> 0
@@ -37,7 +37,7 @@ async fn look(options: PgConnectOptions, backend: i32) -> Result<(bool, Option<S
                    from pg_stat_progress_create_index p
                   where p.pid = $1)",
     );
-    let seen = seen.bind(backend).fetch_one(&mut connection).await?;
+    let progress = progress.bind(backend).fetch_one(&mut connection).await?;
     connection.close().await?;
-    Ok(seen)
+    Ok(progress)
 }

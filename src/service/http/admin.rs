@@ -7,30 +7,32 @@ use axum::http::HeaderMap;
 use axum::http::header::{FORWARDED, HOST};
 use axum::http::request::Parts;
 
-use super::logins::Logins;
+use super::logins::ReloadingCredentials;
 use crate::primary::Primary;
 use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
-use crate::service::plan::webhooks::key;
+use crate::service::plan::webhooks::read_key;
 use crate::service::settings::Settings;
 use crate::web::admin::{Admin, Role, Visitor};
 
-/// The access to the page.
-pub(crate) enum Access {
+pub(crate) enum AdminAuthentication {
     /// Visitors sign in.
-    Credentials(Arc<Logins>),
+    Credentials(Arc<ReloadingCredentials>),
     /// Everyone on this machine may use the page without a login, and acts under this name.
     Local(Operator),
 }
 
 impl Settings {
     /// Returns `None` if the page is off. Only the program names a `local` operator, so a host has no page without logins.
-    pub(crate) fn admin_access(&self, local: Option<&Operator>) -> Result<Option<Access>, Failure> {
+    pub(crate) fn admin_authentication(
+        &self,
+        local: Option<&Operator>,
+    ) -> Result<Option<AdminAuthentication>, Failure> {
         if !self.admin_page {
             return Ok(None);
         }
         if let Some(file) = &self.admin_credentials {
-            return Ok(Some(Access::Credentials(Arc::new(Logins::read(file.clone())?))));
+            return Ok(Some(AdminAuthentication::Credentials(Arc::new(ReloadingCredentials::read(file.clone())?))));
         }
         let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };
         if !listen.ip().is_loopback() {
@@ -41,27 +43,29 @@ impl Settings {
                 "add admin accounts with --admin-credentials FILE, or turn the page off with --admin-page off",
             ));
         }
-        Ok(Some(Access::Local(operator.clone())))
+        Ok(Some(AdminAuthentication::Local(operator.clone())))
     }
 }
 
-impl Access {
-    pub(crate) fn page(self, settings: &Settings, primary: &Primary) -> Result<Admin, Failure> {
+impl AdminAuthentication {
+    pub(crate) fn build_page(self, settings: &Settings, primary: &Primary) -> Result<Admin, Failure> {
         let admin = match &self {
             Self::Credentials(_) => Admin::following(primary, |_: &Parts| None),
             Self::Local(operator) => {
                 let visitor = Visitor { operator: operator.clone(), role: Role::Operator };
-                Admin::following(primary, move |parts: &Parts| is_local(&parts.headers).then(|| visitor.clone()))
+                Admin::following(primary, move |parts: &Parts| {
+                    is_local_request(&parts.headers).then(|| visitor.clone())
+                })
             }
         };
         let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?;
         let admin = admin.with_address_policy(settings.networks.policy());
-        let admin = key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
+        let admin = read_key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
         Ok(match self {
             Self::Credentials(logins) => {
                 let (known, hashes) = (Arc::clone(&logins), Arc::clone(&logins));
-                let admin = admin.with_password_hashes(move |name| hashes.hash_of(name));
-                let admin = admin.with_session_check(move |visitor, began| known.still_holds(visitor, began));
+                let admin = admin.with_password_hashes(move |name| hashes.password_hash(name));
+                let admin = admin.with_session_check(move |visitor, began| known.is_session_valid(visitor, began));
                 admin.with_login(move |name, password| logins.verify(name, password))
             }
             Self::Local(operator) => admin.with_remark(format!(
@@ -74,7 +78,7 @@ impl Access {
 
 /// Whether a request names this machine as its host and did not come through a proxy. This stops DNS rebinding: a
 /// foreign page whose name resolves to this machine still sends that name.
-pub fn is_local(headers: &HeaderMap) -> bool {
+pub fn is_local_request(headers: &HeaderMap) -> bool {
     let forwarded =
         headers.contains_key(FORWARDED) || headers.keys().any(|name| name.as_str().starts_with("x-forwarded-"));
     let Some(host) = headers.get(HOST).and_then(|host| host.to_str().ok()) else { return false };
@@ -104,9 +108,9 @@ mod tests {
             ("", false),
         ] {
             let mut headers = HeaderMap::from_iter([(HOST, host.parse().unwrap())]);
-            assert_eq!(is_local(&headers), local, "{host}");
+            assert_eq!(is_local_request(&headers), local, "{host}");
             headers.insert("x-forwarded-for", "192.0.2.1".parse().unwrap());
-            assert!(!is_local(&headers));
+            assert!(!is_local_request(&headers));
         }
     }
 }

@@ -27,7 +27,7 @@ impl CredentialRole {
         }
     }
 
-    const fn role(self) -> Role {
+    const fn to_role(self) -> Role {
         match self {
             Self::Viewer => Role::Viewer,
             Self::Operator => Role::Operator,
@@ -37,44 +37,44 @@ impl CredentialRole {
 
 /// A line of the file.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Credential {
+pub(super) struct AdminCredential {
     pub(super) visitor: Visitor,
     pub(super) hash: String,
 }
 
 /// All logins of a file, one for each name.
 #[derive(Debug, Clone)]
-pub(super) struct Credentials(Vec<Credential>);
+pub(super) struct AdminCredentials(Vec<AdminCredential>);
 
-impl Credentials {
+impl AdminCredentials {
     /// Reads the file. If several lines have the same name, the last one counts, so a new password can be appended.
     pub(super) fn read(file: &Path) -> Result<Self, Failure> {
-        const CREATE: &str = "create a line for it with `postrider keys hash-password --name NAME`";
+        const CREATE_ACCOUNT_HINT: &str = "create a line for it with `postrider keys hash-password --name NAME`";
         let refused = || Failure::new(Exit::Usage, "cannot use --admin-credentials (POSTRIDER_ADMIN_CREDENTIALS)");
         let text = text_file::read(file, SMALL).map_err(|error| refused().because(&error))?;
-        let mut credentials: Vec<Credential> = Vec::new();
+        let mut credentials: Vec<AdminCredential> = Vec::new();
         for (number, line) in text_file::lines(&text).filter(|(_, line)| !line.starts_with('#')) {
             let unusable = || {
                 let what = format!("line {number} of {} is not `name:role:hash`", file.display());
-                refused().advise(format!("{what}; {CREATE}"))
+                refused().advise(format!("{what}; {CREATE_ACCOUNT_HINT}"))
             };
-            let credential = parse(line).ok_or_else(unusable)?;
+            let credential = parse_line(line).ok_or_else(unusable)?;
             credentials.retain(|known| known.name() != credential.name());
             credentials.push(credential);
         }
         if credentials.is_empty() {
-            return Err(refused().advise(format!("{} has no admin accounts; {CREATE}", file.display())));
+            return Err(refused().advise(format!("{} has no admin accounts; {CREATE_ACCOUNT_HINT}", file.display())));
         }
         Ok(Self(credentials))
     }
 
     /// The login with this name.
-    pub(super) fn find(&self, name: &str) -> Option<&Credential> {
-        self.0.iter().find(|one| one.name() == name)
+    pub(super) fn find(&self, name: &str) -> Option<&AdminCredential> {
+        self.0.iter().find(|credential| credential.name() == name)
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(Credential::name)
+        self.0.iter().map(AdminCredential::name)
     }
 
     /// Checks a password. An unknown name takes about as long as a known one, so the time does not reveal names. This
@@ -84,23 +84,23 @@ impl Credentials {
         let hash = known.or(self.0.first())?.hash.as_str();
         let hash = PasswordHash::new(hash).ok()?;
         let fits = Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
-        known.filter(|_| fits).map(|one| one.visitor.clone())
+        known.filter(|_| fits).map(|credential| credential.visitor.clone())
     }
 }
 
-impl Credential {
+impl AdminCredential {
     fn name(&self) -> &str {
         self.visitor.operator.name()
     }
 }
 
-fn parse(line: &str) -> Option<Credential> {
+fn parse_line(line: &str) -> Option<AdminCredential> {
     let mut parts = line.splitn(3, ':').map(str::trim);
     let operator = Operator::new(parts.next()?)?;
-    let role = CredentialRole::from_str(parts.next()?, true).ok()?.role();
+    let role = CredentialRole::from_str(parts.next()?, true).ok()?.to_role();
     let hash = parts.next()?;
     PasswordHash::new(hash).ok().filter(|hash| hash.algorithm.as_str().starts_with("argon2"))?;
-    Some(Credential { visitor: Visitor { operator, role }, hash: hash.to_owned() })
+    Some(AdminCredential { visitor: Visitor { operator, role }, hash: hash.to_owned() })
 }
 
 /// The line of the file for a login.

@@ -14,10 +14,10 @@ use crate::queue::Connections;
 
 /// The supervisor checks its children every second. After this long without progress, the supervisor or its runtime is
 /// stuck, and only a restart of the process helps.
-const SUPERVISOR_STUCK: Duration = Duration::from_secs(30);
+const SUPERVISOR_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The tasks without which deliveries can stop.
-const NEEDED_TASKS: [&str; 3] = ["heartbeat", "primary", "standby"];
+const REQUIRED_TASKS: [&str; 3] = ["heartbeat", "primary", "standby"];
 
 /// The answer of a health route, for a host that serves it with another framework than axum.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,32 +37,32 @@ impl HealthAnswer {
     }
 }
 
-/// Tells whether this process is ready to deliver. Cheap to clone.
+/// Reports whether this process is alive and ready to deliver. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct Readiness {
+pub(crate) struct HealthReporter {
     subsystem: Subsystem,
     draining: Arc<AtomicBool>,
     started: Instant,
 }
 
-impl Readiness {
+impl HealthReporter {
     pub(crate) fn new(subsystem: Subsystem) -> Self {
         Self { subsystem, draining: Arc::default(), started: Instant::now() }
     }
 
     /// Reports this process as not ready from now on, because it is shutting down.
-    pub(crate) fn drain(&self) {
+    pub(crate) fn set_draining(&self) {
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    /// The answer to `/health/{name}?{query}`.
-    pub(crate) fn answer(&self, name: &str, query: &str) -> HealthAnswer {
+    /// The response to `/health/{name}?{query}`.
+    pub(crate) fn respond(&self, name: &str, query: &str) -> HealthAnswer {
         match name {
-            "live" => match self.dead() {
+            "live" => match self.liveness_problem() {
                 None => HealthAnswer::text(200, "alive\n".to_owned()),
                 Some(why) => HealthAnswer::text(503, format!("{why}\n")),
             },
-            "ready" => self.ready(query.split('&').any(|word| word == "verbose")),
+            "ready" => self.readiness_response(query.split('&').any(|word| word == "verbose")),
             "actors" => {
                 let body = serde_json::to_string(&self.report()).unwrap_or_default();
                 HealthAnswer { status: 200, content_type: "application/json", body }
@@ -73,50 +73,50 @@ impl Readiness {
 
     /// Why the process must be restarted, if it must. A database outage does not count, because a restart would lose the
     /// outcomes that wait for the database. Always `None` during a shutdown.
-    fn dead(&self) -> Option<String> {
+    fn liveness_problem(&self) -> Option<String> {
         let draining = self.draining.load(Ordering::Relaxed);
-        if draining { None } else { death(&self.subsystem.health().tree) }
+        if draining { None } else { find_liveness_problem(&self.subsystem.health().tree) }
     }
 
     /// The reasons why this process is not ready, one a line. If `verbose`, all conditions.
-    fn ready(&self, verbose: bool) -> HealthAnswer {
-        let checks = self.checks_of(&self.subsystem.health().tree, &self.subsystem.database_faults());
-        let line = |check: &Check| match &check.wrong {
-            Some(wrong) if verbose => Some(format!("[-] {wrong}\n")),
-            Some(wrong) => Some(format!("{wrong}\n")),
-            None => verbose.then(|| format!("[+] {}\n", check.well)),
+    fn readiness_response(&self, verbose: bool) -> HealthAnswer {
+        let checks = self.readiness_checks(&self.subsystem.health().tree, &self.subsystem.database_faults());
+        let line = |check: &ReadinessCheck| match &check.problem {
+            Some(problem) if verbose => Some(format!("[-] {problem}\n")),
+            Some(problem) => Some(format!("{problem}\n")),
+            None => verbose.then(|| format!("[+] {}\n", check.condition)),
         };
         let text: String = checks.iter().filter_map(line).collect();
-        match checks.iter().all(|check| check.wrong.is_none()) {
+        match checks.iter().all(|check| check.problem.is_none()) {
             true => HealthAnswer::text(200, text + "ready\n"),
             false => HealthAnswer::text(503, text),
         }
     }
 
-    fn checks_of(&self, tree: &TreeHealth, faults: &[Fault]) -> Vec<Check> {
+    fn readiness_checks(&self, tree: &TreeHealth, faults: &[ActorDatabaseFault]) -> Vec<ReadinessCheck> {
         let mut checks = vec![
-            Check::new("not draining", self.draining.load(Ordering::Relaxed).then(|| "draining".to_owned())),
-            Check::new("database reachable", database_trouble(tree, faults)),
+            ReadinessCheck::new("not draining", self.draining.load(Ordering::Relaxed).then(|| "draining".to_owned())),
+            ReadinessCheck::new("database reachable", describe_database_problem(tree, faults)),
         ];
-        checks.extend(tree.channels.iter().map(|one| {
-            let broken = matches!(one.state, ActorState::Down | ActorState::Stopped);
-            let wrong = broken.then(|| format!("channel {} {}", one.channel, one.state.as_str()));
-            Check::new(format!("channel {} running", one.channel), wrong)
+        checks.extend(tree.channels.iter().map(|health| {
+            let broken = matches!(health.state, ActorState::Down | ActorState::Stopped);
+            let problem = broken.then(|| format!("channel {} {}", health.channel, health.state.as_str()));
+            ReadinessCheck::new(format!("channel {} running", health.channel), problem)
         }));
         let is_missed =
-            |task: &TaskHealth| task.state == ActorState::Down && NEEDED_TASKS.contains(&task.name.as_str());
+            |task: &TaskHealth| task.state == ActorState::Down && REQUIRED_TASKS.contains(&task.name.as_str());
         let missed = self.subsystem.tasks().into_iter().filter(is_missed);
-        checks.extend(missed.map(|task| Check::new("", Some(format!("task {} down", task.name)))));
+        checks.extend(missed.map(|task| ReadinessCheck::new("", Some(format!("task {} down", task.name)))));
         checks
     }
 
-    fn report(&self) -> Report {
+    fn report(&self) -> HealthReport {
         let health = self.subsystem.health();
         let faults = self.subsystem.database_faults();
-        let checks = self.checks_of(&health.tree, &faults).into_iter();
-        let reasons: Vec<String> = checks.filter_map(|check| check.wrong).collect();
+        let checks = self.readiness_checks(&health.tree, &faults).into_iter();
+        let reasons: Vec<String> = checks.filter_map(|check| check.problem).collect();
         let Connections { in_use, idle, most } = health.connections;
-        Report {
+        HealthReport {
             version: env!("CARGO_PKG_VERSION"),
             uptime_seconds: self.started.elapsed().as_secs(),
             ready: reasons.is_empty(),
@@ -125,50 +125,49 @@ impl Readiness {
             actors: health.tree.actors.iter().map(|actor| ActorReport::new(actor, &faults)).collect(),
             tasks: self.subsystem.tasks().into_iter().map(TaskReport::from).collect(),
             channels: health.tree.channels.iter().map(ChannelReport::from).collect(),
-            channels_not_registered: health.not_registered.iter().map(ElsewhereReport::from).collect(),
+            channels_not_registered: health.not_registered.iter().map(UnregisteredChannelReport::from).collect(),
             hears_other_processes: health.hears_other_processes,
         }
     }
 }
 
-type Fault = (ChildId, DatabaseFault);
+type ActorDatabaseFault = (ChildId, DatabaseFault);
 
 /// One reason for all actors, because their faults are nearly always the same. /health/actors has the fault of each.
-fn database_trouble(tree: &TreeHealth, faults: &[Fault]) -> Option<String> {
-    let in_trouble = |actor: &&ActorHealth| actor.state == ActorState::DatabaseUnreachable;
-    let first = tree.actors.iter().find(in_trouble)?;
+fn describe_database_problem(tree: &TreeHealth, faults: &[ActorDatabaseFault]) -> Option<String> {
+    let is_unreachable = |actor: &&ActorHealth| actor.state == ActorState::DatabaseUnreachable;
+    let first = tree.actors.iter().find(is_unreachable)?;
     let fault = faults.iter().find(|(child, _)| *child == first.child);
     // The actor may have recovered between the reading of `tree` and that of `faults`.
     Some(fault.map_or_else(|| "database unreachable".to_owned(), |(_, fault)| fault.to_string()))
 }
 
-fn death(tree: &TreeHealth) -> Option<String> {
+fn find_liveness_problem(tree: &TreeHealth) -> Option<String> {
     if tree.actors.iter().any(|actor| actor.state == ActorState::Stopped) {
         return Some("the actors have ended".to_owned());
     }
     let supervisor = tree.actor(&ChildId::Supervisor);
     supervisor
-        .is_some_and(|actor| actor.since_progress > SUPERVISOR_STUCK)
+        .is_some_and(|actor| actor.since_progress > SUPERVISOR_STALL_TIMEOUT)
         .then(|| "the supervisor is stuck".to_owned())
 }
 
-/// A condition of readiness.
-struct Check {
-    /// The condition, in words that are true if it is met.
-    well: String,
-    /// The problem, or `None` if the condition is met.
-    wrong: Option<String>,
+struct ReadinessCheck {
+    /// A statement that is true if the check passes.
+    condition: String,
+    /// `None` if the condition is met.
+    problem: Option<String>,
 }
 
-impl Check {
-    fn new(well: impl Into<String>, wrong: Option<String>) -> Self {
-        Self { well: well.into(), wrong }
+impl ReadinessCheck {
+    fn new(condition: impl Into<String>, problem: Option<String>) -> Self {
+        Self { condition: condition.into(), problem }
     }
 }
 
 /// The body of /health/actors.
 #[derive(Debug, Serialize)]
-struct Report {
+struct HealthReport {
     version: &'static str,
     uptime_seconds: u64,
     ready: bool,
@@ -177,7 +176,7 @@ struct Report {
     actors: Vec<ActorReport>,
     tasks: Vec<TaskReport>,
     channels: Vec<ChannelReport>,
-    channels_not_registered: Vec<ElsewhereReport>,
+    channels_not_registered: Vec<UnregisteredChannelReport>,
     hears_other_processes: bool,
 }
 
@@ -206,9 +205,9 @@ struct ActorReport {
 }
 
 impl ActorReport {
-    fn new(actor: &ActorHealth, faults: &[Fault]) -> Self {
-        let in_trouble = actor.state == ActorState::DatabaseUnreachable;
-        let fault = faults.iter().find(|(child, _)| in_trouble && *child == actor.child).map(|(_, fault)| fault);
+    fn new(actor: &ActorHealth, faults: &[ActorDatabaseFault]) -> Self {
+        let is_unreachable = actor.state == ActorState::DatabaseUnreachable;
+        let fault = faults.iter().find(|(child, _)| is_unreachable && *child == actor.child).map(|(_, fault)| fault);
         Self {
             name: actor.child.to_string(),
             kind: actor.child.kind(),
@@ -267,13 +266,13 @@ impl From<&ChannelHealth> for ChannelReport {
 }
 
 #[derive(Debug, Serialize)]
-struct ElsewhereReport {
+struct UnregisteredChannelReport {
     name: String,
     pending: u64,
     oldest_pending_age_seconds: f64,
 }
 
-impl From<&PendingCount> for ElsewhereReport {
+impl From<&PendingCount> for UnregisteredChannelReport {
     fn from(count: &PendingCount) -> Self {
         let (name, oldest_pending_age_seconds) = (count.channel.to_string(), count.oldest_age.as_secs_f64());
         Self { name, pending: count.pending, oldest_pending_age_seconds }
@@ -285,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_a_restart_mends_is_death() {
+    fn liveness_fails_only_if_a_restart_would_help() {
         let tree = |state, silent| {
             let actor = ActorHealth {
                 child: ChildId::Supervisor,
@@ -300,9 +299,9 @@ mod tests {
             TreeHealth { actors: vec![actor], channels: Vec::new() }
         };
         for state in [ActorState::Running, ActorState::DatabaseUnreachable, ActorState::Down, ActorState::Draining] {
-            assert_eq!(death(&tree(state, 2)), None);
+            assert_eq!(find_liveness_problem(&tree(state, 2)), None);
         }
-        assert_eq!(death(&tree(ActorState::Stopped, 2)).as_deref(), Some("the actors have ended"));
-        assert_eq!(death(&tree(ActorState::Running, 31)).as_deref(), Some("the supervisor is stuck"));
+        assert_eq!(find_liveness_problem(&tree(ActorState::Stopped, 2)).as_deref(), Some("the actors have ended"));
+        assert_eq!(find_liveness_problem(&tree(ActorState::Running, 31)).as_deref(), Some("the supervisor is stuck"));
     }
 }

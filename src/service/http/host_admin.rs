@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 
 use super::pages::admin_router;
-use super::switch::{call, without_outer_routing};
+use super::reloadable::{call_router, strip_outer_routing};
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
 use crate::outbound::AddressPolicy;
@@ -20,8 +20,8 @@ use crate::service::settings::Settings;
 use crate::web::admin::{Admin, Visitor};
 
 /// The page for one set of settings.
-pub(crate) struct HostAdmin {
-    is_on: bool,
+pub(crate) struct HostAdminPage {
+    is_enabled: bool,
     primary: Primary,
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
@@ -29,30 +29,35 @@ pub(crate) struct HostAdmin {
     router: OnceLock<Router>,
 }
 
-impl HostAdmin {
+impl HostAdminPage {
     pub(crate) fn new(settings: &Settings, primary: &Primary) -> Result<Self, Failure> {
         Ok(Self {
-            is_on: settings.admin_page,
+            is_enabled: settings.admin_page,
             primary: primary.clone(),
             policy: settings.networks.policy(),
-            webhook_key: webhooks::key(&settings.webhook_key)?,
+            webhook_key: webhooks::read_key(&settings.webhook_key)?,
             router: OnceLock::new(),
         })
     }
 
-    pub(crate) async fn answer(&self, subsystem: &Subsystem, visitor: Option<Visitor>, request: Request) -> Response {
-        if !self.is_on {
+    pub(crate) async fn handle_request(
+        &self,
+        subsystem: &Subsystem,
+        visitor: Option<Visitor>,
+        request: Request,
+    ) -> Response {
+        if !self.is_enabled {
             return StatusCode::NOT_FOUND.into_response();
         }
-        let mut request = without_outer_routing(request);
+        let mut request = strip_outer_routing(request);
         if let Some(visitor) = visitor {
             request.extensions_mut().insert(visitor);
         }
-        let router = self.router.get_or_init(|| self.build(subsystem));
-        call(router.clone(), request).await
+        let router = self.router.get_or_init(|| self.build_router(subsystem));
+        call_router(router.clone(), request).await
     }
 
-    fn build(&self, subsystem: &Subsystem) -> Router {
+    fn build_router(&self, subsystem: &Subsystem) -> Router {
         let who = |request: &Parts| request.extensions.get::<Visitor>().cloned();
         let mut admin = match Admin::following(&self.primary, who) {
             Ok(admin) => admin.with_address_policy(self.policy.clone()),

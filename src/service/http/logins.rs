@@ -7,57 +7,58 @@ use std::time::{Instant, SystemTime};
 
 use crate::model::mutex::IgnorePoison;
 use crate::service::failure::Failure;
-use crate::service::http::credentials::Credentials;
+use crate::service::http::credentials::AdminCredentials;
 use crate::web::admin::Visitor;
 
 /// When a file was changed, and its size. `None` if it cannot be looked at.
-type Stamp = Option<(SystemTime, u64)>;
+type ModifiedTimeAndSize = Option<(SystemTime, u64)>;
 
 /// A file of logins, which is read again after each change.
-pub(crate) struct Logins {
+pub(crate) struct ReloadingCredentials {
     file: PathBuf,
-    current: Mutex<Current>,
+    current: Mutex<LoadedCredentials>,
 }
 
-struct Current {
-    stamp: Stamp,
-    credentials: Credentials,
+struct LoadedCredentials {
+    stamp: ModifiedTimeAndSize,
+    credentials: AdminCredentials,
     /// When the line of a name changed. Sessions that began before have ended.
-    changed: HashMap<String, Instant>,
+    changed_at: HashMap<String, Instant>,
 }
 
-impl Logins {
+impl ReloadingCredentials {
     pub(crate) fn read(file: PathBuf) -> Result<Self, Failure> {
-        let stamp = stamp(&file);
-        let current = Current { stamp, credentials: Credentials::read(&file)?, changed: HashMap::new() };
+        let stamp = read_file_stamp(&file);
+        let current =
+            LoadedCredentials { stamp, credentials: AdminCredentials::read(&file)?, changed_at: HashMap::new() };
         Ok(Self { file, current: Mutex::new(current) })
     }
 
     /// The visitor with this name and password.
     pub(crate) fn verify(&self, name: &str, password: &str) -> Option<Visitor> {
-        let credentials = self.current().credentials.clone();
+        let credentials = self.reload_if_changed().credentials.clone();
         credentials.verify(name, password)
     }
 
-    pub(crate) fn hash_of(&self, name: &str) -> Option<String> {
-        self.current().credentials.find(name).map(|login| login.hash.clone())
+    pub(crate) fn password_hash(&self, name: &str) -> Option<String> {
+        self.reload_if_changed().credentials.find(name).map(|login| login.hash.clone())
     }
 
     /// Whether the login of a session is still the one that it began with.
-    pub(crate) fn still_holds(&self, visitor: &Visitor, session_began: Instant) -> bool {
-        let current = self.current();
+    pub(crate) fn is_session_valid(&self, visitor: &Visitor, session_began: Instant) -> bool {
+        let current = self.reload_if_changed();
         let name = visitor.operator.name();
         current.credentials.find(name).is_some()
-            && current.changed.get(name).is_none_or(|changed| *changed <= session_began)
+            && current.changed_at.get(name).is_none_or(|changed| *changed <= session_began)
     }
 
     /// The logins as the file has them now. If it cannot be used, the last ones stay.
-    fn current(&self) -> MutexGuard<'_, Current> {
+    fn reload_if_changed(&self) -> MutexGuard<'_, LoadedCredentials> {
         let mut current = self.current.locked();
-        let stamp = stamp(&self.file);
+        let stamp = read_file_stamp(&self.file);
         if stamp != current.stamp {
             current.stamp = stamp;
-            match Credentials::read(&self.file) {
+            match AdminCredentials::read(&self.file) {
                 Ok(credentials) => current.replace(credentials),
                 Err(failure) => {
                     let (error, next) = failure.told();
@@ -73,18 +74,18 @@ impl Logins {
     }
 }
 
-impl Current {
-    fn replace(&mut self, credentials: Credentials) {
+impl LoadedCredentials {
+    fn replace(&mut self, credentials: AdminCredentials) {
         let now = Instant::now();
         for name in self.credentials.names().filter(|name| credentials.find(name) != self.credentials.find(name)) {
-            self.changed.insert(name.to_owned(), now);
+            self.changed_at.insert(name.to_owned(), now);
         }
         self.credentials = credentials;
         tracing::info!("the accounts of the admin page were read again, because their file changed");
     }
 }
 
-fn stamp(file: &Path) -> Stamp {
+fn read_file_stamp(file: &Path) -> ModifiedTimeAndSize {
     let found = std::fs::metadata(file).ok()?;
     Some((found.modified().ok()?, found.len()))
 }
@@ -96,30 +97,31 @@ mod tests {
     use crate::service::http::credentials::{CredentialRole, hash_password};
 
     #[test]
-    fn a_change_of_the_file_ends_the_sessions_of_who_changed_and_no_others() {
+    fn a_file_change_ends_only_the_sessions_of_changed_accounts() {
         let file = std::env::temp_dir().join(format!("postrider-logins-{}", uuid::Uuid::new_v4()));
         let line = |name, password| hash_password(name, CredentialRole::Viewer, password).unwrap();
         let (ada, bob) = (line("ada", "the first password"), line("bob", "the password of bob"));
         std::fs::write(&file, format!("\u{feff}{ada}{bob}")).unwrap();
-        let logins = Logins::read(file.clone()).unwrap();
-        let (one, other) = (logins.verify("ada", "the first password"), logins.verify("bob", "the password of bob"));
-        let (one, other) = (one.unwrap(), other.unwrap());
+        let logins = ReloadingCredentials::read(file.clone()).unwrap();
+        let (ada_visitor, bob_visitor) =
+            (logins.verify("ada", "the first password"), logins.verify("bob", "the password of bob"));
+        let (ada_visitor, bob_visitor) = (ada_visitor.unwrap(), bob_visitor.unwrap());
         let began = Instant::now();
-        assert!(logins.still_holds(&one, began) && logins.still_holds(&other, began));
+        assert!(logins.is_session_valid(&ada_visitor, began) && logins.is_session_valid(&bob_visitor, began));
 
         // A new password is appended, as the manual says. The last line counts.
         let new = line("ada", "the second password");
         std::fs::write(&file, format!("{ada}{bob}{}", new.replace('\n', "\r\n"))).unwrap();
-        assert!(!logins.still_holds(&one, began) && logins.still_holds(&other, began));
+        assert!(!logins.is_session_valid(&ada_visitor, began) && logins.is_session_valid(&bob_visitor, began));
         assert!(logins.verify("ada", "the first password").is_none());
-        assert_eq!(logins.verify("ada", "the second password"), Some(one.clone()));
-        assert!(logins.still_holds(&one, Instant::now()), "a new session");
+        assert_eq!(logins.verify("ada", "the second password"), Some(ada_visitor.clone()));
+        assert!(logins.is_session_valid(&ada_visitor, Instant::now()), "a new session");
 
         // Half a line, as while an editor writes, changes nothing.
         std::fs::write(&file, "ada:vie").unwrap();
-        assert!(logins.still_holds(&other, began));
+        assert!(logins.is_session_valid(&bob_visitor, began));
         std::fs::write(&file, &new).unwrap();
-        assert!(!logins.still_holds(&other, began) && logins.verify("bob", "the password of bob").is_none());
+        assert!(!logins.is_session_valid(&bob_visitor, began) && logins.verify("bob", "the password of bob").is_none());
         std::fs::remove_file(file).unwrap();
     }
 }

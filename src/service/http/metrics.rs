@@ -13,13 +13,13 @@ use crate::service::failure::{Exit, Failure};
 use crate::telemetry::metrics::HISTOGRAM_BUCKETS;
 
 /// How often the recorder sorts its new samples into histograms.
-const UPKEEP: Duration = Duration::from_secs(5);
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A process has one recorder, however often it starts Postrider.
-static INSTALLED: OnceLock<Result<PrometheusHandle, Failure>> = OnceLock::new();
+static PROMETHEUS_HANDLE: OnceLock<Result<PrometheusHandle, Failure>> = OnceLock::new();
 
-pub(crate) fn install() -> Result<(), Failure> {
-    let installed = INSTALLED.get_or_init(|| {
+pub(crate) fn install_recorder() -> Result<(), Failure> {
+    let installed = PROMETHEUS_HANDLE.get_or_init(|| {
         let with_buckets = HISTOGRAM_BUCKETS.iter().try_fold(PrometheusBuilder::new(), |builder, (metric, buckets)| {
             builder.set_buckets_for_metric(Matcher::Full((*metric).to_owned()), buckets)
         });
@@ -33,23 +33,23 @@ pub(crate) fn install() -> Result<(), Failure> {
     installed.clone().map(drop)
 }
 
-fn installed() -> Option<&'static PrometheusHandle> {
-    INSTALLED.get()?.as_ref().ok()
+fn installed_handle() -> Option<&'static PrometheusHandle> {
+    PROMETHEUS_HANDLE.get()?.as_ref().ok()
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn keep_up() {
-    while let Some(metrics) = installed() {
-        tokio::time::sleep(UPKEEP).await;
+pub(crate) async fn run_upkeep() {
+    while let Some(metrics) = installed_handle() {
+        tokio::time::sleep(UPKEEP_INTERVAL).await;
         metrics.run_upkeep();
     }
 }
 
-pub(crate) fn router(is_wanted: bool) -> Router {
-    let render = async move || match installed().filter(|_| is_wanted) {
+pub(crate) fn router(is_enabled: bool) -> Router {
+    let render = async move || match installed_handle().filter(|_| is_enabled) {
         Some(metrics) => {
             let headers = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")];
-            Ok((headers, without_nan(&metrics.render())))
+            Ok((headers, strip_nan_samples(&metrics.render())))
         }
         None => Err((StatusCode::NOT_FOUND, "no metrics here, because the host has not called install_metrics\n")),
     };
@@ -57,7 +57,7 @@ pub(crate) fn router(is_wanted: bool) -> Router {
 }
 
 /// Removes gauges without a number, so that dashboards show no value instead of a wrong one.
-fn without_nan(rendered: &str) -> String {
+fn strip_nan_samples(rendered: &str) -> String {
     rendered
         .lines()
         .filter(|line| line.starts_with('#') || !line.ends_with(" NaN"))
@@ -67,11 +67,11 @@ fn without_nan(rendered: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::without_nan;
+    use super::strip_nan_samples;
 
     #[test]
     fn gauges_without_a_number_are_left_out() {
         let rendered = "# TYPE a gauge\na{channel=\"x\"} NaN\na{channel=\"y\"} 1\n";
-        assert_eq!(without_nan(rendered), "# TYPE a gauge\na{channel=\"y\"} 1\n");
+        assert_eq!(strip_nan_samples(rendered), "# TYPE a gauge\na{channel=\"y\"} 1\n");
     }
 }

@@ -15,8 +15,8 @@ mod logins;
 pub(super) mod metrics;
 #[cfg_attr(not(feature = "service"), path = "no_pages.rs")]
 pub(super) mod pages;
+pub(super) mod reloadable;
 pub(super) mod routes;
 pub(crate) mod server;
 #[cfg(feature = "service")]
 mod ssf;
-pub(super) mod switch;

@@ -9,7 +9,7 @@ use crate::queue::Operator;
 use crate::service::failure::Failure;
 use crate::service::settings::Settings;
 
-const ADD_FEATURE: &str = "add the feature `service` to postrider in your Cargo.toml";
+const ADD_FEATURE_HINT: &str = "add the feature `service` to postrider in your Cargo.toml";
 
 pub(crate) struct PagesPlan;
 
@@ -23,7 +23,7 @@ impl PagesPlan {
         ];
         for (_, flag, routes) in missing.into_iter().filter(|(is_set, ..)| *is_set) {
             let flag = settings.naming.reword(flag);
-            tracing::warn!(next = ADD_FEATURE, "{flag} is set, but this program was built without {routes}");
+            tracing::warn!(next = ADD_FEATURE_HINT, "{flag} is set, but this program was built without {routes}");
         }
         Ok(Self)
     }

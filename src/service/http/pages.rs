@@ -4,7 +4,7 @@ use axum::Router;
 use axum::response::Redirect;
 use axum::routing::get;
 
-use super::admin::Access;
+use super::admin::AdminAuthentication;
 use super::api;
 use super::ssf::SsfRoutes;
 use crate::host::subsystem::Subsystem;
@@ -18,7 +18,7 @@ use crate::web;
 /// The checked settings of the pages.
 pub(crate) struct PagesPlan {
     /// `None` if the page is off.
-    admin: Option<Access>,
+    admin: Option<AdminAuthentication>,
     /// Present with `--ssf`.
     ssf: Option<SsfRoutes>,
 }
@@ -29,7 +29,7 @@ impl PagesPlan {
         local_operator: Option<&Operator>,
         keys: Option<&SigningKeys>,
     ) -> Result<Self, Failure> {
-        let admin = settings.admin_access(local_operator)?;
+        let admin = settings.admin_authentication(local_operator)?;
         Ok(Self { admin, ssf: keys.map(|keys| SsfRoutes::new(settings, keys)).transpose()?.flatten() })
     }
 
@@ -41,9 +41,9 @@ impl PagesPlan {
     ) -> Result<impl FnOnce(&Subsystem) -> Router + use<>, Failure> {
         let mut router = Router::new().nest_service("/api/v1", api::router(settings, primary)?);
         if let Some(ssf) = self.ssf {
-            router = router.merge(ssf.router(super::routes::pool(settings, primary))?);
+            router = router.merge(ssf.router(super::routes::build_pool(settings, primary))?);
         }
-        let admin = self.admin.map(|access| access.page(settings, primary)).transpose()?;
+        let admin = self.admin.map(|access| access.build_page(settings, primary)).transpose()?;
         Ok(move |subsystem: &Subsystem| match admin {
             Some(admin) => router.merge(admin_router(admin, subsystem)),
             None => router,

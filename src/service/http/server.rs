@@ -9,36 +9,35 @@ use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use super::connections::{Limits, serve};
+use super::connections::{HttpServerLimits, serve};
 use crate::service::failure::{Exit, Failure};
 
-/// How long answers under way may take after everything else has ended.
-pub(crate) const LAST_ANSWERS: Duration = Duration::from_secs(2);
+/// How long responses in flight may take after everything else has ended.
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The running HTTP server.
-pub(crate) struct Server {
+pub(crate) struct HttpServer {
     address: SocketAddr,
     task: TaskTracker,
-    end: CancellationToken,
+    shutdown: CancellationToken,
     /// Frees the port if the start fails or is given up.
-    while_starting: Option<DropGuard>,
+    startup_guard: Option<DropGuard>,
 }
 
-impl Server {
+impl HttpServer {
     pub(crate) fn start(listener: TcpListener, router: Router) -> Result<Self, Failure> {
         let address = listener.local_addr().map_err(|error| Failure::of(Exit::Failed, &error))?;
         if !address.ip().is_loopback() {
             tracing::warn!(%address, "other machines can read metrics and health without authentication; keep this port on a closed network");
         }
-        let (task, end) = (TaskTracker::new(), CancellationToken::new());
-        task.spawn(serve(listener, router, Limits::default(), end.clone()));
+        let (task, shutdown) = (TaskTracker::new(), CancellationToken::new());
+        task.spawn(serve(listener, router, HttpServerLimits::default(), shutdown.clone()));
         task.close();
-        Ok(Self { address, task, while_starting: Some(end.clone().drop_guard()), end })
+        Ok(Self { address, task, startup_guard: Some(shutdown.clone().drop_guard()), shutdown })
     }
 
     /// From now on, it runs until it is stopped, as the actors do.
-    pub(crate) fn detached(mut self) -> Self {
-        self.while_starting.take().map(DropGuard::disarm);
+    pub(crate) fn detach(mut self) -> Self {
+        self.startup_guard.take().map(DropGuard::disarm);
         self
     }
 
@@ -47,15 +46,15 @@ impl Server {
     }
 
     /// Waits until the server has ended, whether it was asked to or not.
-    pub(crate) fn ended(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn wait_until_stopped(&self) -> impl Future<Output = ()> + use<> {
         let task = self.task.clone();
         async move { task.wait().await }
     }
 
-    /// Accepts no more requests, and gives those under way a moment to finish.
+    /// Accepts no more requests, and gives those in flight a moment to finish.
     pub(crate) async fn stop(&self) {
-        self.end.cancel();
-        let _ = tokio::time::timeout(LAST_ANSWERS, self.ended()).await;
+        self.shutdown.cancel();
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.wait_until_stopped()).await;
     }
 }
 

@@ -12,25 +12,25 @@ use crate::keys::secrets::Secrets;
 use crate::keys::signing::SigningKeys;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::service::failure::{Exit, Failure};
-use crate::service::plan::{NEW_KEY, client_with};
+use crate::service::plan::{GENERATE_KEY_HINT, build_client_with_policy};
 use crate::service::settings::Settings;
 
-const FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";
+const MANAGEMENT_FLAG: &str = "--ssf-management (POSTRIDER_SSF_MANAGEMENT)";
 /// The operator names the issuer, so it may be in a private network that stays closed to receivers.
-const PRIVATE: [&str; 5] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
+const PRIVATE_NETWORKS: [&str; 5] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
 /// The endpoints at which receivers fetch their events, and manage their streams if they may.
 pub(super) struct SsfRoutes {
     issuer: String,
     keys: SigningKeys,
     secrets: Arc<dyn Secrets>,
-    management: Option<ManagementPlan>,
+    management: Option<StreamManagementConfig>,
 }
 
 impl SsfRoutes {
     /// `None` without `--ssf`.
     pub(super) fn new(settings: &Settings, keys: &SigningKeys) -> Result<Option<Self>, Failure> {
-        let management = ManagementPlan::new(settings, keys)?;
+        let management = StreamManagementConfig::new(settings, keys)?;
         let secrets = Arc::new(settings.local_secrets());
         Ok(settings.ssf.then(|| Self { issuer: settings.issuer.clone(), keys: keys.clone(), secrets, management }))
     }
@@ -45,7 +45,7 @@ impl SsfRoutes {
 }
 
 /// Checked settings, which only lack the database.
-struct ManagementPlan {
+struct StreamManagementConfig {
     url: String,
     tokens: IssuerTokens,
     key: StreamKey,
@@ -53,19 +53,23 @@ struct ManagementPlan {
     streams_per_receiver: NonZeroU32,
 }
 
-impl ManagementPlan {
+impl StreamManagementConfig {
     /// `None` without `--ssf-management`.
     fn new(settings: &Settings, keys: &SigningKeys) -> Result<Option<Self>, Failure> {
         let Some(url) = settings.ssf_management.clone() else { return Ok(None) };
         if !settings.ssf {
-            return Err(Failure::new(Exit::Usage, format!("{FLAG} needs --ssf (POSTRIDER_SSF)")).advise("set both"));
+            return Err(
+                Failure::new(Exit::Usage, format!("{MANAGEMENT_FLAG} needs --ssf (POSTRIDER_SSF)")).advise("set both")
+            );
         }
-        Management::check(&url, keys).map_err(refused)?;
-        let no_key =
-            || Failure::new(Exit::Usage, format!("{FLAG} needs --ssf-key (POSTRIDER_SSF_KEYS)")).advise(NEW_KEY);
-        let key = settings.stream_key()?.ok_or_else(no_key)?;
+        Management::check(&url, keys).map_err(management_failure)?;
+        let no_key = || {
+            Failure::new(Exit::Usage, format!("{MANAGEMENT_FLAG} needs --ssf-key (POSTRIDER_SSF_KEYS)"))
+                .advise(GENERATE_KEY_HINT)
+        };
+        let key = settings.read_stream_key()?.ok_or_else(no_key)?;
         let policy = settings.networks.policy();
-        let private = PRIVATE.iter().filter_map(|network| network.parse().ok()).collect();
+        let private = PRIVATE_NETWORKS.iter().filter_map(|network| network.parse().ok()).collect();
         let to_issuer =
             policy.clone().with_private_networks(private).map_err(|error| Failure::of(Exit::Failed, &error))?;
         if let Some(Err(error)) = settings.ssf_token_keys.as_ref().map(|uri| Destination::parse_with(uri, &to_issuer)) {
@@ -74,7 +78,7 @@ impl ManagementPlan {
             );
         }
         let audience = settings.ssf_token_audience.as_ref().unwrap_or(&url);
-        let tokens = IssuerTokens::new(client_with(to_issuer, settings)?, &settings.issuer, audience);
+        let tokens = IssuerTokens::new(build_client_with_policy(to_issuer, settings)?, &settings.issuer, audience);
         let tokens = match &settings.ssf_token_keys {
             Some(uri) => tokens.with_jwks_uri(uri),
             None => tokens,
@@ -83,13 +87,14 @@ impl ManagementPlan {
     }
 
     fn router(self, poll: Poll) -> Result<Router, Failure> {
-        let management = Management::new(poll, &self.url, Arc::new(self.tokens), self.key).map_err(refused)?;
+        let management =
+            Management::new(poll, &self.url, Arc::new(self.tokens), self.key).map_err(management_failure)?;
         Ok(router(management.with_policy(self.policy).with_streams_per_receiver(self.streams_per_receiver)))
     }
 }
 
-fn refused(error: ManagementError) -> Failure {
-    let failure = Failure::new(Exit::Usage, format!("cannot use {FLAG}")).because(&error);
+fn management_failure(error: ManagementError) -> Failure {
+    let failure = Failure::new(Exit::Usage, format!("cannot use {MANAGEMENT_FLAG}")).because(&error);
     match error {
         ManagementError::NoRs256Key => failure
             .advise("create one with `postrider keys generate --algorithm RS256 FILE`, and add it as a --signing-key"),

@@ -15,12 +15,12 @@ impl Settings {
         !self.seal_keys.is_empty() || !self.mail_domains.is_empty() || self.mail_templates.is_some()
     }
 
-    pub(crate) fn renderer(&self, letterhead: &Letterhead) -> Result<Renderer, Failure> {
-        renderer(letterhead, self.mail_templates.as_deref())
+    pub(crate) fn build_renderer(&self, letterhead: &Letterhead) -> Result<Renderer, Failure> {
+        build_renderer(letterhead, self.mail_templates.as_deref())
     }
 
     pub(crate) fn read_seal_keys(&self) -> Result<Vec<SealKey>, Failure> {
-        let secrets = given_keys::secrets(&self.seal_keys).map_err(|error| {
+        let secrets = given_keys::read_secrets(&self.seal_keys).map_err(|error| {
             let (file, problem) = (error.path.display(), error.problem);
             Failure::new(Exit::Usage, format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {file} {problem}"))
                 .advise("create one with `postrider keys generate-secret FILE`, and give your application the same key")
@@ -29,7 +29,7 @@ impl Settings {
     }
 
     /// Lets `mailer` send from the domains. `adjust` applies the settings that all signatures share.
-    pub(crate) fn allow_domains(
+    pub(crate) fn allow_sender_domains(
         &self,
         mailer: Mailer,
         adjust: impl Fn(DkimSigner) -> DkimSigner,
@@ -45,7 +45,7 @@ impl Settings {
             let (domain, dkim) = match given.splitn(3, ':').map(str::trim).collect::<Vec<_>>()[..] {
                 [domain] => (domain, None),
                 [domain, selector, file] => {
-                    let key = Key::file(file).private().map_err(|error| refused(&error))?;
+                    let key = Key::file(file).read_signing_key().map_err(|error| refused(&error))?;
                     let signer = DkimSigner::new(domain, selector, key).map_err(|error| refused(&error))?;
                     (domain, Some(Arc::new(adjust(signer))))
                 }
@@ -57,7 +57,7 @@ impl Settings {
 }
 
 /// Checks the templates: the built-in ones, with those of `folder` laid over them.
-pub fn renderer(letterhead: &Letterhead, folder: Option<&Path>) -> Result<Renderer, Failure> {
+pub fn build_renderer(letterhead: &Letterhead, folder: Option<&Path>) -> Result<Renderer, Failure> {
     let Some(folder) = folder else {
         return Renderer::new(letterhead).map_err(|error| Failure::of(Exit::Usage, &error));
     };

@@ -10,71 +10,73 @@ use crate::host::subsystem::{SetupError, SubsystemConfig};
 use crate::model::limits::Limits;
 use crate::model::names;
 use crate::service::failure::{Exit, Failure};
-use crate::service::settings::{Settings, retry_status};
+use crate::service::settings::{Settings, parse_retry_status};
 
 /// The values of a flag that takes `N` for all channels and `CHANNEL=N` for one.
-type Numbers<T> = [(Option<ChannelName>, T)];
+type PerChannelValues<T> = [(Option<ChannelName>, T)];
 
 impl Settings {
-    pub(crate) fn limits(&self) -> Limits {
-        self.limits_with(NonZeroUsize::MIN)
+    pub(crate) fn shared_limits(&self) -> Limits {
+        self.limits_with_min_slots(NonZeroUsize::MIN)
     }
 
     /// The limits of a channel whose senders have at least `slots` slots each. With `--slots-per-sender`, a receiver may
     /// use half of a process's slots.
-    pub(crate) fn limits_with(&self, slots: NonZeroUsize) -> Limits {
-        let half = for_all(&self.slots_per_sender).and_then(|set| NonZeroU32::try_from(set.max(slots)).ok());
+    pub(crate) fn limits_with_min_slots(&self, slots: NonZeroUsize) -> Limits {
+        let half = shared_value(&self.slots_per_sender).and_then(|set| NonZeroU32::try_from(set.max(slots)).ok());
         Limits {
-            owner_in_flight: for_all(&self.owner_in_flight).or(half),
-            owner_per_second: for_all(&self.owner_per_second),
-            channel_per_second: for_all(&self.channel_per_second),
-            hold_after: for_all(&self.hold_after),
+            owner_in_flight: shared_value(&self.owner_in_flight).or(half),
+            owner_per_second: shared_value(&self.owner_per_second),
+            channel_per_second: shared_value(&self.channel_per_second),
+            hold_after: shared_value(&self.hold_after),
         }
     }
 
     /// The rate of a webhook endpoint that has none of its own.
     #[cfg(feature = "service")]
     pub(crate) fn endpoint_per_second(&self) -> Option<NonZeroU32> {
-        for_one(&ChannelPolicy::named(names::WEBHOOK), &self.owner_per_second).or(for_all(&self.owner_per_second))
+        channel_value(&ChannelPolicy::named(names::WEBHOOK), &self.owner_per_second)
+            .or(shared_value(&self.owner_per_second))
     }
 
     /// The policy's limits, with those that are set for its channel.
-    fn limits_of(&self, policy: &ChannelPolicy) -> Limits {
+    fn channel_limits(&self, policy: &ChannelPolicy) -> Limits {
         let own = policy.limits();
-        let slots = for_one(policy, &self.slots_per_sender).filter(|_| policy.has_adaptive_limits());
-        let half = slots.and_then(|slots| for_all(&self.owner_in_flight).or(NonZeroU32::try_from(slots).ok()));
+        let slots = channel_value(policy, &self.slots_per_sender).filter(|_| policy.has_adaptive_limits());
+        let half = slots.and_then(|slots| shared_value(&self.owner_in_flight).or(NonZeroU32::try_from(slots).ok()));
         Limits {
-            owner_in_flight: for_one(policy, &self.owner_in_flight).or(half).or(own.owner_in_flight),
-            owner_per_second: for_one(policy, &self.owner_per_second).or(own.owner_per_second),
-            channel_per_second: for_one(policy, &self.channel_per_second)
+            owner_in_flight: channel_value(policy, &self.owner_in_flight).or(half).or(own.owner_in_flight),
+            owner_per_second: channel_value(policy, &self.owner_per_second).or(own.owner_per_second),
+            channel_per_second: channel_value(policy, &self.channel_per_second)
                 .or(own.channel_per_second)
-                .or(for_all(&self.channel_per_second).filter(|_| policy.name().as_str() == names::ANNOUNCEMENT)),
-            hold_after: for_one(policy, &self.hold_after).or(own.hold_after),
+                .or(shared_value(&self.channel_per_second).filter(|_| policy.name().as_str() == names::ANNOUNCEMENT)),
+            hold_after: channel_value(policy, &self.hold_after).or(own.hold_after),
         }
     }
 
     /// Overrides the parts of a policy that are set for its channel.
-    pub(crate) fn apply(&self, policy: ChannelPolicy) -> ChannelPolicy {
-        let limits = self.limits_of(&policy);
+    pub(crate) fn apply_to_policy(&self, policy: ChannelPolicy) -> ChannelPolicy {
+        let limits = self.channel_limits(&policy);
         let mut policy = policy.with_limits(limits);
-        let shared = for_all(&self.slots_per_sender).map(|set| set.max(policy.least_slots_per_sender().unwrap_or(set)));
-        if let Some(slots) = for_one(&policy, &self.slots_per_sender).or(shared) {
+        let shared =
+            shared_value(&self.slots_per_sender).map(|set| set.max(policy.least_slots_per_sender().unwrap_or(set)));
+        if let Some(slots) = channel_value(&policy, &self.slots_per_sender).or(shared) {
             // Clear the channel's default, or the engine would read 1 as "not set".
             policy = policy.with_default_slots_per_sender(NonZeroUsize::MIN).with_least_slots_per_sender(slots);
         }
         if !self.send {
             policy = policy.without_sending();
         }
-        if let Some(max_age) = set_for(&policy, &self.max_age) {
+        if let Some(max_age) = channel_override(&policy, &self.max_age) {
             policy = policy.with_max_age(max_age);
         }
-        match set_for(&policy, &self.backoff) {
+        match channel_override(&policy, &self.backoff) {
             Some(backoff) => policy.with_backoff(backoff),
             None => policy,
         }
     }
 
-    fn limits_of_owners(&self) -> [(&'static str, &Numbers<NonZeroU32>); 3] {
+    fn owner_limit_flags(&self) -> [(&'static str, &PerChannelValues<NonZeroU32>); 3] {
         [
             ("--owner-in-flight", &self.owner_in_flight[..]),
             ("--owner-per-second", &self.owner_per_second[..]),
@@ -83,33 +85,34 @@ impl Settings {
     }
 
     /// Each flag with the channels that it names.
-    fn named_channels(&self) -> impl Iterator<Item = (&'static str, &ChannelName)> {
-        let limits = self.limits_of_owners().into_iter().flat_map(|(flag, numbers)| named_in(flag, numbers));
+    fn channels_named_by_flags(&self) -> impl Iterator<Item = (&'static str, &ChannelName)> {
+        let limits = self.owner_limit_flags().into_iter().flat_map(|(flag, numbers)| channels_named_in(flag, numbers));
         limits
-            .chain(named_in("--channel-per-second", &self.channel_per_second))
-            .chain(named_in("--slots-per-sender", &self.slots_per_sender))
+            .chain(channels_named_in("--channel-per-second", &self.channel_per_second))
+            .chain(channels_named_in("--slots-per-sender", &self.slots_per_sender))
             .chain(self.max_age.iter().map(|(name, _)| ("--max-age", name)))
             .chain(self.backoff.iter().map(|(name, _)| ("--backoff", name)))
     }
 
     /// Lines for people about the settings that do less than they seem to. `served` are the channels of this process.
-    pub(crate) fn without_effect(&self, served: &[String]) -> Vec<String> {
+    pub(crate) fn describe_ineffective_flags(&self, served: &[String]) -> Vec<String> {
         let mut lines = Vec::new();
-        for (flag, name) in self.named_channels() {
-            if !served.iter().any(|one| one == name.as_str()) {
+        for (flag, name) in self.channels_named_by_flags() {
+            if !served.iter().any(|channel| channel == name.as_str()) {
                 lines.push(format!("{flag} has no effect on {name}, because that channel is off in this process"));
             } else if name.as_str() == names::SSF_POLL && flag != "--max-age" {
                 lines.push(format!("{flag} has no effect on {name}, because receivers fetch its events"));
             }
         }
-        let of_receivers = [names::BACKCHANNEL_LOGOUT, names::SCIM, names::SSF_POLL, names::SSF_PUSH, names::WEBHOOK];
-        let others = || served.iter().map(String::as_str).filter(|name| !of_receivers.contains(name));
-        let of_owners = self.limits_of_owners().map(|(flag, numbers)| (flag, numbers, None));
-        let of_channels = ("--channel-per-second", &self.channel_per_second[..], Some(names::ANNOUNCEMENT));
-        for (flag, numbers, also_limited) in of_owners.into_iter().chain([of_channels]) {
-            let is_named = |name: &str| named_in(flag, numbers).any(|(_, named)| named.as_str() == name);
+        let receiver_channels =
+            [names::BACKCHANNEL_LOGOUT, names::SCIM, names::SSF_POLL, names::SSF_PUSH, names::WEBHOOK];
+        let others = || served.iter().map(String::as_str).filter(|name| !receiver_channels.contains(name));
+        let owner_flags = self.owner_limit_flags().map(|(flag, numbers)| (flag, numbers, None));
+        let channel_flag = ("--channel-per-second", &self.channel_per_second[..], Some(names::ANNOUNCEMENT));
+        for (flag, numbers, also_limited) in owner_flags.into_iter().chain([channel_flag]) {
+            let is_named = |name: &str| channels_named_in(flag, numbers).any(|(_, named)| named.as_str() == name);
             let free: Vec<&str> = others().filter(|name| Some(*name) != also_limited && !is_named(name)).collect();
-            if let Some((number, first)) = for_all(numbers).zip(free.first()) {
+            if let Some((number, first)) = shared_value(numbers).zip(free.first()) {
                 let free = free.join(", ");
                 lines.push(format!("{flag} applies to {free} only if you name the channel, as in {first}={number}"));
             }
@@ -118,9 +121,11 @@ impl Settings {
     }
 
     /// Checks the names from a host's code, which no parser has seen.
-    pub(crate) fn refuse_unknown_channels(&self, channels: &Channels) -> Result<(), Failure> {
+    pub(crate) fn check_channel_names(&self, channels: &Channels) -> Result<(), Failure> {
         let known: Vec<_> = built_in().into_iter().chain(channels.policies()).map(|policy| policy.name).collect();
-        let Some((flag, name)) = self.named_channels().find(|(_, name)| !known.contains(name)) else { return Ok(()) };
+        let Some((flag, name)) = self.channels_named_by_flags().find(|(_, name)| !known.contains(name)) else {
+            return Ok(());
+        };
         Err(Failure::new(Exit::Usage, format!("{flag} names the channel {name}, which does not exist"))
             .advise("correct the name, or add that channel"))
     }
@@ -128,7 +133,7 @@ impl Settings {
     /// Checks the statuses from a host's code, which no parser has seen.
     pub(crate) fn check_retry_statuses(&self) -> Result<(), Failure> {
         for status in &self.retry_statuses {
-            if let Err(why) = retry_status(&status.to_string()) {
+            if let Err(why) = parse_retry_status(&status.to_string()) {
                 let what = format!("--retry-statuses (POSTRIDER_RETRY_STATUSES) cannot have {status}: {why}");
                 return Err(Failure::new(Exit::Usage, what).advise("remove it from the list"));
             }
@@ -137,18 +142,18 @@ impl Settings {
     }
 
     /// Checks the settings of every channel, even if it is switched off.
-    pub(crate) fn prove(&self) -> Result<(), SetupError> {
+    pub(crate) fn validate_timing(&self) -> Result<(), SetupError> {
         let policies: Vec<_> = built_in()
             .into_iter()
             .map(|channel| {
                 let policy = ChannelPolicy::new(channel.name).with_max_age(channel.max_age);
-                self.apply(policy).for_engine()
+                self.apply_to_policy(policy).for_engine()
             })
             .collect();
-        Ok(self.config().engine.prove_timed(&policies)?)
+        Ok(self.subsystem_config().engine.prove_timed(&policies)?)
     }
 
-    pub(crate) fn config(&self) -> SubsystemConfig {
+    pub(crate) fn subsystem_config(&self) -> SubsystemConfig {
         // No channel gets fewer slots than the engine's number.
         let fewest = self.slots_per_sender.iter().map(|(_, slots)| *slots).min();
         let engine = EngineConfig {
@@ -157,7 +162,7 @@ impl Settings {
             recording_margin: self.recording_margin,
             queue_timeout: self.queue_timeout,
             poll_interval: self.poll_interval,
-            slots_per_sender: for_all(&self.slots_per_sender).and(fewest).unwrap_or(NonZeroUsize::MIN),
+            slots_per_sender: shared_value(&self.slots_per_sender).and(fewest).unwrap_or(NonZeroUsize::MIN),
             batch: self.batch,
             shutdown_deadline: self.shutdown_deadline,
             backoff: Backoff { first: self.backoff_first, cap: self.backoff_cap },
@@ -174,7 +179,7 @@ impl Settings {
 }
 
 /// The failure for settings that cannot keep a guarantee. It names the flags to change.
-pub(crate) fn refused(error: &SetupError) -> Failure {
+pub(crate) fn invalid_config_failure(error: &SetupError) -> Failure {
     let flags = match error {
         SetupError::Config(ConfigError::SendOutlivesLease { .. }) => "--send-timeout, --recording-margin or --lease",
         SetupError::Config(ConfigError::RecordingOutlivesMargin { .. }) => "--queue-timeout or --recording-margin",
@@ -190,21 +195,21 @@ pub(crate) fn refused(error: &SetupError) -> Failure {
 }
 
 /// The setting for the policy's channel. If there are several, the last one counts.
-fn set_for<T: Copy>(policy: &ChannelPolicy, settings: &[(ChannelName, T)]) -> Option<T> {
+fn channel_override<T: Copy>(policy: &ChannelPolicy, settings: &[(ChannelName, T)]) -> Option<T> {
     settings.iter().rev().find(|(channel, _)| channel == policy.name()).map(|(_, setting)| *setting)
 }
 
-fn for_all<T: Copy>(numbers: &Numbers<T>) -> Option<T> {
+fn shared_value<T: Copy>(numbers: &PerChannelValues<T>) -> Option<T> {
     numbers.iter().rev().find(|(channel, _)| channel.is_none()).map(|(_, number)| *number)
 }
 
-fn for_one<T: Copy>(policy: &ChannelPolicy, numbers: &Numbers<T>) -> Option<T> {
+fn channel_value<T: Copy>(policy: &ChannelPolicy, numbers: &PerChannelValues<T>) -> Option<T> {
     numbers.iter().rev().find(|(channel, _)| channel.as_ref() == Some(policy.name())).map(|(_, number)| *number)
 }
 
-fn named_in<'a, T>(
+fn channels_named_in<'a, T>(
     flag: &'static str,
-    numbers: &'a Numbers<T>,
+    numbers: &'a PerChannelValues<T>,
 ) -> impl Iterator<Item = (&'static str, &'a ChannelName)> {
     numbers.iter().filter_map(move |(channel, _)| Some((flag, channel.as_ref()?)))
 }
@@ -216,7 +221,7 @@ mod tests {
 
     use super::*;
 
-    fn set(flags: &str) -> Settings {
+    fn parse_flags(flags: &str) -> Settings {
         let command = Settings::augment_args(Command::new("serve")).no_binary_name(true);
         Settings::from_arg_matches(&command.try_get_matches_from(flags.split(' ')).unwrap()).unwrap()
     }
@@ -226,28 +231,33 @@ mod tests {
         for (value, expected) in
             [("email=32", (Some(32), None, 1)), ("email=2,8", (Some(2), Some(8), 2)), ("8", (Some(8), Some(8), 8))]
         {
-            let settings = set(&format!("--slots-per-sender {value}"));
-            let of = |name| settings.apply(ChannelPolicy::named(name)).least_slots_per_sender().map(NonZeroUsize::get);
-            assert_eq!((of("email"), of("webhook"), settings.config().engine.slots_per_sender.get()), expected);
+            let settings = parse_flags(&format!("--slots-per-sender {value}"));
+            let of = |name| {
+                settings.apply_to_policy(ChannelPolicy::named(name)).least_slots_per_sender().map(NonZeroUsize::get)
+            };
+            assert_eq!(
+                (of("email"), of("webhook"), settings.subsystem_config().engine.slots_per_sender.get()),
+                expected
+            );
         }
-        assert_eq!(set("--slots-per-sender email=32").limits(), Limits::default());
+        assert_eq!(parse_flags("--slots-per-sender email=32").shared_limits(), Limits::default());
     }
 
     #[test]
     fn a_limit_applies_to_mail_or_the_start_says_that_it_does_not() {
-        let settings = set(
+        let settings = parse_flags(
             "--channel-per-second announcement=5 --channel-per-second 50 --owner-per-second email=1,scim=2 --hold-after 9",
         );
         let of = |name| {
-            let limits = settings.apply(ChannelPolicy::named(name)).limits();
+            let limits = settings.apply_to_policy(ChannelPolicy::named(name)).limits();
             [limits.channel_per_second, limits.owner_per_second, limits.hold_after]
                 .map(|set| set.map_or(0, NonZeroU32::get))
         };
         assert_eq!([of("email"), of("announcement")], [[0, 1, 0], [5, 0, 0]]);
-        let bulk = set("--channel-per-second 50").apply(ChannelPolicy::named("announcement"));
+        let bulk = parse_flags("--channel-per-second 50").apply_to_policy(ChannelPolicy::named("announcement"));
         assert_eq!(bulk.limits().channel_per_second, NonZeroU32::new(50));
         assert_eq!(
-            settings.without_effect(&["email", "announcement", "webhook"].map(str::to_owned)),
+            settings.describe_ineffective_flags(&["email", "announcement", "webhook"].map(str::to_owned)),
             [
                 "--owner-per-second has no effect on scim, because that channel is off in this process",
                 "--hold-after applies to email, announcement only if you name the channel, as in email=9",
@@ -257,8 +267,8 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_sets_is_the_engines_own_default() {
-        let set = Settings::default().config();
+    fn default_settings_equal_the_engines_defaults() {
+        let set = Settings::default().subsystem_config();
         assert_eq!(format!("{set:?}"), format!("{:?}", SubsystemConfig::default()));
     }
 }

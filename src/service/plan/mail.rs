@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use url::Url;
 
-use super::NEW_KEY;
+use super::GENERATE_KEY_HINT;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
 use crate::channels::mail::relays::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError, example_url};
@@ -20,61 +20,64 @@ use crate::service::settings::given_keys;
 
 /// The part of an attempt's time that is kept for rendering. The relay's time limit ends first, so the error names the
 /// slow relay.
-const BEFORE_THE_SEND_TIMEOUT: Duration = Duration::from_millis(500);
+const SEND_TIMEOUT_MARGIN: Duration = Duration::from_millis(500);
 /// A comma is in the list because it separates URLs.
-const PASSWORD_ADVICE: &str = "if the URL has a password, percent-encode it: / is %2F, ? is %3F, # is %23, @ is %40, \
+const PASSWORD_ENCODING_HINT: &str = "if the URL has a password, percent-encode it: / is %2F, ? is %3F, # is %23, @ is %40, \
                                a comma is %2C; or put it in a file: smtps://user@host?password-file=PATH";
 
 /// The mail channels, and the keys of their links if there are any.
-pub(crate) struct MailPlan {
+pub(crate) struct MailChannels {
     pub(crate) channels: Vec<Arc<dyn Channel>>,
     pub(crate) link_keys: Option<LinkKeys>,
     /// A line for people about the sender and the relays.
-    pub(crate) told: String,
+    pub(crate) description: String,
 }
 
-impl MailPlan {
+impl MailChannels {
     pub(crate) fn new(settings: &Settings, directory: Arc<dyn Directory>) -> Result<Self, Failure> {
-        let (pages, link_keys) = (settings.pages()?, settings.read_link_keys()?);
+        let (pages, link_keys) = (settings.build_link_pages()?, settings.read_link_keys()?);
         if link_keys.is_some() && pages.is_none() {
             let what = "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
             return Err(Failure::new(Exit::Usage, what)
                 .advise("set it to the URL that e-mails link to, such as https://example.com"));
         }
-        let from = settings.sender(&settings.host())?;
-        let letterhead = settings.letterhead(&from, pages.as_ref());
+        let from = settings.default_sender(&settings.default_mail_host())?;
+        let letterhead = settings.build_letterhead(&from, pages.as_ref());
         let links = match (pages, link_keys.clone()) {
             (Some(pages), Some(keys)) => Some(Links { pages, keys }),
             // Without a relay no link is sent, so any key will do.
-            (Some(pages), None) if !settings.has_relay() => Some(Links { pages, keys: unused_keys()? }),
+            (Some(pages), None) if !settings.has_relay() => Some(Links { pages, keys: placeholder_link_keys()? }),
             _ => None,
         };
-        let dkim = settings.dkim(&from)?;
-        let renderer = settings.renderer(&letterhead)?;
-        let smtp = settings.smtp(&from)?;
+        let dkim = settings.build_dkim_signer(&from)?;
+        let renderer = settings.build_renderer(&letterhead)?;
+        let smtp = settings.build_smtp(&from)?;
         let mailer = || {
             let mailer = Mailer::new(from.clone(), renderer.clone(), smtp.clone());
             let mailer = if settings.drop_mail { mailer.always_dropping() } else { mailer };
-            let mailer = settings.bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
+            let mailer = settings.parse_bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
             let mailer = dkim.iter().cloned().fold(mailer, Mailer::signing);
-            settings
-                .allow_domains(mailer.with_seal_keys(settings.read_seal_keys()?), |signer| settings.adjusted(signer))
+            settings.allow_sender_domains(mailer.with_seal_keys(settings.read_seal_keys()?), |signer| {
+                settings.apply_dkim_options(signer)
+            })
         };
-        let told = settings.told(&from, &settings.read_seal_keys()?)?;
-        let of_email = mailer()?;
+        let description = settings.describe_mail(&from, &settings.read_seal_keys()?)?;
+        let email_mailer = mailer()?;
         let channels: Vec<Arc<dyn Channel>> = match links {
             Some(links) => {
-                let email = Email::new(directory.clone(), links.clone(), of_email);
+                let email = Email::new(directory.clone(), links.clone(), email_mailer);
                 vec![Arc::new(email), Arc::new(Announcement::new(directory, links, mailer()?))]
             }
-            None => vec![Arc::new(Email::without_links(of_email)), Arc::new(Announcement::without_links(mailer()?))],
+            None => {
+                vec![Arc::new(Email::without_links(email_mailer)), Arc::new(Announcement::without_links(mailer()?))]
+            }
         };
-        Ok(Self { channels, link_keys, told })
+        Ok(Self { channels, link_keys, description })
     }
 }
 
 /// The host of a URL, or an empty string if there is none.
-pub(crate) fn host_of(url: &str) -> String {
+pub(crate) fn url_host(url: &str) -> String {
     let url = Url::parse(url).ok();
     url.and_then(|url| url.host_str().map(str::to_owned)).unwrap_or_default()
 }
@@ -89,24 +92,24 @@ impl Settings {
         self.has_relay() && !self.link_keys.is_empty()
     }
 
-    fn pages(&self) -> Result<Option<Pages>, Failure> {
+    fn build_link_pages(&self) -> Result<Option<Pages>, Failure> {
         let base = self.pages.as_deref().unwrap_or(&self.issuer);
         if base.is_empty() {
             return Ok(None);
         }
-        let pages = Pages::new(base).map_err(|error| refused("cannot use --pages (POSTRIDER_PAGES)", &error))?;
+        let pages = Pages::new(base).map_err(|error| usage_failure("cannot use --pages (POSTRIDER_PAGES)", &error))?;
         let Some(path) = &self.alerts_page else { return Ok(Some(pages)) };
         let pages = pages.with_path(Page::Alerts, path);
-        pages.map(Some).map_err(|error| refused("cannot use --alerts-page (POSTRIDER_ALERTS_PAGE)", &error))
+        pages.map(Some).map_err(|error| usage_failure("cannot use --alerts-page (POSTRIDER_ALERTS_PAGE)", &error))
     }
 
     /// The host that the sender's address and the service's name default to.
-    fn host(&self) -> String {
-        host_of(if self.issuer.is_empty() { self.pages.as_deref().unwrap_or_default() } else { &self.issuer })
+    fn default_mail_host(&self) -> String {
+        url_host(if self.issuer.is_empty() { self.pages.as_deref().unwrap_or_default() } else { &self.issuer })
     }
 
-    fn letterhead(&self, from: &Mailbox, pages: Option<&Pages>) -> Letterhead {
-        let host = self.host();
+    fn build_letterhead(&self, from: &Mailbox, pages: Option<&Pages>) -> Letterhead {
+        let host = self.default_mail_host();
         let host = if host.is_empty() { from.address.domain().to_owned() } else { host };
         let home = pages.map_or_else(|| format!("https://{host}/"), Pages::home);
         Letterhead { service: self.service_name.clone().unwrap_or(host), home }
@@ -115,28 +118,28 @@ impl Settings {
     /// For each relay, a mailer that sends only there, as the default sender. It needs no link key and no seal key.
     #[cfg(feature = "cli")]
     pub(crate) fn mailer_for_each_relay(&self) -> Result<Vec<(Relay, Mailer)>, Failure> {
-        let from = self.sender(&self.host())?;
+        let from = self.default_sender(&self.default_mail_host())?;
         // An error must name a relay by its position among all of them.
-        self.smtp(&from)?;
-        let renderer = self.renderer(&self.letterhead(&from, self.pages()?.as_ref()))?;
+        self.build_smtp(&from)?;
+        let renderer = self.build_renderer(&self.build_letterhead(&from, self.build_link_pages()?.as_ref()))?;
         let mut mailers = Vec::new();
-        for (relay, url) in self.relays()?.into_iter().zip(&self.smtp_urls) {
+        for (relay, url) in self.parse_relays()?.into_iter().zip(&self.smtp_urls) {
             let mut settings = self.clone();
             settings.smtp_urls = vec![url.clone()];
-            let mailer = Mailer::new(from.clone(), renderer.clone(), settings.smtp(&from)?);
-            let mailer = self.bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
-            mailers.push((relay, self.dkim(&from)?.into_iter().fold(mailer, Mailer::signing)));
+            let mailer = Mailer::new(from.clone(), renderer.clone(), settings.build_smtp(&from)?);
+            let mailer = self.parse_bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
+            mailers.push((relay, self.build_dkim_signer(&from)?.into_iter().fold(mailer, Mailer::signing)));
         }
         Ok(mailers)
     }
 
     /// The relays without the channels, for a test login. `None` if no relay is configured.
-    pub(crate) fn relays_alone(&self) -> Result<Option<Smtp>, Failure> {
-        let from = self.sender(&self.host())?;
-        self.smtp(&from)
+    pub(crate) fn build_relay_check_client(&self) -> Result<Option<Smtp>, Failure> {
+        let from = self.default_sender(&self.default_mail_host())?;
+        self.build_smtp(&from)
     }
 
-    fn sender(&self, host: &str) -> Result<Mailbox, Failure> {
+    fn default_sender(&self, host: &str) -> Result<Mailbox, Failure> {
         if host.is_empty() && self.mail_from.is_none() && self.has_relay() {
             return Err(Failure::new(
                 Exit::Usage,
@@ -151,15 +154,15 @@ impl Settings {
         };
         let text = self.mail_from.clone().unwrap_or_else(default);
         let (name, address) = EmailAddress::parse_with_name(&text).map_err(|error| {
-            refused(format!("--mail-from (POSTRIDER_MAIL_FROM) {text:?} is not an e-mail address"), &error)
+            usage_failure(format!("--mail-from (POSTRIDER_MAIL_FROM) {text:?} is not an e-mail address"), &error)
         })?;
         Ok(Mailbox { name: name.or_else(|| self.service_name.clone()), address })
     }
 
-    fn bounce_addresses(&self) -> Result<Vec<EmailAddress>, Failure> {
+    fn parse_bounce_addresses(&self) -> Result<Vec<EmailAddress>, Failure> {
         let parse = |text: &String| {
             EmailAddress::parse(text.trim()).map_err(|error| {
-                refused(
+                usage_failure(
                     format!("--bounce-address (POSTRIDER_BOUNCE_ADDRESSES) {text:?} is not an e-mail address"),
                     &error,
                 )
@@ -169,17 +172,17 @@ impl Settings {
         self.bounce_addresses.iter().map(parse).collect()
     }
 
-    fn relays(&self) -> Result<Vec<Relay>, Failure> {
+    fn parse_relays(&self) -> Result<Vec<Relay>, Failure> {
         let relays = self
             .smtp_urls
             .iter()
             .enumerate()
-            .map(|(index, url)| Relay::parse(url).map_err(|error| invalid_url(index, url, error)));
+            .map(|(index, url)| Relay::parse(url).map_err(|error| invalid_url_failure(index, url, error)));
         relays.collect()
     }
 
-    fn told(&self, from: &Mailbox, seal_keys: &[SealKey]) -> Result<String, Failure> {
-        let relays: Vec<String> = self.relays()?.iter().map(Relay::to_string).collect();
+    fn describe_mail(&self, from: &Mailbox, seal_keys: &[SealKey]) -> Result<String, Failure> {
+        let relays: Vec<String> = self.parse_relays()?.iter().map(Relay::to_string).collect();
         if relays.is_empty() {
             let unless = if self.drop_mail { "" } else { ", unless the database has been served with a relay" };
             return Ok(format!("--smtp-url is not set, so e-mail is dropped{unless}"));
@@ -192,9 +195,9 @@ impl Settings {
     /// Reads the link keys, if there are any.
     pub(crate) fn read_link_keys(&self) -> Result<Option<LinkKeys>, Failure> {
         if !self.link_keys.is_empty() {
-            let keys = given_keys::secrets(&self.link_keys);
+            let keys = given_keys::read_secrets(&self.link_keys);
             return keys.map(|keys| LinkKeys::new(&keys).ok()).map_err(|error| {
-                let failure = refused("cannot use --link-key (POSTRIDER_LINK_KEYS)", &error);
+                let failure = usage_failure("cannot use --link-key (POSTRIDER_LINK_KEYS)", &error);
                 let length = text_file::read_line(&error.path, SMALL).map(|line| line.len());
                 let malformed = matches!(error.problem, LinkKeyProblem::Length | LinkKeyProblem::NotHexNorBase64);
                 match length.ok().filter(|_| malformed) {
@@ -202,71 +205,78 @@ impl Settings {
                         "copy the whole key again: the file has {length} characters, and a key of 32 bytes has 64 hex digits \
                          or 44 characters of base64"
                     )),
-                    None => failure.advise(NEW_KEY),
+                    None => failure.advise(GENERATE_KEY_HINT),
                 }
             });
         }
         Ok(None)
     }
 
-    fn dkim(&self, from: &Mailbox) -> Result<Option<Arc<DkimSigner>>, Failure> {
-        const NAMES: &str = "--dkim-key (POSTRIDER_DKIM_KEY) and --dkim-selector (POSTRIDER_DKIM_SELECTOR)";
+    fn build_dkim_signer(&self, from: &Mailbox) -> Result<Option<Arc<DkimSigner>>, Failure> {
+        const DKIM_FLAGS: &str = "--dkim-key (POSTRIDER_DKIM_KEY) and --dkim-selector (POSTRIDER_DKIM_SELECTOR)";
         let (file, selector) = match (&self.dkim_key, &self.dkim_selector) {
             (Some(file), Some(selector)) => (file, selector),
             (None, None) => return Ok(None),
-            _ => return Err(Failure::new(Exit::Usage, format!("{NAMES} need each other")).advise("give both or none")),
+            _ => {
+                return Err(
+                    Failure::new(Exit::Usage, format!("{DKIM_FLAGS} need each other")).advise("give both or none")
+                );
+            }
         };
-        let key = file.private();
-        let key = key.map_err(|error| refused("cannot use --dkim-key (POSTRIDER_DKIM_KEY)", &error))?;
+        let key = file.read_signing_key();
+        let key = key.map_err(|error| usage_failure("cannot use --dkim-key (POSTRIDER_DKIM_KEY)", &error))?;
         let signer = DkimSigner::new(from.address.domain(), selector, key);
         let what = "cannot use --dkim-key or --dkim-selector (POSTRIDER_DKIM_SELECTOR)";
-        let signer = signer.map_err(|error| refused(what, &error))?;
-        Ok(Some(Arc::new(self.adjusted(signer))))
+        let signer = signer.map_err(|error| usage_failure(what, &error))?;
+        Ok(Some(Arc::new(self.apply_dkim_options(signer))))
     }
 
-    fn adjusted(&self, signer: DkimSigner) -> DkimSigner {
+    fn apply_dkim_options(&self, signer: DkimSigner) -> DkimSigner {
         if self.dkim_without_date_and_id { signer.without_date_and_message_id() } else { signer }
     }
 
-    fn smtp(&self, from: &Mailbox) -> Result<Option<Smtp>, Failure> {
+    fn build_smtp(&self, from: &Mailbox) -> Result<Option<Smtp>, Failure> {
         if self.smtp_urls.is_empty() {
             return Ok(None);
         }
         let helo = self.smtp_helo.clone().unwrap_or_else(|| from.address.domain().to_owned());
-        let mut config = SmtpConfig::new(self.relays()?, helo);
+        let mut config = SmtpConfig::new(self.parse_relays()?, helo);
         config.extra_roots = self.extra_roots.clone();
         config.name_server = self.name_server;
         config.allow_plain_to_any_host = self.allow_plain_smtp_to_any_host;
         let send_timeout = self.send_timeout;
-        config.total_timeout = send_timeout.saturating_sub(BEFORE_THE_SEND_TIMEOUT).max(send_timeout / 2);
-        let smtp = Smtp::new(config).map_err(|error| unusable(&error))?;
+        config.total_timeout = send_timeout.saturating_sub(SEND_TIMEOUT_MARGIN).max(send_timeout / 2);
+        let smtp = Smtp::new(config).map_err(|error| smtp_setup_failure(&error))?;
         Ok(Some(smtp.with_limits(self.smtp_per_second, self.bulk_per_day).with_limit_per_minute(self.smtp_per_minute)))
     }
 }
 
-fn unused_keys() -> Result<LinkKeys, Failure> {
+fn placeholder_link_keys() -> Result<LinkKeys, Failure> {
     let key = LinkKey::generate().map_err(|error| Failure::of(Exit::Failed, &error))?;
     LinkKeys::new(&[key]).map_err(|error| Failure::of(Exit::Failed, &error))
 }
 
 /// Names the flags that an error of the library is about.
-fn unusable(error: &SmtpSetupError) -> Failure {
+fn smtp_setup_failure(error: &SmtpSetupError) -> Failure {
     match error {
         SmtpSetupError::Helo => {
             let what = "cannot greet relays with the name of --smtp-helo (POSTRIDER_SMTP_HELO), by default the domain \
                         of --mail-from (POSTRIDER_MAIL_FROM)";
-            refused(what, error).advise("set --smtp-helo to this machine's full name, such as mail.example.com")
+            usage_failure(what, error).advise("set --smtp-helo to this machine's full name, such as mail.example.com")
         }
-        SmtpSetupError::PlainToOtherHost { index } => {
-            refused(number(*index), error).advise("use smtps or smtp, or pass --allow-plain-smtp-to-any-host")
+        SmtpSetupError::PlainToOtherHost { index } => usage_failure(invalid_relay_message(*index), error)
+            .advise("use smtps or smtp, or pass --allow-plain-smtp-to-any-host"),
+        SmtpSetupError::TlsName { index } | SmtpSetupError::LoginInClear { index } => {
+            usage_failure(invalid_relay_message(*index), error)
         }
-        SmtpSetupError::TlsName { index } | SmtpSetupError::LoginInClear { index } => refused(number(*index), error),
-        _ => refused("cannot send e-mail with these settings", error),
+        _ => usage_failure("cannot send e-mail with these settings", error),
     }
 }
 
-fn invalid_url(index: usize, url: &str, error: RelayError) -> Failure {
-    let Some(example) = example_url(url) else { return refused(number(index), &error).advise(PASSWORD_ADVICE) };
+fn invalid_url_failure(index: usize, url: &str, error: RelayError) -> Failure {
+    let Some(example) = example_url(url) else {
+        return usage_failure(invalid_relay_message(index), &error).advise(PASSWORD_ENCODING_HINT);
+    };
     let why = match error {
         RelayError::Syntax | RelayError::Scheme => "it does not have the form of this provider's URL",
         RelayError::Host => "the host is missing, or is not that of the provider's API",
@@ -274,15 +284,15 @@ fn invalid_url(index: usize, url: &str, error: RelayError) -> Failure {
         RelayError::Credentials => "the key or the name before it is missing, invalid or not percent-encoded",
         RelayError::Trailing => "it has a path, or an option that is unknown or invalid",
     };
-    Failure::new(Exit::Usage, format!("{}: {why}", number(index)))
+    Failure::new(Exit::Usage, format!("{}: {why}", invalid_relay_message(index)))
         .advise(format!("write {example}. In the key, write / as %2F; or leave it out, and add ?password-file=PATH"))
 }
 
 /// Names a relay by its position, because its URL may hold a password.
-fn number(index: usize) -> String {
+fn invalid_relay_message(index: usize) -> String {
     format!("cannot use --smtp-url (POSTRIDER_SMTP_URLS) number {}", index + 1)
 }
 
-fn refused(what: impl Into<String>, error: &dyn std::error::Error) -> Failure {
+fn usage_failure(what: impl Into<String>, error: &dyn std::error::Error) -> Failure {
     Failure::new(Exit::Usage, what).because(error)
 }

@@ -16,11 +16,11 @@ use std::sync::Arc;
 use postrider_actors::ChannelName;
 use url::Url;
 
-use self::mail::MailPlan;
-use self::own::{HostClient, MakeChannel};
+use self::mail::MailChannels;
+use self::own::{ChannelFactory, LazyHttpsClient};
 use super::http::pages::PagesPlan;
-use super::settings::naming::Naming;
-use super::settings::{Settings, secrecy};
+use super::settings::naming::SettingNameStyle;
+use super::settings::{Settings, redaction};
 use crate::channels::BackchannelLogout;
 use crate::channels::mail::SealKey;
 use crate::channels::mail::links::LinkKeys;
@@ -38,16 +38,16 @@ use crate::service::failure::{Exit, Failure};
 use crate::service::settings::given_keys;
 use crate::telemetry::observers::{Observer, Observers};
 
-pub(super) const NEW_KEY: &str =
+pub(super) const GENERATE_KEY_HINT: &str =
     "create one with `postrider keys generate-secret FILE`, and give every replica the same";
 
 /// The parts that a host gives in code. A reload keeps them.
 #[derive(Default)]
-pub(super) struct HostParts {
+pub(super) struct HostComponents {
     pub(super) pool: Option<sqlx::PgPool>,
     pub(super) primary: Option<Primary>,
     pub(super) directory: Option<Arc<dyn Directory>>,
-    pub(super) channels: Vec<MakeChannel>,
+    pub(super) channels: Vec<ChannelFactory>,
     pub(super) observers: Vec<Arc<dyn Observer>>,
     pub(super) parent: Option<ractor::ActorCell>,
     pub(super) installs_metrics: bool,
@@ -55,13 +55,13 @@ pub(super) struct HostParts {
     pub(super) pages: axum::Router,
 }
 
-impl HostParts {
+impl HostComponents {
     pub(super) fn primary(&self) -> Option<Primary> {
         self.primary.clone().or_else(|| self.pool.as_ref().map(Primary::from_pool))
     }
 
-    /// The words for the part that stands in place of the database's URL.
-    pub(super) fn given_database(&self) -> Option<&'static str> {
+    /// Names the component that stands in place of the database's URL.
+    pub(super) fn describe_database_source(&self) -> Option<&'static str> {
         let pool = self.pool.as_ref().map(|_| "the pool of `database_of`");
         self.primary.as_ref().map(|_| "the URL of your `Primary`").or(pool)
     }
@@ -71,14 +71,14 @@ impl HostParts {
     }
 
     /// Links need no identity schema if the host's own directory has the accounts.
-    pub(super) fn needs_identity(&self, settings: &Settings) -> Option<&'static str> {
+    pub(super) fn flag_needing_identity(&self, settings: &Settings) -> Option<&'static str> {
         settings.needs_identity().filter(|flag| *flag != "--link-key" || self.directory.is_none())
     }
 }
 
 impl Settings {
     /// Whether tokens are signed. One of these flags is enough, so that a forgotten other one is an error.
-    pub(super) fn signs(&self) -> bool {
+    pub(super) fn is_signing_enabled(&self) -> bool {
         !self.issuer.is_empty() || !self.signing_keys.is_empty() || self.ssf || self.ssf_management.is_some()
     }
 
@@ -90,8 +90,8 @@ impl Settings {
     }
 
     /// Whether any channel is switched on.
-    pub(super) fn has_channel(&self) -> bool {
-        self.needs_identity().is_some() || self.signs() || self.has_relay() || !self.webhook_key.is_empty()
+    pub(super) fn has_enabled_channel(&self) -> bool {
+        self.needs_identity().is_some() || self.is_signing_enabled() || self.has_relay() || !self.webhook_key.is_empty()
     }
 
     /// The ids of the seal keys; none if one cannot be read.
@@ -116,7 +116,7 @@ pub fn local_secrets(folder: Option<std::path::PathBuf>) -> LocalSecrets {
 }
 
 /// Settings that fit each other, with the contents of the files that they name.
-pub(super) struct Plan {
+pub(super) struct StartupPlan {
     pub(super) channels: Channels,
     pub(super) config: SubsystemConfig,
     /// `None` if no channel signs tokens.
@@ -124,50 +124,56 @@ pub(super) struct Plan {
     /// `None` if this process sends no links and takes no unsubscribes.
     pub(super) link_keys: Option<LinkKeys>,
     pub(super) host_channels: Vec<ChannelName>,
-    pub(super) host_client: HostClient,
+    pub(super) host_client: LazyHttpsClient,
     pub(super) pages: PagesPlan,
     /// A line for people about the sender and the relays.
-    pub(super) mail: String,
+    pub(super) mail_description: String,
 }
 
-impl Plan {
-    pub(super) fn new(settings: &Settings, parts: &HostParts) -> Result<Self, Failure> {
+impl StartupPlan {
+    pub(super) fn new(settings: &Settings, parts: &HostComponents) -> Result<Self, Failure> {
         // Errors repeat these texts, and a host's code may have put a secret into one.
         let texts = [&settings.mail_from, &settings.pages].into_iter().flatten().chain([&settings.issuer]);
-        texts.chain(&settings.mail_domains).chain(&settings.bounce_addresses).for_each(|text| secrecy::guard(text));
-        refuse_choice_of_channels(settings, parts)?;
-        let identity = settings.signs().then(|| Identity::new(settings)).transpose()?;
-        secrets_folder(settings)?;
-        settings.networks.prove()?;
+        texts
+            .chain(&settings.mail_domains)
+            .chain(&settings.bounce_addresses)
+            .for_each(|text| redaction::register_secrets(text));
+        check_enabled_channels(settings, parts)?;
+        let identity = settings.is_signing_enabled().then(|| TokenIssuer::new(settings)).transpose()?;
+        check_secrets_folder(settings)?;
+        settings.networks.validate()?;
         settings.check_retry_statuses()?;
         let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), identity.as_ref().map(|one| &one.keys))?;
-        let config = SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.config() };
+        let config =
+            SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.subsystem_config() };
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
-        let (mut link_keys, mut mail) =
+        let (mut link_keys, mut mail_description) =
             (None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
-        if let Some(Identity { issuer, keys }) = &identity {
-            let logout = BackchannelLogout::new(parts.directory(), client(settings)?, issuer.clone(), keys.clone());
-            channels.push(Arc::new(logout.with_limits(settings.limits())));
+        if let Some(TokenIssuer { issuer, keys }) = &identity {
+            let logout =
+                BackchannelLogout::new(parts.directory(), build_client(settings)?, issuer.clone(), keys.clone());
+            channels.push(Arc::new(logout.with_limits(settings.shared_limits())));
         }
         if identity.is_some() || settings.has_relay() {
-            let mail_plan = MailPlan::new(settings, parts.directory())?;
+            let mail_plan = MailChannels::new(settings, parts.directory())?;
             channels.extend(mail_plan.channels);
-            (link_keys, mail) = (mail_plan.link_keys, mail_plan.told);
+            (link_keys, mail_description) = (mail_plan.link_keys, mail_plan.description);
         }
-        if let Some(Identity { issuer, keys }) = identity.as_ref().filter(|_| settings.ssf) {
-            channels.extend(ssf::channels(settings, issuer, keys)?);
+        if let Some(TokenIssuer { issuer, keys }) = identity.as_ref().filter(|_| settings.ssf) {
+            channels.extend(ssf::build_channels(settings, issuer, keys)?);
         }
-        channels.extend(scim::channel(settings)?);
-        channels.extend(webhooks::channel(settings)?);
-        let host_client = HostClient::new(settings);
-        let of_host = parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
-        let host_channels: Vec<ChannelName> = of_host.iter().map(|own| own.policy().name().clone()).collect();
+        channels.extend(scim::build_channel(settings)?);
+        channels.extend(webhooks::build_channel(settings)?);
+        let host_client = LazyHttpsClient::new(settings);
+        let custom_channels =
+            parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
+        let host_channels: Vec<ChannelName> = custom_channels.iter().map(|own| own.policy().name().clone()).collect();
         channels.retain(|built_in| !host_channels.contains(built_in.policy().name()));
-        channels.extend(of_host);
-        let channels = Channels::new(channels).map_err(|error| engine::refused(&error.into()))?;
-        settings.refuse_unknown_channels(&channels)?;
-        let channels = channels.with_policies(|policy| settings.apply(policy));
-        config.prove(&channels).map_err(|error| engine::refused(&error))?;
+        channels.extend(custom_channels);
+        let channels = Channels::new(channels).map_err(|error| engine::invalid_config_failure(&error.into()))?;
+        settings.check_channel_names(&channels)?;
+        let channels = channels.with_policies(|policy| settings.apply_to_policy(policy));
+        config.prove(&channels).map_err(|error| engine::invalid_config_failure(&error))?;
         Ok(Self {
             channels,
             config,
@@ -176,12 +182,12 @@ impl Plan {
             host_channels,
             host_client,
             pages,
-            mail,
+            mail_description,
         })
     }
 
     /// Lines for people about the channels, the keys and the relays.
-    pub(super) fn description(&self, settings: &Settings) -> Vec<String> {
+    pub(super) fn describe(&self, settings: &Settings) -> Vec<String> {
         let names: Vec<String> = self.channels.policies().iter().map(|policy| policy.name.to_string()).collect();
         let mut lines = vec![format!("channels: {}", names.join(", "))];
         if !settings.send {
@@ -198,37 +204,40 @@ impl Plan {
                     .into(),
             );
         }
-        lines.push(self.mail.clone());
-        lines.extend(settings.without_effect(&names));
+        lines.push(self.mail_description.clone());
+        lines.extend(settings.describe_ineffective_flags(&names));
         lines
     }
 }
 
 /// The issuer of ID tokens, and the keys that sign for it.
-struct Identity {
+struct TokenIssuer {
     issuer: String,
     keys: SigningKeys,
 }
 
-impl Identity {
+impl TokenIssuer {
     fn new(settings: &Settings) -> Result<Self, Failure> {
         let text = &settings.issuer;
         // `serve` is for production, and has `postrider dev` beside it. A host runs the same code on a developer's machine.
-        let is_embedded = settings.naming != Naming::Flags;
+        let is_embedded = settings.naming != SettingNameStyle::Flags;
         let is_local = text.starts_with("http://")
             && (Destination::parse_with(text, &settings.networks.policy()).is_ok()
                 || (is_embedded && is_on_this_machine(text)));
-        Ok(Self { issuer: if is_local { text.clone() } else { issuer(text)? }, keys: signing_keys(settings)? })
+        Ok(Self {
+            issuer: if is_local { text.clone() } else { validate_issuer(text)? },
+            keys: read_signing_keys(settings)?,
+        })
     }
 }
 
-fn refuse_choice_of_channels(settings: &Settings, parts: &HostParts) -> Result<(), Failure> {
-    if !settings.has_channel() && parts.channels.is_empty() {
+fn check_enabled_channels(settings: &Settings, parts: &HostComponents) -> Result<(), Failure> {
+    if !settings.has_enabled_channel() && parts.channels.is_empty() {
         return Err(Failure::new(Exit::Usage, "no channel is switched on")
             .advise("for logout, set --issuer (POSTRIDER_ISSUER) and --signing-key (POSTRIDER_SIGNING_KEYS)")
             .advise("for e-mail, set --smtp-url; for webhooks, --webhook-key; for provisioning, --scim"));
     }
-    match parts.needs_identity(settings) {
+    match parts.flag_needing_identity(settings) {
         Some(flag) if settings.without_identity => Err(Failure::new(
             Exit::Usage,
             format!(
@@ -242,12 +251,12 @@ fn refuse_choice_of_channels(settings: &Settings, parts: &HostParts) -> Result<(
 
 /// Checks the issuer and returns it byte for byte. It must be an https URL with a host and without user, query and
 /// fragment (OpenID Connect Discovery 1.0, 3).
-pub(super) fn issuer(text: &str) -> Result<String, Failure> {
+pub(super) fn validate_issuer(text: &str) -> Result<String, Failure> {
     if text.is_empty() {
         let what = "the issuer is missing: logout and security events need --issuer (POSTRIDER_ISSUER)";
         return Err(Failure::new(Exit::Usage, what));
     }
-    if bare_url(text).is_some() && text.starts_with("https://") {
+    if parse_bare_url(text).is_some() && text.starts_with("https://") {
         return Ok(text.to_owned());
     }
     Err(Failure::new(Exit::Usage, format!("--issuer (POSTRIDER_ISSUER) {text:?} is not a valid issuer"))
@@ -255,7 +264,7 @@ pub(super) fn issuer(text: &str) -> Result<String, Failure> {
 }
 
 /// Parses a URL of visible ASCII without user, query and fragment.
-fn bare_url(text: &str) -> Option<Url> {
+fn parse_bare_url(text: &str) -> Option<Url> {
     let url = Url::parse(text).ok()?;
     let is_bare =
         url.query().is_none() && url.fragment().is_none() && url.username().is_empty() && url.password().is_none();
@@ -263,10 +272,10 @@ fn bare_url(text: &str) -> Option<Url> {
 }
 
 fn is_on_this_machine(issuer: &str) -> bool {
-    bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_loopback_host(&host.to_owned())))
+    parse_bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_loopback_host(&host.to_owned())))
 }
 
-pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> {
+pub(super) fn read_signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> {
     if settings.signing_keys.is_empty() {
         return Err(Failure::new(
             Exit::Usage,
@@ -275,7 +284,7 @@ pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> 
         .advise("create one with `postrider keys generate signing.pem`, and pass --signing-key signing.pem")
         .advise("or leave out --issuer, if you send neither logouts nor security events"));
     }
-    given_keys::signing_keys(&settings.signing_keys).map_err(|error| {
+    given_keys::read_signing_keys(&settings.signing_keys).map_err(|error| {
         Failure::new(Exit::Usage, "cannot use --signing-key (POSTRIDER_SIGNING_KEYS)")
             .because(&*error)
             .advise("create a new key with `postrider keys generate FILE`")
@@ -283,7 +292,7 @@ pub(super) fn signing_keys(settings: &Settings) -> Result<SigningKeys, Failure> 
 }
 
 /// Checks that the folder of secrets can be listed. The secrets themselves are read when they are needed.
-fn secrets_folder(settings: &Settings) -> Result<(), Failure> {
+fn check_secrets_folder(settings: &Settings) -> Result<(), Failure> {
     let Some(folder) = &settings.secrets else { return Ok(()) };
     std::fs::read_dir(folder).map(drop).map_err(|error| {
         let what = format!("cannot use --secrets (POSTRIDER_SECRETS) {}", shown(folder).display());
@@ -293,14 +302,14 @@ fn secrets_folder(settings: &Settings) -> Result<(), Failure> {
     })
 }
 
-pub(super) fn client(settings: &Settings) -> Result<HttpsClient, Failure> {
-    let client = client_with(settings.networks.policy(), settings)?;
+pub(super) fn build_client(settings: &Settings) -> Result<HttpsClient, Failure> {
+    let client = build_client_with_policy(settings.networks.policy(), settings)?;
     Ok(client.with_retry_statuses(settings.retry_statuses.clone()))
 }
 
-pub(super) fn client_with(policy: AddressPolicy, settings: &Settings) -> Result<HttpsClient, Failure> {
+pub(super) fn build_client_with_policy(policy: AddressPolicy, settings: &Settings) -> Result<HttpsClient, Failure> {
     let config = HttpsConfig::default();
-    https_client(HttpsConfig {
+    build_https_client(HttpsConfig {
         policy,
         extra_roots: settings.extra_roots.clone(),
         name_server: settings.name_server,
@@ -311,7 +320,7 @@ pub(super) fn client_with(policy: AddressPolicy, settings: &Settings) -> Result<
 }
 
 /// Makes a client, or names the setting that keeps it from being made.
-pub fn https_client(config: HttpsConfig) -> Result<HttpsClient, Failure> {
+pub fn build_https_client(config: HttpsConfig) -> Result<HttpsClient, Failure> {
     let has_extra_roots = config.extra_roots.is_some();
     HttpsClient::new(config).map_err(|error| {
         let what = match &error {

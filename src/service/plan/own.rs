@@ -9,9 +9,10 @@ use crate::outbound::HttpsClient;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 
-pub(crate) type MakeChannel = Box<dyn Fn(&Settings, &HostClient) -> Result<Arc<dyn Channel>, Failure> + Send + Sync>;
+pub(crate) type ChannelFactory =
+    Box<dyn Fn(&Settings, &LazyHttpsClient) -> Result<Arc<dyn Channel>, Failure> + Send + Sync>;
 
-pub(crate) fn simple<M: SimpleMessage>(send: SendFn<M>) -> MakeChannel {
+pub(crate) fn simple_channel_factory<M: SimpleMessage>(send: SendFn<M>) -> ChannelFactory {
     Box::new(move |settings, client| {
         let keys = settings.read_seal_keys()?;
         if keys.is_empty() {
@@ -30,21 +31,22 @@ pub(crate) fn simple<M: SimpleMessage>(send: SendFn<M>) -> MakeChannel {
 
 /// The HTTPS client for the host's own requests. It is made at its first use, because a host that sends only mail may have no root
 /// certificates.
-pub(crate) struct HostClient {
+pub(crate) struct LazyHttpsClient {
     settings: Box<Settings>,
-    made: OnceLock<Arc<HttpsClient>>,
+    client: OnceLock<Arc<HttpsClient>>,
 }
 
-impl HostClient {
+impl LazyHttpsClient {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { settings: Box::new(settings.clone()), made: OnceLock::new() }
+        Self { settings: Box::new(settings.clone()), client: OnceLock::new() }
     }
 
     pub(crate) fn get(&self) -> Result<Arc<HttpsClient>, Failure> {
-        if let Some(client) = self.made.get() {
+        if let Some(client) = self.client.get() {
             return Ok(Arc::clone(client));
         }
-        let client = super::client(&self.settings).map_err(|failure| self.settings.naming.failure(failure))?;
-        Ok(Arc::clone(self.made.get_or_init(|| Arc::new(client))))
+        let client =
+            super::build_client(&self.settings).map_err(|failure| self.settings.naming.rewrite_failure(failure))?;
+        Ok(Arc::clone(self.client.get_or_init(|| Arc::new(client))))
     }
 }

@@ -1,7 +1,7 @@
 //! Tests that every flag and variable of `serve` in `tests/data/releases` has the effect that its release documented.
 //!
 //! A setting is given to a child process, once as a flag and once as a variable, because a test cannot change its own
-//! environment. The child prints the facts of its [`Plan`]. A new setting needs a row before it is released.
+//! environment. The child prints the facts of its [`StartupPlan`]. A new setting needs a row before it is released.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 use std::collections::BTreeSet;
@@ -11,13 +11,13 @@ use clap::{Args, Command, FromArgMatches};
 use support::program::{Scratch, secret};
 use support::releases::{Part, promised};
 
-use super::{HostParts, Plan, Settings};
+use super::{HostComponents, Settings, StartupPlan};
 use crate::host::channel::ChannelPolicy;
 
 /// A flag, its variable without `POSTRIDER_`, its value, and all the facts that it changes. `|` separates values that mean
 /// the same. A comma repeats the flag.
 #[rustfmt::skip]
-const PLANNED: &[(&str, &str, &str, &[&str])] = &[
+const EXPECTED_PLAN_EFFECTS: &[(&str, &str, &str, &[&str])] = &[
     ("actors-pool-size", "ACTORS_POOL_SIZE", "40", &["pool Some(40)"]),
     ("allow-network-for-tests-and-demos", "", "127.0.0.1/32", &["admits 127.0.0.1"]),
     ("allow-plain-smtp-to-any-host", "", "", &["plain relay true"]),
@@ -66,7 +66,7 @@ const PLANNED: &[(&str, &str, &str, &[&str])] = &[
 
 /// The settings whose effect no plan shows, by the test in `tests/program` that sees it. Each is a flag and its variable.
 #[rustfmt::skip]
-const SERVED: &[(&str, &str)] = &[
+const SETTINGS_BY_PROGRAM_TEST: &[(&str, &str)] = &[
     ("beyond_this_machine_nobody_is_let_in_without_a_password", "admin-credentials=ADMIN_CREDENTIALS admin-page=ADMIN_PAGE listen=LISTEN"),
     ("an_alert_links_to_the_pages_of_the_settings", "alerts-page=ALERTS_PAGE pages=PAGES link-key=LINK_KEYS service-name=SERVICE_NAME"),
     ("a_relay_is_greeted_by_the_name_of_the_settings", "smtp-helo=SMTP_HELO"),
@@ -96,12 +96,12 @@ const SERVED: &[(&str, &str)] = &[
 ];
 
 /// The released variables that `serve` has no flag for.
-const OF_OTHER_COMMANDS: [&str; 4] = ["IN_CONTAINER", "JWKS_URI", "KEY_ALGORITHM", "OPERATOR"];
+const OTHER_COMMAND_VARIABLES: [&str; 4] = ["IN_CONTAINER", "JWKS_URI", "KEY_ALGORITHM", "OPERATOR"];
 
-type Setting<'a> = (&'a str, &'a str, &'a str);
+type FlagVariableValue<'a> = (&'a str, &'a str, &'a str);
 
 /// These switch on every channel.
-const USUAL: [Setting; 8] = [
+const BASE_SETTINGS: [FlagVariableValue; 8] = [
     ("issuer", "ISSUER", "https://id.example"),
     ("signing-key", "SIGNING_KEYS", "first.pem#a"),
     ("smtp-url", "SMTP_URLS", "smtps://relay.example:465"),
@@ -113,17 +113,18 @@ const USUAL: [Setting; 8] = [
 ];
 
 /// The child's flags, or nothing if it reads variables.
-const CHILD: &str = "FLAGS_OF_THE_PLAN";
+const CHILD_FLAGS_VARIABLE: &str = "FLAGS_OF_THE_PLAN";
 
-fn serve() -> Command {
+fn serve_command() -> Command {
     Settings::augment_args(Command::new("serve")).no_binary_name(true)
 }
 
-fn facts(settings: &Settings) -> Vec<String> {
-    let plan = Plan::new(settings, &HostParts::default()).unwrap();
+fn describe_plan(settings: &Settings) -> Vec<String> {
+    let plan = StartupPlan::new(settings, &HostComponents::default()).unwrap();
     let (config, engine) = (&plan.config, &plan.config.engine);
     let each = |what: &str, of: &dyn Fn(&ChannelPolicy) -> Option<String>| {
-        let sending = plan.channels.registered().map(|(_, it)| it).filter(|it| it.name().as_str() != "ssf_poll");
+        let sending =
+            plan.channels.iter_with_policies().map(|(_, it)| it).filter(|it| it.name().as_str() != "ssf_poll");
         let values = sending.filter_map(|it| Some(format!(" {}={}", it.name(), of(it)?)));
         format!("{what}:{}", values.collect::<String>().replace("backchannel_", ""))
     };
@@ -132,7 +133,7 @@ fn facts(settings: &Settings) -> Vec<String> {
     let admits = |ip: &&str| settings.networks.policy().admit(format!("{ip}:443").parse().unwrap()).is_ok();
     let admitted: Vec<_> = ["127.0.0.1", "10.20.0.1", "10.21.0.1", "192.168.0.1"].into_iter().filter(admits).collect();
     let plain = Settings { smtp_urls: vec!["smtp+plain://relay.example:25".into()], ..settings.clone() };
-    let mut facts = plan.description(settings);
+    let mut facts = plan.describe(settings);
     facts.retain(|line| ["channels: ", "key ", "e-mail from "].iter().any(|start| line.starts_with(start)));
     facts.extend([
         each("slots", &|it| text(&slots(it)?.max(engine.slots_per_sender))),
@@ -156,59 +157,60 @@ fn facts(settings: &Settings) -> Vec<String> {
         format!("pool {:?}", config.pool_size),
         format!("wake-ups {}", config.wake_ups),
         format!("admits {}", admitted.join(" ")),
-        format!("plain relay {}", plain.relays_alone().is_ok()),
+        format!("plain relay {}", plain.build_relay_check_client().is_ok()),
     ]);
     facts
 }
 
-fn facts_in_a_child(scratch: &Scratch, settings: Vec<Setting>, as_variables: bool) -> Vec<String> {
+fn describe_plan_in_subprocess(scratch: &Scratch, settings: Vec<FlagVariableValue>, as_variables: bool) -> Vec<String> {
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
     child.args(["--nocapture", "a_released_setting_changes_the_plan_as_documented"]).current_dir(scratch.path(""));
     child.env_clear().env("SSL_CERT_FILE", support::repository("tests/data/keys/refused_certificate.pem"));
     let mut flags = Vec::new();
     for (flag, variable, value) in settings {
         match (as_variables, value) {
-            (true, _) => _ = child.env(full(variable), if value.is_empty() { "true" } else { value }),
+            (true, _) => _ = child.env(full_variable_name(variable), if value.is_empty() { "true" } else { value }),
             (false, "") => flags.push(format!("--{flag}")),
-            (false, _) => flags.extend(value.split(',').map(|one| format!("--{flag}={one}"))),
+            (false, _) => flags.extend(value.split(',').map(|item| format!("--{flag}={item}"))),
         }
     }
-    let printed = support::program::Done::of(child.env(CHILD, flags.join("\n")).output().unwrap()).ok();
+    let printed = support::program::Done::of(child.env(CHILD_FLAGS_VARIABLE, flags.join("\n")).output().unwrap()).ok();
     printed.lines().filter_map(|line| Some(line.split_once("fact: ")?.1.to_owned())).collect()
 }
 
-fn full(variable: &str) -> String {
+fn full_variable_name(variable: &str) -> String {
     if variable == "DATABASE_URL" { variable.to_owned() } else { format!("POSTRIDER_{variable}") }
 }
 
 #[test]
 fn a_released_setting_changes_the_plan_as_documented() {
-    if let Ok(flags) = std::env::var(CHILD) {
-        let of_flags = || Settings::from_arg_matches(&serve().get_matches_from(flags.lines())).unwrap();
+    if let Ok(flags) = std::env::var(CHILD_FLAGS_VARIABLE) {
+        let of_flags = || Settings::from_arg_matches(&serve_command().get_matches_from(flags.lines())).unwrap();
         let settings = if flags.is_empty() { Settings::from_env().unwrap() } else { of_flags() };
-        return facts(&settings).iter().for_each(|fact| println!("fact: {fact}"));
+        return describe_plan(&settings).iter().for_each(|fact| println!("fact: {fact}"));
     }
     let (scratch, mut wrong) = (Scratch::new(), Vec::new());
     secret(&scratch, "secret");
     for (name, key) in [("first.pem", "p256_pkcs8.pem"), ("second.pem", "p256_second_pkcs8.pem")] {
         std::fs::copy(support::repository("tests/data/keys").join(key), scratch.path(name)).unwrap();
     }
-    let usual = facts_in_a_child(&scratch, USUAL.to_vec(), false);
+    let usual = describe_plan_in_subprocess(&scratch, BASE_SETTINGS.to_vec(), false);
     let defaults = "backoff 10s..3600s, batch 500, lease 60s, send timeout 10s, margin 10s, queue timeout 5s, poll 1s, \
                     shutdown 15s, keep succeeded 604800s, keep failed 2592000s, pool None, wake-ups true, admits , \
                     plain relay false";
     assert!(usual.join(", ").ends_with(defaults), "a documented default has changed: {usual:#?}");
-    for &(flag, variable, values, expected) in PLANNED {
-        let others = || USUAL.into_iter().filter(|(other, ..)| *other != flag);
+    for &(flag, variable, values, expected) in EXPECTED_PLAN_EFFECTS {
+        let others = || BASE_SETTINGS.into_iter().filter(|(other, ..)| *other != flag);
         // The row of a channel's switch is compared with a plan that lacks the channel.
-        let is_switch = USUAL.contains(&(flag, variable, values));
-        let before = if is_switch { facts_in_a_child(&scratch, others().collect(), false) } else { usual.clone() };
+        let is_switch = BASE_SETTINGS.contains(&(flag, variable, values));
+        let before =
+            if is_switch { describe_plan_in_subprocess(&scratch, others().collect(), false) } else { usual.clone() };
         for (value, as_variables) in values.split('|').flat_map(|value| [(value, false), (value, true)]) {
             if as_variables && variable.is_empty() {
                 continue;
             }
             let settings = others().chain([(flag, variable, value)]).collect();
-            let mut changed = facts_in_a_child(&scratch, settings, as_variables);
+            let mut changed = describe_plan_in_subprocess(&scratch, settings, as_variables);
             changed.retain(|fact| !before.contains(fact) && (!is_switch || fact.starts_with("channels: ")));
             if changed != expected {
                 wrong.push(format!("{} {value} gives {changed:?}", if as_variables { variable } else { flag }));
@@ -220,17 +222,19 @@ fn a_released_setting_changes_the_plan_as_documented() {
 
 #[test]
 fn every_released_setting_of_serve_has_a_row() {
-    let served = SERVED.iter().flat_map(|(_, settings)| settings.split(' ').map(|one| one.split_once('=').unwrap()));
+    let served = SETTINGS_BY_PROGRAM_TEST
+        .iter()
+        .flat_map(|(_, settings)| settings.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let mut rows = BTreeSet::from(["postrider serve --help".to_owned(), "postrider serve -h".to_owned()]);
-    rows.extend(OF_OTHER_COMMANDS.map(full));
-    let serve = serve();
-    for (flag, variable) in PLANNED.iter().map(|row| (row.0, row.1)).chain(served) {
+    rows.extend(OTHER_COMMAND_VARIABLES.map(full_variable_name));
+    let serve = serve_command();
+    for (flag, variable) in EXPECTED_PLAN_EFFECTS.iter().map(|row| (row.0, row.1)).chain(served) {
         // The flags that all commands share are not among the settings.
         if let Some(argument) = serve.get_arguments().find(|argument| argument.get_long() == Some(flag)) {
-            let expected = (!variable.is_empty()).then(|| full(variable));
+            let expected = (!variable.is_empty()).then(|| full_variable_name(variable));
             assert_eq!(argument.get_env().and_then(|name| name.to_str()), expected.as_deref(), "--{flag}");
         }
-        rows.extend([format!("postrider serve --{flag}"), full(variable)]);
+        rows.extend([format!("postrider serve --{flag}"), full_variable_name(variable)]);
     }
     let mut missing = promised(Part::CommandLine);
     missing.retain(|name| name.starts_with("postrider serve -") || !name.starts_with("postrider"));
@@ -242,7 +246,7 @@ fn every_released_setting_of_serve_has_a_row() {
         paths.extend(std::fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
         sources.extend(std::fs::read_to_string(path));
     }
-    for (test, settings) in SERVED {
+    for (test, settings) in SETTINGS_BY_PROGRAM_TEST {
         assert!(sources.contains(&format!("fn {test}(")), "name the test that now checks {settings}");
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Once;
 
 use postrider_actors::ChannelName;
 
-use crate::host::switched_off::SwitchedOff;
+use crate::host::switched_off::DisabledChannelWarning;
 use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
     CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, SessionRevoked,
@@ -14,24 +14,27 @@ use crate::model::event::Event;
 use crate::model::names;
 use crate::service::settings::Settings;
 
-struct BuiltIn {
+struct BuiltInChannel {
     channel: &'static str,
-    is_on: bool,
+    is_enabled: bool,
     flags: &'static str,
     /// The events that are mainly meant for this channel.
     events: &'static [&'static str],
 }
 
-pub(in crate::service) fn events(settings: &Settings, host_channels: &[ChannelName]) -> Vec<SwitchedOff> {
+pub(in crate::service) fn events_of_disabled_channels(
+    settings: &Settings,
+    host_channels: &[ChannelName],
+) -> Vec<DisabledChannelWarning> {
     let mut switched_off = Vec::new();
-    for BuiltIn { channel, is_on, flags, events } in built_in(settings) {
-        if is_on || host_channels.iter().any(|own| own.as_str() == channel) {
+    for BuiltInChannel { channel, is_enabled, flags, events } in built_in_channels(settings) {
+        if is_enabled || host_channels.iter().any(|own| own.as_str() == channel) {
             continue;
         }
-        let needed = settings.naming.reword(flags);
+        let needed = settings.naming.rewrite_flags(flags);
         let is_optional = [names::SSF_PUSH, names::SCIM].contains(&channel);
         for event in events {
-            switched_off.push(SwitchedOff {
+            switched_off.push(DisabledChannelWarning {
                 event,
                 channel,
                 settings: needed.clone(),
@@ -43,32 +46,32 @@ pub(in crate::service) fn events(settings: &Settings, host_channels: &[ChannelNa
     switched_off
 }
 
-fn built_in(settings: &Settings) -> [BuiltIn; 5] {
-    const FOR_LINKS: &str = "--smtp-url, --link-key and --pages";
+fn built_in_channels(settings: &Settings) -> [BuiltInChannel; 5] {
+    const LINK_MAIL_FLAGS: &str = "--smtp-url, --link-key and --pages";
     // A process with an issuer and no relay records mail for other processes.
-    let records_mail = settings.sends_links() || (settings.signs() && !settings.has_relay());
+    let records_mail = settings.sends_links() || (settings.is_signing_enabled() && !settings.has_relay());
     [
-        BuiltIn {
+        BuiltInChannel {
             channel: names::BACKCHANNEL_LOGOUT,
-            is_on: settings.signs(),
+            is_enabled: settings.is_signing_enabled(),
             flags: "--issuer and --signing-key",
             events: &[SessionRevoked::KIND],
         },
-        BuiltIn {
+        BuiltInChannel {
             channel: names::EMAIL,
-            is_on: records_mail,
-            flags: FOR_LINKS,
+            is_enabled: records_mail,
+            flags: LINK_MAIL_FLAGS,
             events: &[VerificationRequested::KIND, RecoveryRequested::KIND, Notified::KIND],
         },
-        BuiltIn {
+        BuiltInChannel {
             channel: names::ANNOUNCEMENT,
-            is_on: records_mail,
-            flags: FOR_LINKS,
+            is_enabled: records_mail,
+            flags: LINK_MAIL_FLAGS,
             events: &[AnnouncementSent::KIND],
         },
-        BuiltIn {
+        BuiltInChannel {
             channel: names::SSF_PUSH,
-            is_on: settings.ssf,
+            is_enabled: settings.ssf,
             flags: "--ssf",
             events: &[
                 AccountDisabled::KIND,
@@ -80,9 +83,9 @@ fn built_in(settings: &Settings) -> [BuiltIn; 5] {
                 StreamVerificationRequested::KIND,
             ],
         },
-        BuiltIn {
+        BuiltInChannel {
             channel: names::SCIM,
-            is_on: settings.scim,
+            is_enabled: settings.scim,
             flags: "--scim",
             events: &[AccountChanged::KIND, AccountPurged::KIND, GroupChanged::KIND],
         },

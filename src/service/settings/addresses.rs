@@ -2,11 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// The port of name servers.
 const DNS_PORT: u16 = 53;
 
 /// An address to listen on: `127.0.0.1:8642`, `[::1]:8642` or `localhost:8642`.
-pub fn listen(text: &str) -> Result<SocketAddr, String> {
+pub fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
     if let Some(port) = text.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
         return Ok((Ipv4Addr::LOCALHOST, port).into());
     }
@@ -17,7 +16,7 @@ pub fn listen(text: &str) -> Result<SocketAddr, String> {
 }
 
 /// A name server: an address, with or without a port.
-pub fn name_server(text: &str) -> Result<SocketAddr, String> {
+pub fn parse_name_server(text: &str) -> Result<SocketAddr, String> {
     let alone = text.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| (address, DNS_PORT).into());
     alone.or_else(|_| text.parse()).map_err(|_| "expected an address, such as 192.0.2.53 or 192.0.2.53:53".to_owned())
 }
@@ -29,14 +28,17 @@ mod tests {
     #[test]
     fn addresses_are_read_as_people_type_them() {
         let local = Ok(SocketAddr::from(([127, 0, 0, 1], 8642)));
-        assert_eq!([listen("127.0.0.1:8642"), listen("localhost:8642")], [local.clone(), local]);
+        assert_eq!(
+            [parse_listen_address("127.0.0.1:8642"), parse_listen_address("localhost:8642")],
+            [local.clone(), local]
+        );
         for text in [":8642", "8642"] {
-            assert!(listen(text).is_err_and(|error| error.contains("0.0.0.0:8642")), "{text}");
+            assert!(parse_listen_address(text).is_err_and(|error| error.contains("0.0.0.0:8642")), "{text}");
         }
-        assert!(listen("http://127.0.0.1").is_err());
+        assert!(parse_listen_address("http://127.0.0.1").is_err());
         let server = Ok(SocketAddr::from(([192, 0, 2, 53], 53)));
-        assert_eq!([name_server("192.0.2.53"), name_server("192.0.2.53:53")], [server.clone(), server]);
-        assert_eq!(name_server("2001:db8::1"), name_server("[2001:db8::1]:53"));
-        assert!(name_server("ns.example").is_err());
+        assert_eq!([parse_name_server("192.0.2.53"), parse_name_server("192.0.2.53:53")], [server.clone(), server]);
+        assert_eq!(parse_name_server("2001:db8::1"), parse_name_server("[2001:db8::1]:53"));
+        assert!(parse_name_server("ns.example").is_err());
     }
 }

@@ -7,77 +7,78 @@ use clap::builder::Resettable;
 use clap::{Arg, Command};
 
 /// Arguments that must match a stored text exactly.
-const VERBATIM: [&str; 4] = ["owner", "subject", "key", "after"];
+const VERBATIM_ARGUMENTS: [&str; 4] = ["owner", "subject", "key", "after"];
 
 /// The value of a variable or of a line in the settings file, or `None` if it is empty and so counts as unset.
-pub fn value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
+pub fn clean_variable_value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
     let Some(text) = raw.to_str() else { return Some(raw.to_owned()) };
-    let text = cleaned(argument, unquoted(trimmed(text)));
+    let text = trim_values(argument, unquote(trim_whitespace_and_bom(text)));
     (!text.is_empty()).then(|| text.into())
 }
 
 /// The words of a command line. Quotes stay, because the shell has taken off its own.
-pub fn arguments(command: &Command, given: Vec<OsString>) -> Vec<OsString> {
+pub fn clean_command_line(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
     let mut expects = None;
     let clean = |(index, word): (usize, OsString)| {
         let Some(text) = word.to_str().filter(|_| index > 0) else { return word };
         if let Some(argument) = expects.take() {
-            return cleaned(argument, text).into();
+            return trim_values(argument, text).into();
         }
         match text.split_once('=') {
-            Some((flag, value)) if flag.starts_with("--") => match find(command, flag) {
-                Some(argument) => format!("{flag}={}", cleaned(argument, value)).into(),
+            Some((flag, value)) if flag.starts_with("--") => match find_flag(command, flag) {
+                Some(argument) => format!("{flag}={}", trim_values(argument, value)).into(),
                 None => word,
             },
             _ => {
-                expects = find(command, text.trim()).filter(|argument| argument.get_action().takes_values());
+                expects = find_flag(command, text.trim()).filter(|argument| argument.get_action().takes_values());
                 text.trim_end_matches(['\r', '\n']).into()
             }
         }
     };
-    given.into_iter().enumerate().map(clean).collect()
+    argv.into_iter().enumerate().map(clean).collect()
 }
 
 /// The argument of a flag such as `--listen`, in the command or any of its subcommands.
-pub fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
+pub fn find_flag<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     let name = flag.strip_prefix("--")?;
     let has_alias = |argument: &Arg| argument.get_all_aliases().is_some_and(|aliases| aliases.contains(&name));
     let here = command.get_arguments().find(|argument| argument.get_long() == Some(name) || has_alias(argument));
-    here.or_else(|| command.get_subcommands().find_map(|inner| find(inner, flag)))
+    here.or_else(|| command.get_subcommands().find_map(|inner| find_flag(inner, flag)))
 }
 
 /// Trims a value, or each value of a list, whose empty ones do not count.
-fn cleaned(argument: &Arg, text: &str) -> String {
-    if VERBATIM.contains(&argument.get_id().as_str()) {
+fn trim_values(argument: &Arg, text: &str) -> String {
+    if VERBATIM_ARGUMENTS.contains(&argument.get_id().as_str()) {
         return text.to_owned();
     }
     match argument.get_value_delimiter() {
         Some(delimiter) => {
-            let values = text.split([delimiter, '\n', '\r']).map(trimmed).filter(|value| !value.is_empty());
+            let values =
+                text.split([delimiter, '\n', '\r']).map(trim_whitespace_and_bom).filter(|value| !value.is_empty());
             values.collect::<Vec<_>>().join(&delimiter.to_string())
         }
-        None => trimmed(text).to_owned(),
+        None => trim_whitespace_and_bom(text).to_owned(),
     }
 }
 
-pub fn trimmed(text: &str) -> &str {
+pub fn trim_whitespace_and_bom(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
 /// Takes off a pair of quotes, which `docker run --env-file` keeps.
-pub fn unquoted(text: &str) -> &str {
+pub fn unquote(text: &str) -> &str {
     let inner = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner: &&str| !inner.contains(quote));
     inner('"').or_else(|| inner('\'')).unwrap_or(text)
 }
 
 /// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.
 pub fn with_clean_variables(command: Command) -> Command {
-    every_argument(command, &|argument| {
+    map_arguments(command, &|argument| {
         let Some(raw) = argument.get_env().and_then(std::env::var_os) else { return argument };
         // Help would show the value, which may be a secret.
         let takes_value = argument.get_action().takes_values();
         let argument = argument.hide_env_values(takes_value);
-        match value(&argument, &raw) {
+        match clean_variable_value(&argument, &raw) {
             Some(clean) if clean == raw => argument,
             Some(clean) => with_default(argument, [clean]).env(Resettable::Reset),
             None => argument.env(Resettable::Reset),
@@ -97,9 +98,9 @@ pub fn with_default(argument: Arg, values: impl IntoIterator<Item = OsString>) -
 }
 
 /// Changes each argument of the command and its subcommands.
-pub fn every_argument(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
+pub fn map_arguments(command: Command, change: &impl Fn(Arg) -> Arg) -> Command {
     let names: Vec<String> = command.get_subcommands().map(|inner| inner.get_name().to_owned()).collect();
     // Each changed subcommand moves to the end, so their order stays.
-    let within = |command: Command, name| command.mut_subcommand(name, |inner| every_argument(inner, change));
+    let within = |command: Command, name| command.mut_subcommand(name, |inner| map_arguments(inner, change));
     names.iter().fold(command.mut_args(change), within)
 }

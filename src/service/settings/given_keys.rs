@@ -14,33 +14,33 @@ use std::sync::{PoisonError, RwLock};
 use crate::channels::mail::links::{LinkKey, LinkKeyError, LinkKeyProblem};
 use crate::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, SigningKeys};
 use crate::keys::text_file::{is_random_base64, shown};
-use crate::service::settings::secrecy;
+use crate::service::settings::redaction;
 
 /// `None` stands for a value that is neither a key nor a file.
-static TEXTS: RwLock<BTreeMap<PathBuf, Option<String>>> = RwLock::new(BTreeMap::new());
+static INLINE_KEYS: RwLock<BTreeMap<PathBuf, Option<String>>> = RwLock::new(BTreeMap::new());
 
 /// Keeps the keys in the value of `variable`. Returns the name of each key and the path of each file, in their order.
-pub(crate) fn keep(variable: &str, value: &str) -> Vec<PathBuf> {
-    secrecy::guard(value);
-    let parts = if Path::new(value).exists() { vec![value] } else { parts(value) };
+pub(crate) fn register_inline_keys(variable: &str, value: &str) -> Vec<PathBuf> {
+    redaction::register_secrets(value);
+    let parts = if Path::new(value).exists() { vec![value] } else { split_key_list(value) };
     let name = |(index, part): (usize, &&str)| {
         let name = if parts.len() > 1 { format!("${variable}[{}]", index + 1) } else { format!("${variable}") };
         let file = Path::new(part.split('#').next().unwrap_or_default());
-        let (name, text) = match (Path::new(part).exists(), is_key(part)) {
+        let (name, text) = match (Path::new(part).exists(), is_inline_key(part)) {
             (false, true) => (name, Some((*part).to_owned())),
             (false, false) if shown(file) != file => {
                 (format!("{name} (taken as a path: add = at the end of a key in base64)"), None)
             }
             _ => return PathBuf::from(part),
         };
-        TEXTS.write().unwrap_or_else(PoisonError::into_inner).insert(name.clone().into(), text);
+        INLINE_KEYS.write().unwrap_or_else(PoisonError::into_inner).insert(name.clone().into(), text);
         name.into()
     };
     parts.iter().enumerate().map(name).collect()
 }
 
 /// Splits at commas, except those inside a JWK. Lines are parts too, except in PEM and JWKs.
-fn parts(value: &str) -> Vec<&str> {
+fn split_key_list(value: &str) -> Vec<&str> {
     let (mut depth, has_lines) = (0, value.contains("-----BEGIN"));
     let separates = |character| {
         depth += i32::from(character == '{') - i32::from(character == '}');
@@ -50,7 +50,7 @@ fn parts(value: &str) -> Vec<&str> {
 }
 
 /// The packages for Python and Node.js have the same rule.
-fn is_key(text: &str) -> bool {
+fn is_inline_key(text: &str) -> bool {
     text.contains("-----BEGIN")
         || text.starts_with('{')
         || text.ends_with('=')
@@ -58,13 +58,13 @@ fn is_key(text: &str) -> bool {
         || text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn kept(name: &Path) -> Option<Option<String>> {
-    TEXTS.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+fn find_inline_key(name: &Path) -> Option<Option<String>> {
+    INLINE_KEYS.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
 }
 
 /// Whether `name` stands for a variable. Such a name means nothing to another process.
-pub(crate) fn is_variable(name: &Path) -> bool {
-    kept(name).is_some()
+pub(crate) fn is_inline_key_name(name: &Path) -> bool {
+    find_inline_key(name).is_some()
 }
 
 /// A key in a setting, given as a file or as text. `Debug` shows neither.
@@ -82,7 +82,7 @@ pub(crate) fn is_variable(name: &Path) -> bool {
 pub struct Key {
     /// The path, or the words that stand for the text in messages.
     name: PathBuf,
-    /// An entry like those of [`TEXTS`], unless the key is in a file.
+    /// An entry like those of [`INLINE_KEYS`], unless the key is in a file.
     text: Option<Option<String>>,
 }
 
@@ -108,14 +108,14 @@ impl Key {
     }
 
     /// Reads a seal, link, webhook or stream key.
-    fn secret(&self) -> Result<LinkKey, LinkKeyError> {
+    fn read_secret(&self) -> Result<LinkKey, LinkKeyError> {
         let Some(text) = &self.text else { return LinkKey::from_file(&self.name) };
         let key = text.as_deref().ok_or(LinkKeyProblem::Unreadable(ErrorKind::NotFound)).and_then(LinkKey::from_text);
         key.map_err(|problem| LinkKeyError { path: self.name.clone(), problem })
     }
 
     /// Reads a key that signs tokens or mail. `env:NAME` is the variable `POSTRIDER_SECRET_NAME`, as for receivers' secrets.
-    pub(in crate::service) fn private(&self) -> Result<SigningKey, SigningKeyError> {
+    pub(in crate::service) fn read_signing_key(&self) -> Result<SigningKey, SigningKeyError> {
         let Self { name, text } = self;
         let (name, text) = match (text, name.to_str().and_then(|name| name.strip_prefix("env:"))) {
             (Some(text), _) => (name.clone(), text.clone().ok_or(KeyProblem::Unreadable(ErrorKind::NotFound))),
@@ -125,7 +125,7 @@ impl Key {
             }
             (None, _) => return SigningKey::from_pem_file(name),
         };
-        text.and_then(|text| parse_private(text.trim())).map_err(|problem| SigningKeyError { path: name, problem })
+        text.and_then(|text| parse_signing_key(text.trim())).map_err(|problem| SigningKeyError { path: name, problem })
     }
 }
 
@@ -133,7 +133,7 @@ impl Key {
 #[doc(hidden)]
 impl From<OsString> for Key {
     fn from(name: OsString) -> Self {
-        Self { text: kept(name.as_ref()), name: name.into() }
+        Self { text: find_inline_key(name.as_ref()), name: name.into() }
     }
 }
 
@@ -143,18 +143,18 @@ impl fmt::Debug for Key {
     }
 }
 
-pub(crate) fn secrets(keys: &[Key]) -> Result<Vec<LinkKey>, LinkKeyError> {
-    keys.iter().map(Key::secret).collect()
+pub(crate) fn read_secrets(keys: &[Key]) -> Result<Vec<LinkKey>, LinkKeyError> {
+    keys.iter().map(Key::read_secret).collect()
 }
 
 /// Reads the keys of `--signing-key`.
-pub(crate) fn signing_keys(keys: &[Key]) -> Result<SigningKeys, Box<dyn Error>> {
+pub(crate) fn read_signing_keys(keys: &[Key]) -> Result<SigningKeys, Box<dyn Error>> {
     let files = keys.iter().map(|key| KeyFile::parse(&key.name)).collect::<Result<Vec<_>, _>>()?;
     if !keys.iter().any(Key::is_text) {
         // This call names both files in the error for a duplicate.
         return Ok(SigningKeys::from_key_files(&files)?);
     }
-    let read = |(key, file): (&Key, &KeyFile)| if key.is_text() { key.private() } else { file.read() };
+    let read = |(key, file): (&Key, &KeyFile)| if key.is_text() { key.read_signing_key() } else { file.read() };
     Ok(SigningKeys::new(keys.iter().zip(&files).map(read).collect::<Result<_, _>>()?)?)
 }
 
@@ -163,7 +163,7 @@ fn is_variable_name(text: &str) -> bool {
 }
 
 /// `#KID` may follow PEM, as it may follow a file. A JWK has the member `kid`.
-fn parse_private(text: &str) -> Result<SigningKey, KeyProblem> {
+fn parse_signing_key(text: &str) -> Result<SigningKey, KeyProblem> {
     if text.starts_with('{') {
         return SigningKey::from_jwk(text);
     }
@@ -179,16 +179,18 @@ fn parse_private(text: &str) -> Result<SigningKey, KeyProblem> {
 mod tests {
     use super::*;
 
-    fn given(variable: &str, value: &str) -> Vec<Key> {
-        keep(variable, value).into_iter().map(|name| name.into_os_string().into()).collect()
+    fn keys_from_variable(variable: &str, value: &str) -> Vec<Key> {
+        register_inline_keys(variable, value).into_iter().map(|name| name.into_os_string().into()).collect()
     }
 
     #[test]
     fn a_missing_file_never_passes_for_a_key_although_its_path_is_base64() {
         let path = "/run/secrets/postrider/production/webhook/k0";
         assert!(LinkKey::from_text(path).is_ok());
-        assert!(secrets(&given("TEST_PATH", path)).is_err());
-        assert!(secrets(&given("TEST_PADDED", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=")).is_ok());
+        assert!(read_secrets(&keys_from_variable("TEST_PATH", path)).is_err());
+        assert!(
+            read_secrets(&keys_from_variable("TEST_PADDED", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=")).is_ok()
+        );
     }
 
     #[test]
@@ -197,16 +199,16 @@ mod tests {
         let cases: BTreeMap<String, Vec<String>> = serde_json::from_slice(&std::fs::read(file)?)?;
         for key in &cases["keys"] {
             let padded = LinkKey::from_text(&format!("{key}="))?;
-            assert_eq!(secrets(&given("TEST_UNPADDED", key))?[0].to_text(), padded.to_text());
+            assert_eq!(read_secrets(&keys_from_variable("TEST_UNPADDED", key))?[0].to_text(), padded.to_text());
         }
-        assert_eq!(cases["paths"].iter().find(|path| is_key(path)), None);
+        assert_eq!(cases["paths"].iter().find(|path| is_inline_key(path)), None);
         Ok(())
     }
 
     #[test]
     fn only_commas_and_lines_between_keys_separate_them() {
         let (pem, jwk) = ("-----BEGIN A-----\nAA\n-----END A-----#one", "{\"a\": 1,\n \"b\": {\"c\": 2}}");
-        assert_eq!(parts(&format!("{pem},\n{jwk}, old.pem,")), [pem, jwk, "old.pem"]);
-        assert_eq!(parts("new.key\r\nold.key"), ["new.key", "old.key"]);
+        assert_eq!(split_key_list(&format!("{pem},\n{jwk}, old.pem,")), [pem, jwk, "old.pem"]);
+        assert_eq!(split_key_list("new.key\r\nold.key"), ["new.key", "old.key"]);
     }
 }

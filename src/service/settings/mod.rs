@@ -2,16 +2,16 @@
 
 pub mod addresses;
 pub mod clean;
-pub mod doubts;
 pub(crate) mod given_keys;
-pub mod guarded;
+pub mod invalid_value;
 pub mod key_variables;
 pub(super) mod naming;
 pub mod networks;
-pub mod refusal;
-pub mod secrecy;
+pub mod redaction;
+pub mod secret_arguments;
 mod values;
 pub(super) mod variables;
+pub mod warnings;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,24 +25,24 @@ use postrider_actors::{Backoff, ChannelName};
 use uuid::Uuid;
 
 use self::given_keys::Key;
-use self::naming::Naming;
+use self::naming::SettingNameStyle;
 use self::networks::Networks;
-pub(crate) use self::values::retry_status;
-use self::values::{backoff, signing_key, smtp_per_second, switch};
-pub use self::values::{max_age, number};
+pub(crate) use self::values::parse_retry_status;
+use self::values::{on_off_parser, parse_backoff, parse_smtp_per_second, signing_key_parser};
+pub use self::values::{parse_channel_number, parse_max_age};
 use crate::model::limits::of_api;
 use crate::model::time::duration;
 
 // The headings of `serve --help`.
-const ADMIN: &str = "Admin page";
-const API: &str = "HTTP API";
-const MAIL: &str = "E-mail";
-const SSF: &str = "Security events";
-const SCIM: &str = "Provisioning";
-const WEBHOOKS: &str = "Webhooks";
-const LIMITS: &str = "Concurrency and rate limits";
-const EACH_CHANNEL: &str = "Each channel";
-const TIMING: &str = "Timing, sizes and retention";
+const ADMIN_HEADING: &str = "Admin page";
+const API_HEADING: &str = "HTTP API";
+const MAIL_HEADING: &str = "E-mail";
+const SSF_HEADING: &str = "Security events";
+const SCIM_HEADING: &str = "Provisioning";
+const WEBHOOKS_HEADING: &str = "Webhooks";
+const LIMITS_HEADING: &str = "Concurrency and rate limits";
+const EACH_CHANNEL_HEADING: &str = "Each channel";
+const TIMING_HEADING: &str = "Timing, sizes and retention";
 
 /// Everything that can be set. Begin with [`Settings::default`] or [`Settings::from_env`], and assign to the fields.
 ///
@@ -83,13 +83,13 @@ pub struct Settings {
     /// issuer publishes the key. Repeat it for other keys; the first of each algorithm signs. In the environment,
     /// separate files by commas; POSTRIDER_SIGNING_KEY may hold the key itself. Required with --issuer.
     #[arg(long = "signing-key", env = "POSTRIDER_SIGNING_KEYS", value_name = "FILE", value_delimiter = ',',
-          value_parser = signing_key())]
+          value_parser = signing_key_parser())]
     pub signing_keys: Vec<Key>,
 
     /// The address for HTTP: /admin, /api, /jwks.json, /metrics and /health. Only the first two have authentication, so
     /// keep the port on this machine or a closed network.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
-          value_parser = addresses::listen)]
+          value_parser = addresses::parse_listen_address)]
     pub listen: Option<SocketAddr>,
 
     /// Create or update the tables first, as `postrider migrate` does. For a private PostgreSQL this is always on.
@@ -106,7 +106,7 @@ pub struct Settings {
     pub extra_roots: Option<PathBuf>,
 
     /// The name server for the addresses of receivers and mail relays. Default: those in /etc/resolv.conf.
-    #[arg(long, env = "POSTRIDER_NAME_SERVER", value_name = "ADDR:PORT", value_parser = addresses::name_server)]
+    #[arg(long, env = "POSTRIDER_NAME_SERVER", value_name = "ADDR:PORT", value_parser = addresses::parse_name_server)]
     pub name_server: Option<SocketAddr>,
 
     /// The networks besides the public ones that receivers may be in.
@@ -126,26 +126,26 @@ pub struct Settings {
         default_value = "on",
         hide_possible_values = true
     )]
-    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
-    #[arg(help_heading = ADMIN)]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]
+    #[arg(help_heading = ADMIN_HEADING)]
     pub admin_page: bool,
 
     /// The file with the admin accounts. `postrider keys hash-password --name NAME` prints its lines. Required if
     /// --listen is reachable from other machines. Without it, everyone on this machine can use the page, as this
     /// process's user.
     #[arg(long, env = "POSTRIDER_ADMIN_CREDENTIALS", value_name = "FILE")]
-    #[arg(help_heading = ADMIN)]
+    #[arg(help_heading = ADMIN_HEADING)]
     pub admin_credentials: Option<PathBuf>,
 
     /// The API's rate limit: the most requests that this process accepts from one token in a second. The API is at
     /// /api/v1, and off until `postrider tokens add NAME` has made a token.
     #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = of_api::DEFAULT_REQUESTS_PER_SECOND)]
-    #[arg(help_heading = API)]
+    #[arg(help_heading = API_HEADING)]
     pub api_per_second: NonZeroU32,
 
     /// A customer's token cannot add an endpoint if the customer already has this many.
     #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER)]
-    #[arg(help_heading = API)]
+    #[arg(help_heading = API_HEADING)]
     pub api_endpoints_per_customer: NonZeroU32,
 
     /// A mail relay: smtps://user:password@host:465, smtp://user:password@host:587 with STARTTLS, or
@@ -164,99 +164,99 @@ pub struct Settings {
         value_name = "URL",
         value_delimiter = ','
     )]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub smtp_urls: Vec<String>,
 
     /// Drop e-mail if --smtp-url is not set, even if a process on this database has had a relay before.
     #[arg(long, env = "POSTRIDER_DROP_MAIL", value_parser = BoolishValueParser::new())]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub drop_mail: bool,
 
     /// The default sender of e-mail, with or without a name. Default: no-reply at the host of the issuer, or
     /// else of --pages.
     #[arg(long, env = "POSTRIDER_MAIL_FROM", value_name = "ADDRESS")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub mail_from: Option<String>,
 
     /// The address that gets bounces: the envelope's sender, which becomes Return-Path. Repeat it for other domains: a
     /// mail uses the first bounce address in the domain of its From or in a subdomain. If there is none, the mail uses
     /// the first address given. In the environment, separate them by commas. Default: the address in From.
     #[arg(long = "bounce-address", env = "POSTRIDER_BOUNCE_ADDRESSES", value_name = "ADDRESS", value_delimiter = ',')]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub bounce_addresses: Vec<String>,
 
     /// The name of your service in e-mails. Default: the host of the issuer, or else of --pages, or else the domain of
     /// --mail-from.
     #[arg(long, env = "POSTRIDER_SERVICE_NAME", value_name = "NAME")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub service_name: Option<String>,
 
     /// The base URL of the pages that e-mails link to. Default: the issuer.
     #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub pages: Option<String>,
 
     /// The page that lists alerts, as a path below --pages. E-mails about alerts link to it. Default: none.
     #[arg(long, env = "POSTRIDER_ALERTS_PAGE", value_name = "PATH")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub alerts_page: Option<String>,
 
     /// The file with a key for the tokens of links in e-mails. Repeat it for older keys, whose links stay valid. In the
     /// environment, separate files by commas; POSTRIDER_LINK_KEY may hold the key itself. Without it, announcements and
     /// the links of Postrider's own accounts wait.
     #[arg(long = "link-key", env = "POSTRIDER_LINK_KEYS", value_name = "FILE", value_delimiter = ',')]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub link_keys: Vec<Key>,
 
     /// The name with which this machine greets relays (EHLO). Default: the domain of --mail-from.
     #[arg(long, env = "POSTRIDER_SMTP_HELO", value_name = "NAME")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub smtp_helo: Option<String>,
 
     /// Rate limit: the most messages to each relay in a second, over all replicas. For less than one, use
     /// --smtp-per-minute. Default: learned from the relay's replies.
-    #[arg(long, env = "POSTRIDER_SMTP_PER_SECOND", value_name = "N", value_parser = smtp_per_second)]
-    #[arg(help_heading = MAIL)]
+    #[arg(long, env = "POSTRIDER_SMTP_PER_SECOND", value_name = "N", value_parser = parse_smtp_per_second)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub smtp_per_second: Option<NonZeroU32>,
 
     /// Rate limit: the most messages to each relay in any minute, over all replicas. They are evenly spaced. With
     /// --smtp-per-second, the slower rate counts. Default: learned from the relay's replies.
     #[arg(long, env = "POSTRIDER_SMTP_PER_MINUTE", value_name = "N")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub smtp_per_minute: Option<NonZeroU32>,
 
     /// The most bulk mails and announcements to each relay in any 24 hours, over all replicas. Set it below the relay's
     /// quota, to keep the rest for urgent mail. Default: no limit.
     #[arg(long, env = "POSTRIDER_BULK_PER_DAY", value_name = "N")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub bulk_per_day: Option<NonZeroU32>,
 
     /// The file with an RSA or Ed25519 key that signs messages (DKIM) for the domain of --mail-from. Not needed if the
     /// relay signs. The variable may hold the key itself.
     #[arg(long, env = "POSTRIDER_DKIM_KEY", value_name = "FILE")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub dkim_key: Option<Key>,
 
     /// The DKIM selector: the key is published as NAME._domainkey below the domain.
     #[arg(long, env = "POSTRIDER_DKIM_SELECTOR", value_name = "NAME")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub dkim_selector: Option<String>,
 
     /// Leave Date, Message-ID and Feedback-ID out of the DKIM signature, for a relay that replaces them, such as Amazon
     /// SES.
     #[arg(long, env = "POSTRIDER_DKIM_WITHOUT_DATE_AND_ID", value_parser = BoolishValueParser::new())]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub dkim_without_date_and_id: bool,
 
     /// Allow smtp+plain relays on other machines. Everyone in between can then read and change the e-mails.
     #[arg(long)]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub allow_plain_smtp_to_any_host: bool,
 
     /// The file with the key that your application seals mail with. Repeat it for other keys: each mail names the key
     /// that it needs. In the environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
     #[arg(long = "seal-key", env = "POSTRIDER_SEAL_KEYS", value_name = "FILE", value_delimiter = ',')]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub seal_keys: Vec<Key>,
 
     /// A domain that mail may be from, in addition to that of --mail-from. With a selector and the file of a key, its
@@ -268,12 +268,12 @@ pub struct Settings {
         value_name = "DOMAIN[:SELECTOR:KEYFILE]",
         value_delimiter = ','
     )]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub mail_domains: Vec<String>,
 
     /// A folder with templates that replace the built-in ones or add e-mails, and a folder in it for each language.
     #[arg(long, env = "POSTRIDER_MAIL_TEMPLATES", value_name = "DIR")]
-    #[arg(help_heading = MAIL)]
+    #[arg(help_heading = MAIL_HEADING)]
     pub mail_templates: Option<PathBuf>,
 
     /// Only `postrider dev` sets this.
@@ -283,44 +283,44 @@ pub struct Settings {
 
     /// Send security events to the receivers of `postrider streams list` (channels ssf_push and ssf_poll).
     #[arg(long, env = "POSTRIDER_SSF", value_parser = BoolishValueParser::new())]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf: bool,
 
     /// Let receivers set up their own streams, with access tokens of the issuer. They reach this server at the URL.
     #[arg(long, env = "POSTRIDER_SSF_MANAGEMENT", value_name = "URL")]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf_management: Option<String>,
 
     /// The file with the key that seals the Authorization headers which receivers give. Repeat it for older keys. In the
     /// environment, separate files by commas; POSTRIDER_SSF_KEY may hold the key itself.
     #[arg(long = "ssf-key", env = "POSTRIDER_SSF_KEYS", value_name = "FILE", value_delimiter = ',')]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf_keys: Vec<Key>,
 
     /// The audience (aud) that receivers' access tokens must have. Default: the URL of --ssf-management.
     #[arg(long, env = "POSTRIDER_SSF_TOKEN_AUDIENCE", value_name = "TEXT")]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf_token_audience: Option<String>,
 
     /// The key set that verifies receivers' access tokens. Default: the jwks_uri in the issuer's metadata.
     #[arg(long, env = "POSTRIDER_SSF_TOKEN_KEYS", value_name = "URL")]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf_token_keys: Option<String>,
 
     /// The most streams that one receiver may set up.
     #[arg(long, env = "POSTRIDER_SSF_STREAMS_PER_RECEIVER", value_name = "N", default_value = "1")]
-    #[arg(help_heading = SSF)]
+    #[arg(help_heading = SSF_HEADING)]
     pub ssf_streams_per_receiver: NonZeroU32,
 
     /// Keep accounts and groups up to date in the destinations of `postrider scim list` (channel scim).
     #[arg(long, env = "POSTRIDER_SCIM", value_parser = BoolishValueParser::new())]
-    #[arg(help_heading = SCIM)]
+    #[arg(help_heading = SCIM_HEADING)]
     pub scim: bool,
 
     /// Link an account to an existing user at this destination if only their names match. By default, a verified
     /// address must match too. Use this only if people cannot choose their own handles. Repeatable.
     #[arg(long, env = "POSTRIDER_SCIM_LINK_BY_NAME", value_name = "ID", value_delimiter = ',')]
-    #[arg(help_heading = SCIM)]
+    #[arg(help_heading = SCIM_HEADING)]
     pub scim_link_by_name: Vec<Uuid>,
 
     /// Send webhooks to the endpoints of `postrider webhooks list` (channel webhook). The endpoints' secrets are derived
@@ -328,163 +328,163 @@ pub struct Settings {
     ///
     /// Repeat it while one key replaces another. The variable takes files or the keys themselves, separated by commas.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
-    #[arg(help_heading = WEBHOOKS)]
+    #[arg(help_heading = WEBHOOKS_HEADING)]
     pub webhook_key: Vec<Key>,
 
     /// Hold an endpoint that has accepted nothing for this long. An endpoint is held sooner if it answers 410, or if a
     /// failed message blocks its ordered messages. 0s turns these holds off.
     #[arg(long, env = "POSTRIDER_WEBHOOK_HOLD_AFTER", value_name = "TIME", default_value = "3d", value_parser = duration::parse)]
-    #[arg(help_heading = WEBHOOKS)]
+    #[arg(help_heading = WEBHOOKS_HEADING)]
     pub webhook_hold_after: Duration,
 
     /// Concurrency limit: the most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender
     /// if that is set; otherwise each process gives a receiver 4 at first, and up to 64 while it answers well. This
     /// limit, --owner-per-second and --hold-after apply to mail only if you name its channel, as in email=1.
     #[arg(long, env = "POSTRIDER_OWNER_IN_FLIGHT", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroU32>)]
-    #[arg(help_heading = LIMITS)]
+          value_parser = parse_channel_number::<NonZeroU32>)]
+    #[arg(help_heading = LIMITS_HEADING)]
     pub owner_in_flight: Vec<(Option<ChannelName>, NonZeroU32)>,
 
     /// Rate limit: the most attempts for one receiver in a second, over all replicas. Default: no limit.
     #[arg(long, env = "POSTRIDER_OWNER_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroU32>)]
-    #[arg(help_heading = LIMITS)]
+          value_parser = parse_channel_number::<NonZeroU32>)]
+    #[arg(help_heading = LIMITS_HEADING)]
     pub owner_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
 
     /// Rate limit: the most attempts of each channel in a second, over all replicas. A number without a channel does
     /// not apply to email or to your own channels. announcement=5 limits only that channel. Repeat it for other
     /// channels; in the environment, separate them by commas. Default: no limit.
     #[arg(long, env = "POSTRIDER_CHANNEL_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroU32>)]
-    #[arg(help_heading = LIMITS)]
+          value_parser = parse_channel_number::<NonZeroU32>)]
+    #[arg(help_heading = LIMITS_HEADING)]
     pub channel_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
 
     /// Hold a receiver automatically after this many attempts in a row have failed with a temporary error. The receiver
     /// is released when a test delivery succeeds. The circuit breaker pauses a receiver that is down even without this
     /// setting. Default: never.
     #[arg(long, env = "POSTRIDER_HOLD_AFTER", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroU32>)]
-    #[arg(help_heading = LIMITS)]
+          value_parser = parse_channel_number::<NonZeroU32>)]
+    #[arg(help_heading = LIMITS_HEADING)]
     pub hold_after: Vec<(Option<ChannelName>, NonZeroU32)>,
 
     /// Whether to send. If off, deliveries wait and everything else works. Use it for a restored copy of production, and
     /// cancel what must not reach real people.
     #[arg(long, env = "POSTRIDER_SEND", value_name = "on|off", default_value = "on", hide_possible_values = true)]
-    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
-    #[arg(help_heading = EACH_CHANNEL)]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]
+    #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub send: bool,
 
     /// The maximum age of a channel's deliveries, such as email=12h. Older ones fail unsent. Repeat it for other
     /// channels; in the environment, separate them by commas. Default: backchannel_logout 1h, announcement 3d, all
     /// others 24h.
-    #[arg(long, env = "POSTRIDER_MAX_AGE", value_name = "CHANNEL=TIME", value_delimiter = ',', value_parser = max_age)]
-    #[arg(help_heading = EACH_CHANNEL)]
+    #[arg(long, env = "POSTRIDER_MAX_AGE", value_name = "CHANNEL=TIME", value_delimiter = ',', value_parser = parse_max_age)]
+    #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub max_age: Vec<(ChannelName, Duration)>,
 
     /// A channel's exponential backoff with jitter, such as email=30s..2h. The wait after the first attempt is random,
     /// and at most FIRST. That limit doubles with each attempt, up to CAP. Repeat it for other channels; in the
     /// environment, separate them by commas. Default: --backoff-first and --backoff-cap.
-    #[arg(long, env = "POSTRIDER_BACKOFF", value_name = "CHANNEL=FIRST..CAP", value_delimiter = ',', value_parser = backoff)]
-    #[arg(help_heading = EACH_CHANNEL)]
+    #[arg(long, env = "POSTRIDER_BACKOFF", value_name = "CHANNEL=FIRST..CAP", value_delimiter = ',', value_parser = parse_backoff)]
+    #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub backoff: Vec<(ChannelName, Backoff)>,
 
     /// Further HTTP statuses from 400 to 499 to retry for logouts, security events and SCIM, such as 403,404. Set it if a proxy or
     /// firewall in front of a receiver gives them for a moment. 408, 429 and 5xx are always retried.
-    #[arg(long, env = "POSTRIDER_RETRY_STATUSES", value_name = "STATUS", value_delimiter = ',', value_parser = retry_status)]
-    #[arg(help_heading = EACH_CHANNEL)]
+    #[arg(long, env = "POSTRIDER_RETRY_STATUSES", value_name = "STATUS", value_delimiter = ',', value_parser = parse_retry_status)]
+    #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub retry_statuses: Vec<u16>,
 
     /// Concurrency: the most attempts that each sender makes at a time. A channel has two senders. Default: webhook
     /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2. email=32 changes that channel
     /// alone.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroUsize>)]
-    #[arg(help_heading = TIMING)]
+          value_parser = parse_channel_number::<NonZeroUsize>)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub slots_per_sender: Vec<(Option<ChannelName>, NonZeroUsize)>,
 
     /// The most deliveries in one claim or one write of outcomes.
     #[arg(long, env = "POSTRIDER_BATCH", value_name = "N", default_value = "500")]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub batch: NonZeroUsize,
 
     /// How long a claim lasts. If a process dies, others send its deliveries after this time.
     #[arg(long, env = "POSTRIDER_LEASE", value_name = "TIME", default_value = "60s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub lease: Duration,
 
     /// The longest duration of an attempt.
     #[arg(long, env = "POSTRIDER_SEND_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub send_timeout: Duration,
 
     /// The part of the lease that is reserved for storing the outcome.
     #[arg(long, env = "POSTRIDER_RECORDING_MARGIN", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub recording_margin: Duration,
 
     /// The longest duration of a call to the database.
     #[arg(long, env = "POSTRIDER_QUEUE_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub queue_timeout: Duration,
 
     /// How often an idle claimer looks for new deliveries.
     #[arg(long, env = "POSTRIDER_POLL_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub poll_interval: Duration,
 
     /// How long a shutdown waits for attempts in progress.
     #[arg(long, env = "POSTRIDER_SHUTDOWN_DEADLINE", value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub shutdown_deadline: Duration,
 
     /// Retries use exponential backoff with jitter. This is the longest wait after the first attempt, and it doubles
     /// with each attempt.
     #[arg(long, env = "POSTRIDER_BACKOFF_FIRST", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub backoff_first: Duration,
 
     /// The longest backoff between attempts. The doubling of --backoff-first stops here.
     #[arg(long, env = "POSTRIDER_BACKOFF_CAP", value_name = "TIME", default_value = "1h", value_parser = duration::parse)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub backoff_cap: Duration,
 
     /// Retention: how long to keep succeeded deliveries.
     #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse_age)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub keep_succeeded: Duration,
 
     /// Retention: how long to keep failed deliveries (dead letters) and cancelled ones. A failed one blocks its
     /// ordering key for that long.
     #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse_age)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub keep_failed: Duration,
 
     /// Retention: how long to keep the rows of postrider.events, which include the actions of operators. Default: for
     /// ever.
     #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse_age)]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub keep_events: Option<Duration>,
 
     /// The most database connections of the actors, at least 4. Default: 6, and 2 for each channel.
     #[arg(long, env = "POSTRIDER_ACTORS_POOL_SIZE", value_name = "N")]
-    #[arg(help_heading = TIMING)]
+    #[arg(help_heading = TIMING_HEADING)]
     pub actors_pool_size: Option<u32>,
 
     /// Whether to send new deliveries at once. If off, claimers find them with the next poll.
     #[arg(long, env = "POSTRIDER_WAKE_UPS", value_name = "on|off", default_value = "on", hide_possible_values = true)]
-    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = switch())]
-    #[arg(help_heading = TIMING)]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]
+    #[arg(help_heading = TIMING_HEADING)]
     pub wake_ups: bool,
 
     #[arg(skip)]
-    pub(super) naming: Naming,
+    pub(super) naming: SettingNameStyle,
 }
 
 impl Settings {
     /// Makes errors name flags, for `postrider dev`.
     #[doc(hidden)]
     pub fn named_as_flags(self) -> Self {
-        Self { naming: Naming::Flags, ..self }
+        Self { naming: SettingNameStyle::Flags, ..self }
     }
 }
 

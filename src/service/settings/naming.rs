@@ -5,12 +5,12 @@
 use clap::{Arg, Args, Command};
 
 use super::networks::Networks;
-use super::{secrecy, variables};
+use super::{redaction, variables};
 use crate::service::failure::Failure;
 
 /// The source of the settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Naming {
+pub(crate) enum SettingNameStyle {
     #[default]
     Flags,
     Variables,
@@ -19,23 +19,23 @@ pub(crate) enum Naming {
     VariablesOrFields,
 }
 
-impl Naming {
-    pub(crate) fn failure(self, failure: Failure) -> Failure {
-        failure.reworded(|text| self.reword(text))
+impl SettingNameStyle {
+    pub(crate) fn rewrite_failure(self, failure: Failure) -> Failure {
+        failure.map_messages(|text| self.rewrite_flags(text))
     }
 
-    /// Like [`Naming::failure`], if the host's code has `given` the database, so that the URL setting is not read.
-    pub(crate) fn failure_on(self, given: Option<&str>, failure: Failure) -> Failure {
-        let Some(given) = given.filter(|_| self != Self::Flags) else { return self.failure(failure) };
-        self.failure(failure.reworded(|text| text.replace("--database-url (DATABASE_URL)", given)))
+    /// Like [`SettingNameStyle::rewrite_failure`], if the host's code has `given` the database, so that the URL setting is not read.
+    pub(crate) fn rewrite_failure_with_database(self, given: Option<&str>, failure: Failure) -> Failure {
+        let Some(given) = given.filter(|_| self != Self::Flags) else { return self.rewrite_failure(failure) };
+        self.rewrite_failure(failure.map_messages(|text| text.replace("--database-url (DATABASE_URL)", given)))
     }
 
     /// Also hides secrets. Commands in backticks stay as they are.
-    pub(crate) fn reword(self, text: &str) -> String {
+    pub(crate) fn rewrite_flags(self, text: &str) -> String {
         if self == Self::Flags {
-            return secrecy::hide(text);
+            return redaction::redact(text);
         }
-        let command = variables::of_hosts();
+        let command = variables::host_command();
         let (mut done, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once("--") {
             done.push_str(before);
@@ -46,19 +46,20 @@ impl Naming {
             rest = tail;
             match command.get_arguments().find(|setting| is_free && setting.get_long() == Some(flag)) {
                 Some(setting) => {
-                    done.push_str(&self.name(setting));
+                    done.push_str(&self.format_name(setting));
                     let variable = setting.get_env().unwrap_or_default().display();
                     rest = tail.strip_prefix(&format!(" ({variable})")).unwrap_or(tail);
                 }
                 None => done.extend(["--", flag]),
             }
         }
-        secrecy::hide(&(done + rest))
+        redaction::redact(&(done + rest))
     }
 
-    fn name(self, setting: &Arg) -> String {
+    fn format_name(self, setting: &Arg) -> String {
         let id = setting.get_id();
-        let is_network = Networks::augment_args(Command::default()).get_arguments().any(|one| one.get_id() == id);
+        let is_network =
+            Networks::augment_args(Command::default()).get_arguments().any(|argument| argument.get_id() == id);
         let field = format!("Settings.{}{id}", if is_network { "networks." } else { "" });
         match (self, setting.get_env()) {
             (Self::Variables, Some(variable)) => variable.display().to_string(),
@@ -75,13 +76,13 @@ mod tests {
     #[test]
     fn only_whole_flags_outside_commands_are_renamed() {
         let text = "--ssf-key (POSTRIDER_SSF_KEYS) needs --ssf: run `x --ssf`, a--ssf, --other or --private-network";
-        assert_eq!(Naming::Flags.reword(text), text);
+        assert_eq!(SettingNameStyle::Flags.rewrite_flags(text), text);
         assert_eq!(
-            Naming::Variables.reword(text),
+            SettingNameStyle::Variables.rewrite_flags(text),
             "POSTRIDER_SSF_KEYS needs POSTRIDER_SSF: run `x --ssf`, a--ssf, --other or POSTRIDER_PRIVATE_NETWORKS"
         );
         assert_eq!(
-            Naming::Fields.reword(text),
+            SettingNameStyle::Fields.rewrite_flags(text),
             "Settings.ssf_keys needs Settings.ssf: run `x --ssf`, a--ssf, --other or Settings.networks.private_networks"
         );
     }

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::service::failure::{Exit, Failure};
 
-const THIS_MACHINE: &str = "--allow-network-for-tests-and-demos";
+const ALLOW_NETWORK_FLAG: &str = "--allow-network-for-tests-and-demos";
 
 /// Without these settings, only receivers with public addresses are contacted.
 #[derive(Debug, Clone, Args)]
@@ -14,7 +14,7 @@ const THIS_MACHINE: &str = "--allow-network-for-tests-and-demos";
 pub struct Networks {
     /// Allow receivers in this private network, such as 10.20.0.0/16, as an exception to the SSRF protection. Repeat it
     /// for several. Anyone who may name a receiver's URL can then reach every HTTPS server there.
-    #[arg(long = "private-network", env = "POSTRIDER_PRIVATE_NETWORKS", value_name = "CIDR", value_delimiter = ',', value_parser = private)]
+    #[arg(long = "private-network", env = "POSTRIDER_PRIVATE_NETWORKS", value_name = "CIDR", value_delimiter = ',', value_parser = parse_private_network)]
     pub private_networks: Vec<IpNet>,
 
     /// Allow receivers in any network, also on this machine. This weakens the SSRF protection, so never use it in
@@ -28,11 +28,11 @@ pub struct Networks {
     pub is_confined: bool,
 }
 
-fn private(text: &str) -> Result<IpNet, String> {
+fn parse_private_network(text: &str) -> Result<IpNet, String> {
     let network: IpNet = text.trim().parse().map_err(|_| "expected a network such as 10.20.0.0/16".to_owned())?;
     AddressPolicy::default().with_private_networks(vec![network]).map_err(|error| {
         match network.addr().is_loopback() {
-            true => format!("{error}; for a receiver on this machine, pass {THIS_MACHINE} {network} instead"),
+            true => format!("{error}; for a receiver on this machine, pass {ALLOW_NETWORK_FLAG} {network} instead"),
             false => error.to_string(),
         }
     })?;
@@ -41,8 +41,9 @@ fn private(text: &str) -> Result<IpNet, String> {
 
 impl Networks {
     /// Checks networks from a host's code, which no parser has seen.
-    pub(in crate::service) fn prove(&self) -> Result<(), Failure> {
-        let checked = self.private_networks.iter().try_for_each(|network| private(&network.to_string()).map(drop));
+    pub(in crate::service) fn validate(&self) -> Result<(), Failure> {
+        let checked =
+            self.private_networks.iter().try_for_each(|network| parse_private_network(&network.to_string()).map(drop));
         checked.map_err(|why| Failure::new(Exit::Usage, format!("cannot use --private-network: {why}")))
     }
 
@@ -76,10 +77,10 @@ impl Networks {
         let next = match (error, loopback) {
             (DestinationError::Scheme, _) => format!(
                 "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
-                 and {THIS_MACHINE} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"
+                 and {ALLOW_NETWORK_FLAG} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"
             ),
             (DestinationError::RefusedAddress, Some(network)) => {
-                format!("for a receiver on this machine, pass {THIS_MACHINE} {network} here and to `serve`")
+                format!("for a receiver on this machine, pass {ALLOW_NETWORK_FLAG} {network} here and to `serve`")
             }
             (DestinationError::RefusedAddress, None) => {
                 "for a receiver in a network of your own, pass --private-network CIDR here and to `serve`".to_owned()
@@ -94,7 +95,8 @@ impl Networks {
     pub fn reminder(&self, url: Option<&str>) -> Option<String> {
         url.filter(|url| !self.is_confined && Destination::parse(url).is_err())?;
         let private = self.private_networks.iter().map(|network| format!(" --private-network {network}"));
-        let any = self.allow_network_for_tests_and_demos.iter().map(|network| format!(" {THIS_MACHINE} {network}"));
+        let any =
+            self.allow_network_for_tests_and_demos.iter().map(|network| format!(" {ALLOW_NETWORK_FLAG} {network}"));
         let flags: String = private.chain(any).collect();
         Some(format!("`serve` needs{flags} too, and --extra-roots FILE if no public authority issued the certificate"))
     }

@@ -11,12 +11,13 @@ use support::releases::{Part, keep_names, promised};
 
 #[test]
 fn a_host_warns_of_no_variable_that_a_command_reads() {
-    use postrider::internal::settings::doubts::{OF_COMMANDS, PREFIX, variables};
-    let of_serve = variables(&<postrider::Settings as clap::Args>::augment_args(Command::new("serve")));
-    let mut others = variables(&Arguments::command());
+    use postrider::internal::settings::warnings::{COMMAND_ONLY_VARIABLES, VARIABLE_PREFIX, known_variables};
+    let of_serve = known_variables(&<postrider::Settings as clap::Args>::augment_args(Command::new("serve")));
+    let mut others = known_variables(&Arguments::command());
     others
         .retain(|name| !of_serve.contains(name) && !["DATABASE_URL", "POSTRIDER_DATABASE_TIMEOUT"].contains(&&**name));
-    others.retain(|name| name.strip_prefix(PREFIX).is_some_and(|rest| !OF_COMMANDS.contains(&rest)));
+    others
+        .retain(|name| name.strip_prefix(VARIABLE_PREFIX).is_some_and(|rest| !COMMAND_ONLY_VARIABLES.contains(&rest)));
     assert!(others.is_empty(), "add {others:?} to OF_COMMANDS");
 }
 

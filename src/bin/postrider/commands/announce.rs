@@ -17,8 +17,8 @@ use crate::arguments::Global;
 use crate::commands::deliveries::bulk::{confirm, is_terminal};
 use crate::commands::test::{first_attempt, refused as refused_by_database};
 use crate::commands::{read_text, recorder_of};
-use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, ask_for, change_for, failed};
-use crate::failure::{Exit, Failure, exit_of};
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ask_for, change_for, failed};
+use crate::failure::{Exit, Failure, exit_code_for};
 use crate::operator::By;
 use crate::progress::Progress;
 use crate::tell::tell;
@@ -64,7 +64,7 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
         return Err(unusable(&arguments.text_file, problem));
     }
     if let Some(address) = &arguments.only_to {
-        return change_for(ANSWER_TIMEOUT, global, "nothing was sent; run the command again", async |connection| {
+        return change_for(COMMAND_TIMEOUT, global, "nothing was sent; run the command again", async |connection| {
             let sent = connection
                 .transact(async |connection| send_test_announcement(connection, address, subject, &text).await)
                 .await;
@@ -136,7 +136,9 @@ fn words(reach: &Reach) -> String {
 
 fn refused(error: ActError) -> Failure {
     match &error {
-        ActError::Database(source) => Failure::new(exit_of(source), "cannot send the announcement").because(source),
+        ActError::Database(source) => {
+            Failure::new(exit_code_for(source), "cannot send the announcement").because(source)
+        }
         ActError::Unfit => Failure::of(Exit::Usage, &error).advise("check --subject and the file of --text-file"),
         _ => Failure::of(Exit::Failed, &error),
     }

@@ -62,7 +62,7 @@ pub(crate) async fn run(global: &Global, arguments: &AuditArguments) -> Result<O
             tell("no problem found");
         }
     }
-    Ok(Output { text, exit: (!audit.findings.is_empty()).then_some(Exit::Found) })
+    Ok(Output { text, exit: (!audit.findings.is_empty()).then_some(Exit::ProblemFound) })
 }
 
 fn partly(looked: &Looked) -> String {

@@ -6,7 +6,7 @@ use postrider::local::postgres::default_data_folder;
 
 use super::deliveries::table::terminal_width;
 use crate::arguments::Global;
-use crate::connection::{Patience, connect};
+use crate::connection::{ConnectAttempts, connect};
 use crate::database::Database;
 use crate::demo;
 use crate::failure::{Exit, Failure};
@@ -19,9 +19,9 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
         global.data = Some(folder_of_its_own()?);
     }
     let database = Database::existing_or_new(&global).await?;
-    let migrated = postrider::migrate(&mut connect(&database, Patience::Once).await?).await;
+    let migrated = postrider::migrate(&mut connect(&database, ConnectAttempts::Once).await?).await;
     migrated.or_exit(Exit::Failed)?;
-    let connection = connect(&database, Patience::Once).await?;
+    let connection = connect(&database, ConnectAttempts::Once).await?;
     let as_expected =
         demo::run(&database.primary, connection).await.map_err(|error| Failure::of(Exit::Failed, &*error))?;
     database.close().await?;

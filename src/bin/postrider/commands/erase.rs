@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::deliveries::bulk::{confirm, is_terminal};
 use crate::arguments::Global;
-use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, Session, change_for, failed};
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, change_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::By;
@@ -67,7 +67,7 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
     if is_asked && !is_terminal() {
         confirm(QUESTION, false).await?;
     }
-    let patience = if is_asked { BULK_TIMEOUT } else { ANSWER_TIMEOUT };
+    let patience = if is_asked { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
     let outcome = change_for(patience, global, "run the command again", async |session| {
         let person = person(session, arguments).await?;
         let mut account = readable(person.her_account(session).await)?;

@@ -29,5 +29,5 @@ pub(crate) async fn run(arguments: &HealthArguments) -> Result<Output, Failure> 
         Ok(readiness) if arguments.json => readiness.ready,
         _ => status == 200 && !arguments.json,
     };
-    Ok(Output { text, exit: (!is_ready).then_some(Exit::Found) })
+    Ok(Output { text, exit: (!is_ready).then_some(Exit::ProblemFound) })
 }

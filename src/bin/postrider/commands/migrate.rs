@@ -28,7 +28,7 @@ pub(crate) async fn run(global: &Global, command: &MigrateCommand) -> Result<Str
     }
     let database = Database::existing(global).await?;
     let migrated = migrate(&database, command.without_identity).await;
-    let name = database.shown();
+    let name = database.describe();
     database.close().await?;
     let versions = migrated?;
     let release = env!("CARGO_PKG_VERSION");

@@ -18,7 +18,7 @@ use super::test::first_attempt;
 use crate::arguments::Global;
 use crate::arguments::networks::Networks;
 use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, Session, change_for, failed};
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
@@ -151,7 +151,7 @@ pub(crate) struct Act {
 pub(crate) async fn run<F: Flags>(global: &Global, verb: &Verb<F>) -> Result<String, Failure> {
     let patience = match verb {
         Verb::Set { redirect_waiting: true, .. } | Verb::Remove { .. } => BULK_TIMEOUT,
-        _ => ANSWER_TIMEOUT,
+        _ => COMMAND_TIMEOUT,
     };
     change_for(patience, global, HINT, async |connection| perform(connection, verb).await).await
 }

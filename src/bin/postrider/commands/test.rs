@@ -17,7 +17,7 @@ use sqlx::PgConnection;
 use super::receivers::{HINT, Verb, perform};
 use super::webhooks::EndpointFlags;
 use crate::arguments::Global;
-use crate::connection::{ANSWER_TIMEOUT, Session, change_for, failed};
+use crate::connection::{COMMAND_TIMEOUT, Session, change_for, failed};
 use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
 use crate::tell::tell;
@@ -62,7 +62,7 @@ pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String
         );
         return Ok(report);
     }
-    change_for(ANSWER_TIMEOUT, global, HINT, async |connection| {
+    change_for(COMMAND_TIMEOUT, global, HINT, async |connection| {
         let (sent, receiver) = match command {
             TestCommand::Email { to, page, .. } => {
                 (connection.transact(async |connection| mail::send_test(connection, to, page).await).await, "the relay")

@@ -6,18 +6,18 @@ mod seal_keys;
 
 use clap::Args;
 use postrider::Settings;
-use postrider::internal::checks::settings::examine;
+use postrider::internal::checks::settings::run_checks;
 use postrider::internal::checks::{activity, check, queue, receivers, server};
 use postrider::queue::has_identity_schema;
 use serde::Serialize;
 
-use self::check::{Check, Verdict};
+use self::check::{CheckResult, CheckVerdict};
 use super::Output;
 use super::arguments::Global;
 use super::connection::{ask, failed};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
-use super::secrecy::hide;
+use super::redaction::redact;
 use super::settings;
 use super::suggestions::completed;
 use super::tell::tell;
@@ -40,30 +40,30 @@ pub(super) struct DoctorArguments {
 #[derive(Serialize)]
 struct DoctorJson<'a> {
     version: &'static str,
-    checks: &'a [Check],
+    checks: &'a [CheckResult],
 }
 
 pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<Output, Failure> {
-    let of_settings = examine(&arguments.serve, arguments.jwks_uri.as_deref());
+    let of_settings = run_checks(&arguments.serve, arguments.jwks_uri.as_deref());
     let (mut checks, of_settings) = tokio::join!(database::examine(global, &arguments.serve), of_settings);
     checks.extend(of_settings);
     checks.extend(settings::unread_file().map(unread_settings));
-    let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_well());
+    let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_pass());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
         let checked = ask(global, "run the command again", async |connection| {
             // Clients and streams are in the identity schema. Logouts that name their own URI need neither.
             if !has_identity_schema(&mut *connection).await.map_err(failed("looking for the identity schema"))? {
                 return Ok(None);
             }
-            receivers::algorithms(connection, &keys, with_streams)
+            receivers::check_signing_algorithms(connection, &keys, with_streams)
                 .await
                 .map(Some)
                 .map_err(failed("reading the receivers"))
         });
-        checks.extend(checked.await.unwrap_or_else(|failure| Some(Check::failed("algorithms", &failure))));
+        checks.extend(checked.await.unwrap_or_else(|failure| Some(CheckResult::from_failure("algorithms", &failure))));
     }
     let count = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
-    let (warned, failed) = (count(Verdict::Warn), count(Verdict::Fail));
+    let (warned, failed) = (count(CheckVerdict::Warn), count(CheckVerdict::Fail));
     let text = if arguments.json {
         to_json(&DoctorJson { version: env!("CARGO_PKG_VERSION"), checks: &checks })?
     } else {
@@ -71,17 +71,17 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
         tell(format!("{} checks: {failed} failed, {warned} {warnings}", checks.len()));
         checks.iter().map(line).collect()
     };
-    Ok(Output { text: hide(&text), exit: (failed > 0).then_some(Exit::Found) })
+    Ok(Output { text: redact(&text), exit: (failed > 0).then_some(Exit::ProblemFound) })
 }
 
 /// The other checks cannot tell a setting in this file from one that is missing.
-fn unread_settings(file: &str) -> Check {
+fn unread_settings(file: &str) -> CheckResult {
     let found = format!("this user may not read {file}, so the other checks do not know the settings in it");
-    Check::warn("settings", found, "run this command as root, or as a user who may read the file")
+    CheckResult::warn("settings", found, "run this command as root, or as a user who may read the file")
 }
 
-fn line(check: &Check) -> String {
-    let Check { name, verdict, found, mend, .. } = check;
+fn line(check: &CheckResult) -> String {
+    let CheckResult { name, verdict, found, mend, .. } = check;
     let mend = mend.as_ref().map(|mend| format!("{:22}next: {}\n", "", completed(mend))).unwrap_or_default();
     format!("{:6}{name:16}{found}\n{mend}", verdict.as_str())
 }

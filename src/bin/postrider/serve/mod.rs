@@ -71,7 +71,7 @@ impl Running {
     /// Prints the database, the channels, the keys and the address.
     fn announce(&self, settings: &Settings) {
         tell(format!("postrider {}", env!("CARGO_PKG_VERSION")));
-        tell(format!("  {}", self.database.shown()));
+        tell(format!("  {}", self.database.describe()));
         if let Some(command) = self.database.psql_command() {
             tell(format!("  private PostgreSQL; open it with: {command}"));
         }

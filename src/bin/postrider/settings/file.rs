@@ -11,9 +11,9 @@ use clap::Command;
 use clap::builder::Resettable;
 use postrider::keys::text_file::{self, SMALL};
 
-use super::clean::{unquoted, value};
-use super::doubts::{self, OF_SECRETS, PREFIX};
-use super::{every_argument, with_default};
+use super::clean::{clean_variable_value, unquote};
+use super::warnings::{self, SECRET_VARIABLE_PREFIX, VARIABLE_PREFIX};
+use super::{map_arguments, with_default};
 use crate::failure::{Exit, Failure};
 
 /// The variables that only repeated a line of the file when the process started, as under systemd's `EnvironmentFile`.
@@ -61,7 +61,7 @@ pub(super) fn with_settings(command: Command, path: &Path, secrets: Secrets) -> 
         Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
-    let known = doubts::variables(&command);
+    let known = warnings::known_variables(&command);
     let Settings { typed, mut warnings } =
         parse(&text, &known, secrets).map_err(|problem| refused().because(&problem))?;
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
@@ -71,10 +71,10 @@ pub(super) fn with_settings(command: Command, path: &Path, secrets: Secrets) -> 
         warnings.extend(hidden.map(|name| format!("{name} has no effect, because the environment sets it too")));
     }
     let copies = COPIES.get_or_init(|| typed.keys().filter(|name| repeats(name)).cloned().collect());
-    let command = every_argument(command, &|argument| {
+    let command = map_arguments(command, &|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
         let argument = if copies.contains(&name) { argument.env(Resettable::Reset) } else { argument };
-        match typed.get(&name).and_then(|text| value(&argument, OsStr::new(without_comment(text)))) {
+        match typed.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(without_comment(text)))) {
             Some(value) => with_default(argument, [value]),
             None => argument,
         }
@@ -109,17 +109,17 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
         let name = variable_name(name).ok_or(Problem::NoName(number))?;
         let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));
         if known.contains(&name) {
-            doubts::of_value(without_comment(typed)).into_iter().for_each(&mut warn);
-            let earlier = settings.typed.get(&name).map(|earlier| unquoted(without_comment(earlier)));
-            if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquoted(without_comment(typed))) {
+            warnings::check_value(without_comment(typed)).into_iter().for_each(&mut warn);
+            let earlier = settings.typed.get(&name).map(|earlier| unquote(without_comment(earlier)));
+            if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquote(without_comment(typed))) {
                 warn("which replaces an earlier line");
             }
             settings.typed.insert(name, typed.to_owned());
-        } else if name.starts_with(OF_SECRETS) {
+        } else if name.starts_with(SECRET_VARIABLE_PREFIX) {
             if secrets == Secrets::Refused {
                 return Err(Problem::Secret(number, name));
             }
-        } else if name.starts_with(PREFIX) {
+        } else if name.starts_with(VARIABLE_PREFIX) {
             return Err(Problem::Unknown(number, name));
         } else if let Some(meant) = known.iter().find(|known| resembles(&name, known)) {
             warn(&format!("which is ignored; did you mean {meant}?"));
@@ -148,7 +148,7 @@ fn is_for_libraries(name: &str) -> bool {
 
 /// Whether `name` is the setting `known` without its prefix, or with a misspelt one.
 fn resembles(name: &str, known: &str) -> bool {
-    let start = known.strip_prefix(PREFIX).and_then(|rest| name.strip_suffix(rest));
+    let start = known.strip_prefix(VARIABLE_PREFIX).and_then(|rest| name.strip_suffix(rest));
     start.is_some_and(|start| start.is_empty() || start.starts_with("POS") && !start.starts_with("POSTGRES"))
 }
 
@@ -157,7 +157,7 @@ fn without_comment(text: &str) -> &str {
     let starts_comment = |at: &usize| {
         let (before, after) = (&text[..*at], &text[at + 1..]);
         match before.trim() {
-            quoted if quoted.starts_with(['"', '\'']) => unquoted(quoted) != quoted,
+            quoted if quoted.starts_with(['"', '\'']) => unquote(quoted) != quoted,
             _ => before.ends_with(char::is_whitespace) && after.chars().next().is_none_or(char::is_whitespace),
         }
     };
@@ -172,7 +172,7 @@ mod tests {
     fn read(text: &str) -> String {
         match parse(text, &["POSTRIDER_NAME".to_owned()], Secrets::Refused) {
             Ok(Settings { typed, warnings }) => {
-                let value = typed.get("POSTRIDER_NAME").map(|typed| unquoted(without_comment(typed)));
+                let value = typed.get("POSTRIDER_NAME").map(|typed| unquote(without_comment(typed)));
                 format!("[{}] {}", value.unwrap_or("unset"), warnings.concat())
             }
             Err(problem) => problem.to_string(),

@@ -8,10 +8,10 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Command};
-pub(crate) use postrider::internal::settings::clean::{every_argument, with_default};
-use postrider::internal::settings::{clean, doubts, guarded, key_variables, refusal};
+pub(crate) use postrider::internal::settings::clean::{map_arguments, with_default};
+use postrider::internal::settings::{clean, invalid_value, key_variables, secret_arguments, warnings};
 
-use self::clean::{arguments, with_clean_variables};
+use self::clean::{clean_command_line, with_clean_variables};
 use self::file::Secrets;
 use super::failure::{Exit, Failure};
 use super::or_fail::OrFail;
@@ -51,7 +51,7 @@ pub(crate) fn unread_file() -> Option<&'static str> {
 
 /// The inner error is one that clap explains by itself.
 fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Error>, Failure> {
-    let given = arguments(&command, given);
+    let given = clean_command_line(&command, given);
     let with_names = command.clone();
     let named = settings_file(&given);
     let installed =
@@ -67,17 +67,18 @@ fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Er
         None => (command, file::Applied::default()),
     };
     warnings.extend(of_file);
-    let command = key_variables::with_keys(command, &lines);
+    let command = key_variables::with_inline_keys(command, &lines);
     let read = with_clean_variables(command).try_get_matches_from(&given);
     match read {
         Ok(matches) => {
-            guarded::values(&with_names, &matches);
+            secret_arguments::register_for_redaction(&with_names, &matches);
             if matches!(matches.subcommand_name(), Some("serve" | "doctor")) {
-                warnings.extend(doubts::of_environment(&with_names, |name| lines.contains_key(name)));
+                warnings.extend(warnings::check_environment(&with_names, |name| lines.contains_key(name)));
             }
             Ok(Ok(Read { matches, warnings }))
         }
-        Err(error) => refusal::explain(&with_names, &given, &error).map_or_else(|| Ok(Err(guarded::error(error))), Err),
+        Err(error) => invalid_value::explain(&with_names, &given, &error)
+            .map_or_else(|| Ok(Err(secret_arguments::redact_error(error))), Err),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Accepts the connections of the HTTP server, and closes those of clients that are slow or idle for long.
 
+mod idle;
 mod phase;
-mod waiting;
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -24,55 +24,60 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::phase::{InTime, Phase, watched};
-use self::waiting::Waiting;
+use self::idle::IdleHttpConnections;
+use self::phase::{ConnectionPhase, TimeoutBody, track_request_start};
 
 /// How long to wait after the system refused to accept a connection, for example because it has no free file
 /// descriptor.
-const AFTER_A_REFUSAL: Duration = Duration::from_secs(1);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The time limits for clients, and the number of connections that may wait.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct HttpServerLimits {
     /// For the head of a request. The time starts at its first byte, for the first request at the connect.
-    head: Duration,
+    head_timeout: Duration,
     /// For the body of a request.
-    body: Duration,
-    /// From an answer to the next request. This includes the client's time for reading the answer.
-    idle: Duration,
-    /// The most connections without a request under way. One more closes the one that has waited longest.
-    waiting: usize,
+    body_timeout: Duration,
+    /// From a response to the next request. This includes the client's time for reading the response.
+    idle_timeout: Duration,
+    /// Counts the connections without a request in flight. One more closes the one that has waited longest.
+    max_idle_connections: usize,
 }
 
-impl Default for Limits {
+impl Default for HttpServerLimits {
     fn default() -> Self {
         Self {
-            head: Duration::from_secs(10),
-            body: Duration::from_secs(30),
-            idle: Duration::from_secs(75), // load balancers close idle connections after 60 s, and must do so first
-            waiting: 256,
+            head_timeout: Duration::from_secs(10),
+            body_timeout: Duration::from_secs(30),
+            idle_timeout: Duration::from_secs(75), // load balancers close idle connections after 60 s, and must do so first
+            max_idle_connections: 256,
         }
     }
 }
 
-/// Accepts connections until `end`, then waits until the requests under way are answered.
-pub(super) async fn serve(listener: TcpListener, router: Router, limits: Limits, end: CancellationToken) {
-    let (connections, waiting) = (TaskTracker::new(), Arc::new(Waiting::new(limits.waiting)));
-    while let Some(accepted) = end.run_until_cancelled(listener.accept()).await {
+/// Accepts connections until `shutdown`, then waits for the requests in flight.
+pub(super) async fn serve(
+    listener: TcpListener,
+    router: Router,
+    limits: HttpServerLimits,
+    shutdown: CancellationToken,
+) {
+    let (connections, idle) = (TaskTracker::new(), Arc::new(IdleHttpConnections::new(limits.max_idle_connections)));
+    while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, _)) => {
                 connections.spawn(serve_connection(
                     stream,
                     router.clone(),
                     limits,
-                    end.child_token(),
-                    Arc::clone(&waiting),
+                    shutdown.child_token(),
+                    Arc::clone(&idle),
                 ));
             }
-            Err(error) if is_of_the_client(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 tracing::error!(%error, "the HTTP server cannot accept connections");
-                let _ = end.run_until_cancelled(sleep(AFTER_A_REFUSAL)).await;
+                let _ = shutdown.run_until_cancelled(sleep(ACCEPT_RETRY_DELAY)).await;
             }
         }
     }
@@ -81,28 +86,30 @@ pub(super) async fn serve(listener: TcpListener, router: Router, limits: Limits,
     connections.wait().await;
 }
 
-fn is_of_the_client(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset)
 }
 
 async fn serve_connection(
     stream: TcpStream,
     router: Router,
-    limits: Limits,
+    limits: HttpServerLimits,
     closing: CancellationToken,
-    waiting: Arc<Waiting>,
+    idle: Arc<IdleHttpConnections>,
 ) {
-    let (phase, mut phases) = watch::channel(Phase::Head(Instant::now() + limits.head));
+    let (phase, mut phases) = watch::channel(ConnectionPhase::ReadingHead(Instant::now() + limits.head_timeout));
     let phase = Arc::new(phase);
-    let stream = watched(stream, Arc::clone(&phase), limits.head);
-    let service = service_fn(|request| answer(router.clone(), request, limits, Arc::clone(&phase)));
+    let stream = track_request_start(stream, Arc::clone(&phase), limits.head_timeout);
+    let service = service_fn(|request| handle_request(router.clone(), request, limits, Arc::clone(&phase)));
     let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
     let (mut serving, mut is_closing) = (pin!(serving), false);
     loop {
         let phase = *phases.borrow_and_update();
-        let (until, _place) = match phase {
-            Phase::Answering => (None, None),
-            Phase::Head(until) | Phase::Idle(until) => (Some(until), Some(waiting.enter(&closing))),
+        let (until, _idle_guard) = match phase {
+            ConnectionPhase::Responding => (None, None),
+            ConnectionPhase::ReadingHead(until) | ConnectionPhase::Idle(until) => {
+                (Some(until), Some(idle.register(&closing)))
+            }
         };
         tokio::select! {
             biased; // a request that has just arrived wins over its timeout
@@ -110,7 +117,7 @@ async fn serve_connection(
             _ = phases.changed() => {}
             () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return,
             () = closing.cancelled(), if !is_closing => {
-                if matches!(phase, Phase::Head(_)) {
+                if matches!(phase, ConnectionPhase::ReadingHead(_)) {
                     return;
                 }
                 is_closing = true;
@@ -120,17 +127,17 @@ async fn serve_connection(
     }
 }
 
-async fn answer(
+async fn handle_request(
     router: Router,
     request: Request<Incoming>,
-    limits: Limits,
-    phase: Arc<watch::Sender<Phase>>,
+    limits: HttpServerLimits,
+    phase: Arc<watch::Sender<ConnectionPhase>>,
 ) -> Result<Response, Infallible> {
-    phase.send_replace(Phase::Answering);
-    let request = request.map(|body| Body::new(InTime::new(body, limits.body)));
-    let answer = TowerToHyperService::new(router).call(request).await;
-    phase.send_replace(Phase::Idle(Instant::now() + limits.idle));
-    answer
+    phase.send_replace(ConnectionPhase::Responding);
+    let request = request.map(|body| Body::new(TimeoutBody::new(body, limits.body_timeout)));
+    let response = TowerToHyperService::new(router).call(request).await;
+    phase.send_replace(ConnectionPhase::Idle(Instant::now() + limits.idle_timeout));
+    response
 }
 
 #[cfg(test)]

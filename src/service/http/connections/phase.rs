@@ -15,25 +15,25 @@ use tokio_util::io::InspectReader;
 
 /// The phase of a connection, with the time at which it is closed.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Phase {
-    /// The head of a request has not arrived in full, and no answer is under way.
-    Head(Instant),
-    Answering,
+pub(super) enum ConnectionPhase {
+    /// The head of a request has not arrived in full, and no response is in flight.
+    ReadingHead(Instant),
+    Responding,
     /// The last request is answered, and nothing of the next one has arrived.
     Idle(Instant),
 }
 
 /// A stream that notices the first byte of a request, and starts the time limit for its head.
-pub(super) fn watched(
+pub(super) fn track_request_start(
     stream: TcpStream,
-    phase: Arc<watch::Sender<Phase>>,
-    head: Duration,
+    phase: Arc<watch::Sender<ConnectionPhase>>,
+    head_timeout: Duration,
 ) -> impl AsyncRead + AsyncWrite {
     InspectReader::new(stream, move |bytes: &[u8]| {
         phase.send_if_modified(|phase| {
-            let is_first = !bytes.is_empty() && matches!(phase, Phase::Idle(_));
+            let is_first = !bytes.is_empty() && matches!(phase, ConnectionPhase::Idle(_));
             if is_first {
-                *phase = Phase::Head(Instant::now() + head);
+                *phase = ConnectionPhase::ReadingHead(Instant::now() + head_timeout);
             }
             is_first
         });
@@ -41,18 +41,18 @@ pub(super) fn watched(
 }
 
 /// A request's body. Reading it fails if it has not arrived in full within the time limit.
-pub(super) struct InTime {
+pub(super) struct TimeoutBody {
     body: Incoming,
-    end: Pin<Box<Sleep>>,
+    deadline: Pin<Box<Sleep>>,
 }
 
-impl InTime {
-    pub(super) fn new(body: Incoming, time: Duration) -> Self {
-        Self { body, end: Box::pin(sleep(time)) }
+impl TimeoutBody {
+    pub(super) fn new(body: Incoming, timeout: Duration) -> Self {
+        Self { body, deadline: Box::pin(sleep(timeout)) }
     }
 }
 
-impl Body for InTime {
+impl Body for TimeoutBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -61,7 +61,7 @@ impl Body for InTime {
         if let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(context) {
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
-        ready!(this.end.as_mut().poll(context));
+        ready!(this.deadline.as_mut().poll(context));
         Poll::Ready(Some(Err("the body took too long".into())))
     }
 

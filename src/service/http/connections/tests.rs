@@ -13,28 +13,32 @@ use tokio::time::timeout;
 use super::*;
 
 /// A wait that takes longer than this would never end.
-const PATIENCE: Duration = Duration::from_secs(60);
-const FOREVER: Duration = Duration::from_secs(3600);
-const SHORT: Duration = Duration::from_millis(200);
-const PATIENT: Limits = Limits { head: FOREVER, body: FOREVER, idle: FOREVER, waiting: 100 };
-const ASK: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(3600);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(200);
+const LENIENT_LIMITS: HttpServerLimits = HttpServerLimits {
+    head_timeout: LONG_TIMEOUT,
+    body_timeout: LONG_TIMEOUT,
+    idle_timeout: LONG_TIMEOUT,
+    max_idle_connections: 100,
+};
+const GET_REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 
-struct Served {
+struct TestServer {
     address: SocketAddr,
-    end: CancellationToken,
+    shutdown: CancellationToken,
     serving: JoinHandle<()>,
     /// Notified when a request for `/slow` has arrived.
-    asked: Arc<Notify>,
-    /// Lets `/slow` answer.
-    go: Arc<Notify>,
+    slow_requested: Arc<Notify>,
+    finish_slow: Arc<Notify>,
 }
 
-impl Served {
-    async fn with(limits: Limits) -> Self {
+impl TestServer {
+    async fn start(limits: HttpServerLimits) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, end) = (listener.local_addr().unwrap(), CancellationToken::new());
-        let (asked, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-        let (was_asked, may_go) = (Arc::clone(&asked), Arc::clone(&go));
+        let (address, shutdown) = (listener.local_addr().unwrap(), CancellationToken::new());
+        let (slow_requested, finish_slow) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let (was_asked, may_go) = (Arc::clone(&slow_requested), Arc::clone(&finish_slow));
         let slow = async move || {
             was_asked.notify_one();
             may_go.notified().await;
@@ -44,30 +48,29 @@ impl Served {
             .route("/", get(async || "hello"))
             .route("/slow", get(slow))
             .route("/body", post(async |body: String| body));
-        let serving = tokio::spawn(serve(listener, router, limits, end.clone()));
-        Self { address, end, serving, asked, go }
+        let serving = tokio::spawn(serve(listener, router, limits, shutdown.clone()));
+        Self { address, shutdown, serving, slow_requested, finish_slow }
     }
 
     async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address).await.unwrap()
     }
 
-    /// A connection that has received one answer and waits for that of `/slow`.
-    async fn asking(&self) -> TcpStream {
+    /// A connection that has received one response and waits for that of `/slow`.
+    async fn start_slow_request(&self) -> TcpStream {
         let mut client = self.connect().await;
-        client.write_all(ASK).await.unwrap();
-        read_to(&mut client, "hello").await;
+        client.write_all(GET_REQUEST).await.unwrap();
+        read_until(&mut client, "hello").await;
         client.write_all(b"GET /slow HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-        timeout(PATIENCE, self.asked.notified()).await.unwrap();
+        timeout(TEST_TIMEOUT, self.slow_requested.notified()).await.unwrap();
         client
     }
 }
 
-/// Reads until the text ends with `end`.
-async fn read_to(stream: &mut TcpStream, end: &str) -> String {
+async fn read_until(stream: &mut TcpStream, suffix: &str) -> String {
     let (mut text, mut bytes) = (String::new(), [0; 1024]);
-    while !text.ends_with(end) {
-        let count = timeout(PATIENCE, stream.read(&mut bytes)).await.unwrap().unwrap();
+    while !text.ends_with(suffix) {
+        let count = timeout(TEST_TIMEOUT, stream.read(&mut bytes)).await.unwrap().unwrap();
         assert!(count > 0, "closed after {text:?}");
         text.push_str(std::str::from_utf8(&bytes[..count]).unwrap());
     }
@@ -75,18 +78,18 @@ async fn read_to(stream: &mut TcpStream, end: &str) -> String {
 }
 
 /// Waits until the server closes the connection, and returns the text that was left to read.
-async fn rest(stream: &mut TcpStream) -> String {
+async fn read_until_closed(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the connection is kept"); // a reset closes too
+    let _ = timeout(TEST_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the connection is kept"); // a reset closes too
     String::from_utf8(bytes).unwrap()
 }
 
 /// Runs `work` while the clock stands still, so that no limit ends it on a slow machine.
-async fn in_no_time<T>(work: impl Future<Output = T>) -> T {
+async fn with_paused_clock<T>(work: impl Future<Output = T>) -> T {
     tokio::time::pause();
     // A paused clock jumps to the next timer, unless a blocking task is running.
     let (_working, ended) = std::sync::mpsc::channel::<()>();
-    tokio::task::spawn_blocking(move || ended.recv_timeout(PATIENCE));
+    tokio::task::spawn_blocking(move || ended.recv_timeout(TEST_TIMEOUT));
     let result = work.await;
     tokio::time::resume();
     result
@@ -94,14 +97,14 @@ async fn in_no_time<T>(work: impl Future<Output = T>) -> T {
 
 #[tokio::test]
 async fn a_client_that_sends_no_whole_head_in_time_is_cut_off_however_busy_it_is() {
-    let served = Served::with(Limits { head: SHORT, ..PATIENT }).await;
-    assert_eq!(rest(&mut served.connect().await).await, "", "one that says nothing");
+    let server = TestServer::start(HttpServerLimits { head_timeout: SHORT_TIMEOUT, ..LENIENT_LIMITS }).await;
+    assert_eq!(read_until_closed(&mut server.connect().await).await, "", "one that says nothing");
     for first_asks in [false, true] {
-        let mut client = in_no_time(async {
-            let mut client = served.connect().await;
+        let mut client = with_paused_clock(async {
+            let mut client = server.connect().await;
             if first_asks {
-                client.write_all(ASK).await.unwrap();
-                read_to(&mut client, "hello").await;
+                client.write_all(GET_REQUEST).await.unwrap();
+                read_until(&mut client, "hello").await;
             }
             client.write_all(b"GET / HTTP/1.1\r\nx: ").await.unwrap();
             client
@@ -109,67 +112,71 @@ async fn a_client_that_sends_no_whole_head_in_time_is_cut_off_however_busy_it_is
         .await;
         let trickle = async {
             while client.write_all(b"y").await.is_ok() {
-                sleep(SHORT / 20).await;
+                sleep(SHORT_TIMEOUT / 20).await;
             }
         };
-        timeout(PATIENCE, trickle).await.expect("the connection is kept");
+        timeout(TEST_TIMEOUT, trickle).await.expect("the connection is kept");
     }
 }
 
 #[tokio::test]
 async fn a_body_that_takes_too_long_ends_the_request() {
-    let served = Served::with(Limits { body: SHORT, ..PATIENT }).await;
-    let mut client = served.connect().await;
+    let server = TestServer::start(HttpServerLimits { body_timeout: SHORT_TIMEOUT, ..LENIENT_LIMITS }).await;
+    let mut client = server.connect().await;
     client.write_all(b"POST /body HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\nhalf").await.unwrap();
-    assert!(rest(&mut client).await.starts_with("HTTP/1.1 400 "));
+    assert!(read_until_closed(&mut client).await.starts_with("HTTP/1.1 400 "));
 }
 
 #[tokio::test]
 async fn an_idle_connection_is_closed_after_its_time_and_serves_until_then() {
-    let served = Served::with(Limits { idle: SHORT, ..PATIENT }).await;
-    let mut client = served.connect().await;
-    in_no_time(async {
+    let server = TestServer::start(HttpServerLimits { idle_timeout: SHORT_TIMEOUT, ..LENIENT_LIMITS }).await;
+    let mut client = server.connect().await;
+    with_paused_clock(async {
         for _ in 0..3 {
-            client.write_all(ASK).await.unwrap();
-            read_to(&mut client, "hello").await;
+            client.write_all(GET_REQUEST).await.unwrap();
+            read_until(&mut client, "hello").await;
         }
     })
     .await;
-    assert_eq!(rest(&mut client).await, "");
+    assert_eq!(read_until_closed(&mut client).await, "");
 }
 
 #[tokio::test]
-async fn of_too_many_waiting_connections_the_oldest_is_closed_and_no_request_under_way() {
-    let served = Served::with(Limits { waiting: 2, ..PATIENT }).await;
-    let mut asking = served.asking().await;
+async fn the_idle_limit_closes_the_oldest_connection_and_spares_requests_in_flight() {
+    let server = TestServer::start(HttpServerLimits { max_idle_connections: 2, ..LENIENT_LIMITS }).await;
+    let mut in_flight = server.start_slow_request().await;
     let mut idle = Vec::new();
     for _ in 0..4 {
-        let mut client = served.connect().await;
-        client.write_all(ASK).await.unwrap();
-        read_to(&mut client, "hello").await;
+        let mut client = server.connect().await;
+        client.write_all(GET_REQUEST).await.unwrap();
+        read_until(&mut client, "hello").await;
         idle.push(client);
     }
     for closed in &mut idle[..2] {
-        assert_eq!(rest(closed).await, "");
+        assert_eq!(read_until_closed(closed).await, "");
     }
     for kept in &mut idle[2..] {
-        kept.write_all(ASK).await.unwrap();
-        read_to(kept, "hello").await;
+        kept.write_all(GET_REQUEST).await.unwrap();
+        read_until(kept, "hello").await;
     }
-    served.go.notify_one();
-    read_to(&mut asking, "slow").await;
+    server.finish_slow.notify_one();
+    read_until(&mut in_flight, "slow").await;
 }
 
 #[tokio::test]
-async fn the_end_waits_for_answers_and_for_nobody_else() {
-    let served = Served::with(PATIENT).await;
-    let (mut silent, mut idle, mut asking) = (served.connect().await, served.connect().await, served.asking().await);
-    idle.write_all(ASK).await.unwrap();
-    read_to(&mut idle, "hello").await;
-    served.end.cancel();
-    assert_eq!((rest(&mut silent).await, rest(&mut idle).await), (String::new(), String::new()));
-    assert!(!served.serving.is_finished());
-    served.go.notify_one();
-    assert!(rest(&mut asking).await.ends_with("slow"));
-    timeout(PATIENCE, served.serving).await.unwrap().unwrap();
+async fn shutdown_waits_only_for_requests_in_flight() {
+    let server = TestServer::start(LENIENT_LIMITS).await;
+    let (mut silent, mut idle, mut in_flight) =
+        (server.connect().await, server.connect().await, server.start_slow_request().await);
+    idle.write_all(GET_REQUEST).await.unwrap();
+    read_until(&mut idle, "hello").await;
+    server.shutdown.cancel();
+    assert_eq!(
+        (read_until_closed(&mut silent).await, read_until_closed(&mut idle).await),
+        (String::new(), String::new())
+    );
+    assert!(!server.serving.is_finished());
+    server.finish_slow.notify_one();
+    assert!(read_until_closed(&mut in_flight).await.ends_with("slow"));
+    timeout(TEST_TIMEOUT, server.serving).await.unwrap().unwrap();
 }

@@ -26,7 +26,7 @@ use self::hold::Whose;
 use self::relocate::MoveArguments;
 use self::which::FilterArguments;
 use crate::arguments::Global;
-use crate::connection::{ANSWER_TIMEOUT, BULK_TIMEOUT, Session, ask, change_for, failed};
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, ask, change_for, failed};
 use crate::failure::{Exit, Failure};
 use crate::operator::By;
 use crate::signals::Signals;
@@ -182,7 +182,7 @@ pub(crate) async fn run(
                 hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
                 owners::make_due(connection, channel, owner, *error, &by).await
             };
-            unless_interrupted(signals, change_for(ANSWER_TIMEOUT, global, HINT, work)).await
+            unless_interrupted(signals, change_for(COMMAND_TIMEOUT, global, HINT, work)).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
@@ -251,6 +251,6 @@ async fn one_or_many(
         }
         BulkAction::Cancel => operate::cancel(connection, id, &by).await,
     };
-    let patience = if act == BulkAction::Retry && arguments.is_asked() { BULK_TIMEOUT } else { ANSWER_TIMEOUT };
+    let patience = if act == BulkAction::Retry && arguments.is_asked() { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
     unless_interrupted(signals, change_for(patience, global, HINT, work)).await
 }

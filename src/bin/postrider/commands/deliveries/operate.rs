@@ -8,7 +8,7 @@ use postrider_actors::DeliveryId;
 use super::bulk::confirm;
 use super::failed;
 use crate::connection::Session;
-use crate::failure::{Exit, Failure, exit_of};
+use crate::failure::{Exit, Failure, exit_code_for};
 use crate::tell::tell;
 
 pub(super) async fn retry(
@@ -53,7 +53,7 @@ pub(super) fn failure(error: &OperateError) -> Failure {
     let exit = match error {
         OperateError::NotFound(_) => Exit::NotFound,
         OperateError::NotAllowed { .. } => Exit::NotAllowed,
-        OperateError::Database(error) => exit_of(error),
+        OperateError::Database(error) => exit_code_for(error),
     };
     let failure = Failure::of(exit, error);
     match error {

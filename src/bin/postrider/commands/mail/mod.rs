@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Args, Command, Subcommand};
 use postrider::channels::mail::content::{Content, Letterhead, Rendered};
-use postrider::internal::renderer;
+use postrider::internal::build_renderer;
 
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
@@ -95,7 +95,7 @@ pub(crate) async fn run(command: &MailCommand, signals: &mut Signals) -> Result<
 
 fn previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {
     let letterhead = Letterhead { service: arguments.service.clone(), home: "https://id.example.com/".to_owned() };
-    let renderer = renderer(&letterhead, arguments.mail_templates.as_deref())?;
+    let renderer = build_renderer(&letterhead, arguments.mail_templates.as_deref())?;
     let all = renderer.previews(arguments.language.as_deref().unwrap_or_default());
     let mut previews: Vec<Preview> = Vec::new();
     for (content, rendered) in all.or_exit(Exit::Failed)? {

@@ -12,8 +12,8 @@ use postrider::actors::{ChannelName, Reason};
 use postrider::channels::Scim;
 use postrider::channels::scim::CompareError;
 use postrider::identity::{DestinationId, ReferenceDirectory};
-use postrider::internal::settings::number;
-use postrider::internal::{https_client, local_secrets};
+use postrider::internal::settings::parse_channel_number;
+use postrider::internal::{build_https_client, local_secrets};
 use postrider::model::limits::Limits;
 use postrider::outbound::HttpsConfig;
 use sqlx::PgConnection;
@@ -22,7 +22,7 @@ use uuid::Uuid;
 use crate::arguments::addresses;
 use crate::arguments::networks::Networks;
 use crate::dev_mark;
-use crate::failure::{Exit, Failure, exit_of};
+use crate::failure::{Exit, Failure, exit_code_for};
 
 /// The time for one request. No lease limits it, and a large group can take long to arrive.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,12 +37,12 @@ pub(super) struct Reading {
     #[arg(long, env = "POSTRIDER_EXTRA_ROOTS", value_name = "FILE")]
     extra_roots: Option<PathBuf>,
     /// The name server for the addresses of destinations. Default: those in /etc/resolv.conf.
-    #[arg(long, env = "POSTRIDER_NAME_SERVER", value_name = "ADDR:PORT", value_parser = addresses::name_server)]
+    #[arg(long, env = "POSTRIDER_NAME_SERVER", value_name = "ADDR:PORT", value_parser = addresses::parse_name_server)]
     name_server: Option<SocketAddr>,
     /// Rate limit: the most requests of this command in a second. Default: one after the other, and slower if the
     /// destination asks.
     #[arg(long, env = "POSTRIDER_OWNER_PER_SECOND", value_name = "[CHANNEL=]N", value_delimiter = ',',
-          value_parser = number::<NonZeroU32>)]
+          value_parser = parse_channel_number::<NonZeroU32>)]
     owner_per_second: Vec<(Option<ChannelName>, NonZeroU32)>,
     /// Link an account to an existing user at this destination if only their names match. By default, a verified
     /// address must match too. Repeatable.
@@ -61,7 +61,7 @@ impl Reading {
             total_timeout: REQUEST_TIMEOUT,
             ..HttpsConfig::default()
         };
-        let client = https_client(config)?;
+        let client = build_https_client(config)?;
         let rate = |channel: Option<ChannelName>| self.owner_per_second.iter().rfind(|(of, _)| *of == channel);
         let owner_per_second = rate(Some(Scim::channel_name())).or(rate(None)).map(|(_, rate)| *rate);
         let scim = Scim::new(Arc::new(ReferenceDirectory), client, Arc::new(local_secrets(self.secrets.clone())));
@@ -73,7 +73,7 @@ impl Reading {
 pub(super) fn failure(what: &str, error: &CompareError) -> Failure {
     let (exit, next) = match error {
         CompareError::NoDestination => (Exit::NotFound, "see `postrider scim list`"),
-        CompareError::Database(source) => (exit_of(source), "run the command again"),
+        CompareError::Database(source) => (exit_code_for(source), "run the command again"),
         CompareError::Secret(_) => (Exit::Usage, "pass --secrets DIR, or set the secret's variable, as for `serve`"),
         CompareError::Url(_) | CompareError::Request { reason: Reason::RefusedDestination, .. } => {
             (Exit::Usage, "pass the networks that `serve` has, such as --private-network CIDR")

@@ -24,7 +24,7 @@ use crate::commands::deliveries::hold::tell_of_held_channels;
 use crate::commands::receivers::known;
 use crate::commands::recorder_of;
 use crate::connection::{BULK_TIMEOUT, ask_for, failed};
-use crate::failure::{Exit, Failure, exit_of};
+use crate::failure::{Exit, Failure, exit_code_for};
 use crate::json::to_json;
 use crate::operator::By;
 use crate::shell::visible;
@@ -128,7 +128,7 @@ async fn send_differences(
         };
         let Synchronised { compared, recorded, superseded } = done.map_err(|error| match &error {
             SynchroniseError::Database(source) => {
-                Failure::new(exit_of(source), "cannot compare the destination with the accounts")
+                Failure::new(exit_code_for(source), "cannot compare the destination with the accounts")
                     .because(source)
                     .advise("run the command again")
             }

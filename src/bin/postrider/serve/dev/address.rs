@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
-use postrider::internal::is_local;
+use postrider::internal::is_local_request;
 
 use crate::failure::{Exit, Failure};
 
@@ -25,7 +25,7 @@ pub(super) fn may_read(headers: &HeaderMap, in_container: bool) -> bool {
     let is_plain = |host: &str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte));
     let is_proxied = headers.keys().any(|name| name.as_str().contains("forwarded"));
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-    is_local(headers) || in_container && !is_proxied && host.is_some_and(is_plain)
+    is_local_request(headers) || in_container && !is_proxied && host.is_some_and(is_plain)
 }
 
 #[cfg(test)]

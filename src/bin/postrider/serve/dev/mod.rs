@@ -50,7 +50,7 @@ pub(crate) struct DevArguments {
 
     /// The address of the inbox and the admin page, on this machine.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
-          value_parser = addresses::listen)]
+          value_parser = addresses::parse_listen_address)]
     listen: SocketAddr,
 
     /// Let --listen be 0.0.0.0, and let other containers read the inbox. There is no authentication, so publish the
@@ -180,7 +180,7 @@ fn announce(
     let path = |name| quoted(&folder.path(name).to_string_lossy());
     let database = match database.private_url() {
         Some(url) => format!("DATABASE_URL={}", quoted(&url)),
-        None => format!("DATABASE_URL stays as it is: {}", database.shown()),
+        None => format!("DATABASE_URL stays as it is: {}", database.describe()),
     };
     tell(format!(
         "postrider dev {version} catches all e-mail, and sends nothing off this machine.

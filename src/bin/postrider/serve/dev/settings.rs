@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use postrider::internal::settings::max_age;
+use postrider::internal::settings::parse_max_age;
 use postrider::{Key, Settings};
 
 use super::DevArguments;
@@ -28,7 +28,7 @@ pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, 
     settings.mail_templates = dev.mail_templates.clone();
     // The shell may have the variable of a service with channels of its own.
     for given in &dev.max_age {
-        match max_age(given) {
+        match parse_max_age(given) {
             Ok(age) => settings.max_age.push(age),
             Err(why) => tracing::warn!("--max-age (POSTRIDER_MAX_AGE) {given} is ignored: {why}"),
         }

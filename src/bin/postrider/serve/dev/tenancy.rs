@@ -6,7 +6,7 @@ use postrider::queue::replicas;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection};
 
-use crate::connection::{Patience, connect, failed};
+use crate::connection::{ConnectAttempts, connect, failed};
 use crate::database::Database;
 use crate::dev_mark::{ServedBy, mark, served_by};
 use crate::failure::{Exit, Failure};
@@ -28,8 +28,8 @@ pub(super) struct Tenancy {
 impl Tenancy {
     /// Changes nothing, so a refused database is not even migrated.
     pub(super) async fn take(database: &Database, take_over: bool) -> Result<Self, Failure> {
-        let mut connection = connect(database, Patience::UntilTimeout).await?;
-        let shown = database.shown();
+        let mut connection = connect(database, ConnectAttempts::UntilTimeout).await?;
+        let shown = database.describe();
         let refused = |what: String| Failure::new(Exit::Usage, what).advise(ANOTHER_DATABASE);
         if !lock(&mut connection).await.map_err(failed("locking"))? {
             return Err(refused(format!("another `postrider dev` is running on the {shown}")));

@@ -7,12 +7,12 @@ use std::num::{IntErrorKind, ParseIntError};
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::clean::find;
+use super::clean::find_flag;
 use crate::service::failure::{Exit, Failure};
-use crate::service::settings::secrecy;
+use crate::service::settings::redaction;
 
 /// `None` for errors that clap explains by itself, such as an unknown flag.
-pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Option<Failure> {
+pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Option<Failure> {
     // Clap would suggest the command with the most similar spelling, such as `streams`.
     if let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
         && ["status", "summary"].contains(&name.as_str())
@@ -26,19 +26,19 @@ pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Op
     let ContextValue::String(argument) = error.get(ContextKind::InvalidArg)? else { return None };
     let ContextValue::String(value) = error.get(ContextKind::InvalidValue)? else { return None };
     let flag = argument.split(' ').next()?;
-    let typed = given
+    let typed = argv
         .iter()
         .filter_map(|word| word.to_str())
         .any(|word| word.strip_prefix(flag).is_some_and(|rest| rest.is_empty() || rest.starts_with('=')));
-    let variable = find(command, flag).and_then(|argument| argument.get_env()).filter(|_| !typed);
+    let variable = find_flag(command, flag).and_then(|argument| argument.get_env()).filter(|_| !typed);
     let source = match variable {
         Some(variable) => variable.display().to_string(),
         None => argument.clone(),
     };
-    secrecy::guard(value);
+    redaction::register_secrets(value);
     let what = match value.as_str() {
         "" => format!("{source} needs a value"),
-        _ if is_about_a_secret(argument) => format!("{source} has a value that is not valid"),
+        _ if is_secret_argument(argument) => format!("{source} has a value that is not valid"),
         _ => format!("{source} cannot be {value:?}"),
     };
     let failure = Failure::new(Exit::Usage, what);
@@ -61,6 +61,6 @@ pub fn explain(command: &Command, given: &[OsString], error: &clap::Error) -> Op
 
 /// Whether an argument such as `--secret <REFERENCE>` takes the file or the name of a secret. A wrong value may be the
 /// secret itself.
-fn is_about_a_secret(argument: &str) -> bool {
+fn is_secret_argument(argument: &str) -> bool {
     ["file", "secret", "token", "password"].iter().any(|word| argument.to_lowercase().contains(word))
 }

@@ -7,27 +7,31 @@ use std::collections::BTreeMap;
 use sqlx::PgConnection;
 use sqlx::types::Json;
 
-use super::check::Check;
+use super::check::CheckResult;
 use crate::host::channel::Channels;
 use crate::model::diagnosis::SEND_OFF_FLAG;
 
-/// The values of each flag. Other releases read them from the database.
-type Values = BTreeMap<String, Vec<String>>;
+/// Other releases read these from the database.
+type ValuesByFlag = BTreeMap<String, Vec<String>>;
 
 /// Compares the settings of `channels` with the remembered ones, and remembers them.
-pub(super) async fn examine(connection: &mut PgConnection, channels: &Channels) -> Result<Vec<Check>, sqlx::Error> {
-    let sending = channels.registered().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
+pub(super) async fn check_changed_settings(
+    connection: &mut PgConnection,
+    channels: &Channels,
+) -> Result<Vec<CheckResult>, sqlx::Error> {
+    let sending =
+        channels.iter_with_policies().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
     let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
-    let now: Values = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
+    let now: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
     let before = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
-    let Json(before): Json<Values> = before.fetch_one(&mut *connection).await?;
+    let Json(before): Json<ValuesByFlag> = before.fetch_one(&mut *connection).await?;
     if now.iter().any(|(flag, values)| before.get(flag) != Some(values)) {
         let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
         remember.bind(Json(&now)).execute(connection).await?;
     }
     // One value in common is enough, so that a rotation gets no warning.
     let change = |(flag, values): (&String, &Vec<String>)| {
-        let old = before.get(flag).filter(|old| !old.iter().any(|one| values.contains(one)))?;
+        let old = before.get(flag).filter(|old| !old.iter().any(|value| values.contains(value)))?;
         Some(format!("{flag} is {}, but was {}", values.join(", "), old.join(", ")))
     };
     let changes = Vec::from_iter(now.iter().filter_map(change)).join("; ");
@@ -37,5 +41,5 @@ pub(super) async fn examine(connection: &mut PgConnection, channels: &Channels) 
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
     let next = format!("start a copy with {SEND_OFF_FLAG}; ignore this if you changed the setting on purpose");
-    Ok(vec![Check::warn("copy", found, next)])
+    Ok(vec![CheckResult::warn("copy", found, next)])
 }

@@ -12,20 +12,20 @@ use std::sync::{PoisonError, RwLock};
 use crate::keys::text_file::shown;
 
 /// The text in place of a secret.
-pub const HIDDEN: &str = "[hidden]";
+pub const PLACEHOLDER: &str = "[hidden]";
 /// A key of 32 bytes has 43 characters or more, and a UUID has 36.
-const SHORTEST_KEY: usize = 38;
+const MIN_KEY_CHARS: usize = 38;
 
-static KNOWN: RwLock<Known> = RwLock::new(Known::new());
+static KNOWN_SECRETS: RwLock<KnownSecrets> = RwLock::new(KnownSecrets::new());
 
-struct Known {
+struct KnownSecrets {
     /// Each as `:password@`, because the word alone may occur elsewhere.
     passwords: BTreeSet<String>,
     /// Each with the value that it is a part of.
     keys: BTreeSet<(String, String)>,
 }
 
-impl Known {
+impl KnownSecrets {
     const fn new() -> Self {
         Self { passwords: BTreeSet::new(), keys: BTreeSet::new() }
     }
@@ -45,19 +45,19 @@ impl Known {
         let is_pem = value.contains("-----BEGIN");
         let runs = checked.split(|c: char| !c.is_ascii_alphanumeric() && !"+/-_".contains(c));
         // The last line of PEM may be short.
-        let keys = runs.filter(|run| run.len() >= SHORTEST_KEY || is_pem && run.len() >= 12 && !run.contains('-'));
+        let keys = runs.filter(|run| run.len() >= MIN_KEY_CHARS || is_pem && run.len() >= 12 && !run.contains('-'));
         self.keys.extend(keys.map(|key| (key.to_owned(), value.to_owned())));
     }
 
-    fn hide(&self, text: &str) -> String {
+    fn redact(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for password in &self.passwords {
-            text = text.replace(password, &format!(":{HIDDEN}@"));
+            text = text.replace(password, &format!(":{PLACEHOLDER}@"));
         }
         for (key, value) in &self.keys {
             // Decide only now, because a folder with a random name may have been created since the start.
-            if text.contains(key) && is_no_path(value) && is_no_path(key) {
-                text = text.replace(key, HIDDEN);
+            if text.contains(key) && is_unlike_a_path(value) && is_unlike_a_path(key) {
+                text = text.replace(key, PLACEHOLDER);
             }
         }
         text
@@ -65,33 +65,33 @@ impl Known {
 }
 
 /// Whether `text` neither names a file nor reads like the name of one.
-fn is_no_path(text: &str) -> bool {
+fn is_unlike_a_path(text: &str) -> bool {
     shown(Path::new(text)) != Path::new(text)
 }
 
 /// From now on, hides the password if `value` is a URL with one.
-pub fn guard_password(value: &str) {
-    KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_password(value);
+pub fn register_url_password(value: &str) {
+    KNOWN_SECRETS.write().unwrap_or_else(PoisonError::into_inner).add_password(value);
 }
 
 /// From now on, hides a URL's password and each part of `value` that looks like a key.
-pub fn guard(value: &str) {
-    guard_password(value);
-    KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_keys(value);
+pub fn register_secrets(value: &str) {
+    register_url_password(value);
+    KNOWN_SECRETS.write().unwrap_or_else(PoisonError::into_inner).add_keys(value);
 }
 
-/// Returns the text without the guarded secrets.
-pub fn hide(text: &str) -> String {
-    KNOWN.read().unwrap_or_else(PoisonError::into_inner).hide(text)
+/// Returns the text without the registered secrets.
+pub fn redact(text: &str) -> String {
+    KNOWN_SECRETS.read().unwrap_or_else(PoisonError::into_inner).redact(text)
 }
 
 /// Standard error for the log, which writes each line in one call.
 #[derive(Debug)]
-pub struct Stderr;
+pub struct RedactingStderr;
 
-impl Write for Stderr {
+impl Write for RedactingStderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(hide(&String::from_utf8_lossy(line)).as_bytes()).map(|()| line.len())
+        io::stderr().write_all(redact(&String::from_utf8_lossy(line)).as_bytes()).map(|()| line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -103,27 +103,30 @@ impl Write for Stderr {
 mod tests {
     use super::*;
 
-    fn repeated(value: &str) -> String {
-        let mut known = Known::new();
+    fn register_and_redact(value: &str) -> String {
+        let mut known = KnownSecrets::new();
         known.add_password(value);
         known.add_keys(value);
-        known.hide(&format!("{value:?}"))
+        known.redact(&format!("{value:?}"))
     }
 
     #[test]
     fn only_the_secret_part_of_a_value_is_hidden() {
         let key = "9f".repeat(32);
-        assert_eq!(repeated(&format!("shop.example:s1:{key}")), r#""shop.example:s1:[hidden]""#);
-        assert_eq!(repeated("https://ada:a\"b@c@id.example/"), r#""https://ada:[hidden]@id.example/""#);
-        assert_eq!(repeated(&format!("https://id.example/?token={key}")), r#""https://id.example/?token=[hidden]""#);
+        assert_eq!(register_and_redact(&format!("shop.example:s1:{key}")), r#""shop.example:s1:[hidden]""#);
+        assert_eq!(register_and_redact("https://ada:a\"b@c@id.example/"), r#""https://ada:[hidden]@id.example/""#);
+        assert_eq!(
+            register_and_redact(&format!("https://id.example/?token={key}")),
+            r#""https://id.example/?token=[hidden]""#
+        );
     }
 
     #[test]
-    fn long_paths_issuers_and_ids_are_repeated() {
+    fn long_paths_issuers_and_ids_are_not_redacted() {
         let id = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
         for value in [id, &format!("https://id.example/tenants/{id}/v2"), "/no/such/folder/with/a/rather/long/name/key"]
         {
-            assert_eq!(repeated(value), format!("{value:?}"));
+            assert_eq!(register_and_redact(value), format!("{value:?}"));
         }
     }
 }

@@ -10,11 +10,11 @@ use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
 
 #[derive(Clone)]
-pub(crate) struct Switch(watch::Sender<Router>);
+pub(crate) struct ReloadableRouter(watch::Sender<Router>);
 
-impl Switch {
+impl ReloadableRouter {
     /// Answers health probes while the start waits for the database or migrates it: alive, but not ready.
-    pub(crate) fn starting() -> Self {
+    pub(crate) fn with_startup_routes() -> Self {
         let router = Router::new()
             .route("/health/live", get(async || "starting\n"))
             .fallback(async || (StatusCode::SERVICE_UNAVAILABLE, "starting\n"));
@@ -25,22 +25,25 @@ impl Switch {
         drop(self.0.send_replace(router));
     }
 
-    pub(crate) fn everything(&self) -> Router {
-        Router::new().fallback(pass_on).with_state(self.clone())
+    pub(crate) fn all_routes(&self) -> Router {
+        Router::new().fallback(forward_request).with_state(self.clone())
     }
 
     /// Has no fallback, because a host's router may have its own.
-    pub(crate) fn only<S: Clone + Send + Sync + 'static>(&self, paths: &[&str]) -> Router<S> {
-        paths.iter().fold(Router::new(), |router, path| router.route(path, any(pass_on))).with_state(self.clone())
+    pub(crate) fn routes_for<S: Clone + Send + Sync + 'static>(&self, paths: &[&str]) -> Router<S> {
+        paths
+            .iter()
+            .fold(Router::new(), |router, path| router.route(path, any(forward_request)))
+            .with_state(self.clone())
     }
 }
 
-async fn pass_on(State(switch): State<Switch>, request: Request) -> Response {
-    let router = switch.0.borrow().clone();
-    call(router, without_outer_routing(request)).await
+async fn forward_request(State(routes): State<ReloadableRouter>, request: Request) -> Response {
+    let router = routes.0.borrow().clone();
+    call_router(router, strip_outer_routing(request)).await
 }
 
-pub(super) fn without_outer_routing(mut request: Request) -> Request {
+pub(super) fn strip_outer_routing(mut request: Request) -> Request {
     // The outer router's path parameters would count as the inner one's. Links need the prefix that a host has mounted at.
     if let Some(prefix) = std::mem::take(request.extensions_mut()).remove::<NestedPath>() {
         request.extensions_mut().insert(prefix);
@@ -48,7 +51,7 @@ pub(super) fn without_outer_routing(mut request: Request) -> Request {
     request
 }
 
-pub(super) async fn call(router: Router, request: Request) -> Response {
+pub(super) async fn call_router(router: Router, request: Request) -> Response {
     let Ok(response) = TowerToHyperService::new(router).call(request).await;
     response
 }

@@ -10,24 +10,24 @@ use std::cell::Cell;
 use super::{Channel, ChannelPolicy};
 
 /// A channel's type and address. Both are needed, because a channel that wraps this one may share either.
-type Identity = (TypeId, *const ());
+type ChannelIdentity = (TypeId, *const ());
 
 thread_local! {
-    static ASKED: Cell<Option<Identity>> = const { Cell::new(None) };
+    static ASKED: Cell<Option<ChannelIdentity>> = const { Cell::new(None) };
 }
 
 /// The channel that was being asked before. Dropping this restores it, also after a panic.
-struct Outer(Option<Identity>);
+struct ReentrancyGuard(Option<ChannelIdentity>);
 
-impl Drop for Outer {
+impl Drop for ReentrancyGuard {
     fn drop(&mut self) {
         ASKED.set(self.0);
     }
 }
 
 /// The channel's policy, or `None` if the call comes from the building of that policy.
-pub(super) fn policy_of<C: Channel + ?Sized>(channel: &C) -> Option<ChannelPolicy> {
+pub(super) fn policy_unless_reentrant<C: Channel + ?Sized>(channel: &C) -> Option<ChannelPolicy> {
     let this = Some((TypeId::of::<C>(), std::ptr::from_ref(channel).cast()));
-    let outer = Outer(ASKED.replace(this));
+    let outer = ReentrancyGuard(ASKED.replace(this));
     (outer.0 != this).then(|| channel.policy())
 }
