@@ -39,7 +39,7 @@ pub mod diagnosis {
     pub use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
     pub use crate::queue::inspect::problems::problem::remedy_of;
     pub use crate::queue::inspect::problems::single::diagnose;
-    pub use crate::status::{Headline, Incident, Reason, Status, status, total};
+    pub use crate::status::{Headline, Incident, IncidentReason, StatusReport, read_status, total_deliveries};
 }
 
 /// Failures and exit codes.

@@ -1,4 +1,4 @@
-//! Says whether resets and logouts are getting out, and gives the evidence.
+//! Says whether resets and logouts are being delivered, and gives the evidence.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
@@ -9,7 +9,7 @@ use crate::queue::QueueSnapshot;
 use crate::queue::messages::{ago, format_duration};
 
 /// The channels that logins depend on, each with the words for one of its messages and for all.
-const URGENT: [(&str, &str, &str); 2] =
+const LOGIN_CRITICAL_CHANNELS: [(&str, &str, &str); 2] =
     [(names::EMAIL, "e-mail", "resets and other e-mails"), (names::BACKCHANNEL_LOGOUT, "logout", "logouts")];
 
 /// Says whether resets and logouts are being delivered.
@@ -24,35 +24,37 @@ pub struct Headline {
 }
 
 impl Headline {
-    pub(crate) fn of(QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot) -> Self {
+    pub(crate) fn from_snapshot(QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot) -> Self {
         let mut clauses = Vec::new();
-        for (channel, one, all) in URGENT {
+        for (channel, singular, plural) in LOGIN_CRITICAL_CHANNELS {
             let Some(verdict) = verdicts.get(channel) else { continue };
-            let (outcomes, share) = (&verdict.outcomes, share(&verdict.outcomes, scene.now));
+            let (outcomes, share) = (&verdict.outcomes, format_delivered_ratio(&verdict.outcomes, scene.now));
             let last = ago(outcomes.delivered.last_at.min(scene.now), scene.now);
             clauses.push(match verdict.health {
-                DeliveryHealth::Sending => (Severity::Notice, format!("the last {one} was delivered {last}; {share}")),
+                DeliveryHealth::Sending => {
+                    (Severity::Notice, format!("the last {singular} was delivered {last}; {share}"))
+                }
                 DeliveryHealth::Quiet if outcomes.due_count() == 0 => {
-                    (Severity::Notice, format!("no {one} was due in the last hour"))
+                    (Severity::Notice, format!("no {singular} was due in the last hour"))
                 }
                 DeliveryHealth::Quiet => (
                     Severity::Notice,
                     format!(
-                        "no {one} was delivered in the last hour; {} bounced or still waiting",
+                        "no {singular} was delivered in the last hour; {} bounced or still waiting",
                         outcomes.due_count()
                     ),
                 ),
                 DeliveryHealth::Degraded if outcomes.due_count() == 0 => {
-                    (Severity::Warning, format!("some {all} are not being delivered. The latest ones have failed"))
+                    (Severity::Warning, format!("some {plural} are not being delivered. The latest ones have failed"))
                 }
                 DeliveryHealth::Degraded => {
-                    (Severity::Warning, format!("some {all} are not being delivered. Delivered: {share}"))
+                    (Severity::Warning, format!("some {plural} are not being delivered. Delivered: {share}"))
                 }
-                DeliveryHealth::Idle => (Severity::Warning, format!("no replica sends {all}")),
+                DeliveryHealth::Idle => (Severity::Warning, format!("no replica sends {plural}")),
                 DeliveryHealth::Held => {
-                    (Severity::Critical, format!("{all} are not being delivered, because they are held"))
+                    (Severity::Critical, format!("{plural} are not being delivered, because they are held"))
                 }
-                DeliveryHealth::Down => (Severity::Critical, format!("{all} are not being delivered")),
+                DeliveryHealth::Down => (Severity::Critical, format!("{plural} are not being delivered")),
             });
             if outcomes.hanging > 0 {
                 let count = outcomes.hanging;
@@ -70,13 +72,15 @@ impl Headline {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }
         for (channel, verdict) in verdicts {
-            if verdict.health == DeliveryHealth::Down && URGENT.iter().all(|(urgent, ..)| urgent != channel) {
+            if verdict.health == DeliveryHealth::Down
+                && LOGIN_CRITICAL_CHANNELS.iter().all(|(urgent, ..)| urgent != channel)
+            {
                 clauses.push((Severity::Warning, format!("nothing is being delivered in the channel {channel}")));
             } else if verdict.health == DeliveryHealth::Degraded
                 && verdict.has_account_problems
                 && verdict.outcomes.is_widely_affected()
             {
-                // Simple channels carry sign-in codes. Elsewhere, one receiver's trouble is ordinary.
+                // Simple channels carry sign-in codes. Elsewhere, one receiver's problem is ordinary.
                 let clause = format!("some messages in the channel {channel} are not being delivered");
                 clauses.push((Severity::Warning, clause));
             }
@@ -90,7 +94,7 @@ impl Headline {
 }
 
 /// Such as "212 of 214 in the last hour".
-pub(crate) fn share(outcomes: &ChannelOutcomes, now: DateTime<Utc>) -> String {
+pub(crate) fn format_delivered_ratio(outcomes: &ChannelOutcomes, now: DateTime<Utc>) -> String {
     let period = now - outcomes.delivered.counted_since;
     let period = if period < TimeDelta::hours(1) { format_duration(period) } else { "hour".to_owned() };
     format!("{} of {} in the last {period}", outcomes.delivered.count, outcomes.due_count())

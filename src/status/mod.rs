@@ -14,10 +14,10 @@ use sqlx::PgConnection;
 
 pub use self::headline::Headline;
 #[cfg(feature = "http")]
-pub(crate) use self::headline::share;
-use self::nouns::Nouns;
+pub(crate) use self::headline::format_delivered_ratio;
+use self::nouns::ChannelNouns;
 #[cfg(feature = "http")]
-pub(crate) use self::nouns::role_in;
+pub(crate) use self::nouns::receiver_noun;
 use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
 use crate::model::boxed::BoxFuture;
@@ -25,57 +25,57 @@ use crate::model::diagnosis::{Diagnosis, Party, Severity};
 use crate::queue::{Counted, Problem, ProblemState, QueueSnapshot, ReplicaTrouble};
 
 /// If more owners than this share an error, they are not told apart.
-const NAMED_OWNERS: usize = 25;
+const MAX_LISTED_OWNERS: usize = 25;
 /// An automatic hold is news for this long.
-const RECENT: TimeDelta = TimeDelta::days(1);
+const RECENT_HOLD_WINDOW: TimeDelta = TimeDelta::days(1);
 /// A receiver counts as failing now if a delivery failed within this time.
-const NOW: TimeDelta = TimeDelta::hours(1);
+const RECENT_FAILURE_WINDOW: TimeDelta = TimeDelta::hours(1);
 
-/// The present trouble, arranged for an operator.
+/// The current problems, arranged for an operator.
 #[derive(Debug)]
-pub struct Status {
+pub struct StatusReport {
     /// The database's time.
     pub now: DateTime<Utc>,
     /// Failures before this time are old.
     pub recent: DateTime<Utc>,
-    /// Whether resets and logouts are getting out.
+    /// Whether resets and logouts are being delivered.
     pub headline: Headline,
     /// The most urgent first.
     pub incidents: Vec<Incident>,
     /// Old failures that hold nothing up.
     pub old: Vec<Incident>,
-    /// The replicas in trouble, each with a sentence that sums its trouble up.
+    /// The replicas with problems, each with a summary in one sentence.
     pub replicas: Vec<(&'static str, ReplicaTrouble)>,
     #[cfg_attr(not(feature = "http"), expect(dead_code))]
-    pub(crate) look: QueueSnapshot,
+    pub(crate) snapshot: QueueSnapshot,
 }
 
-/// The trouble of one receiver, or one trouble that several share.
+/// The problems of one receiver, or one problem that several share.
 #[derive(Debug)]
 pub struct Incident {
     /// The channel.
     pub channel: String,
-    /// The owner, if there is only one and the trouble is its own.
+    /// The owner, if there is only one and the problem is its own.
     pub owner: Option<String>,
     /// The owner's name, such as `acme`, or else words such as `The mail relay` or `7 people`.
-    pub whom: String,
+    pub affected: String,
     /// The kind of owner, such as `customer`, if `whom` is a name.
     pub role: Option<&'static str>,
     /// The severity of the first reason.
     pub severity: Severity,
     /// The most urgent first.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<IncidentReason>,
 }
 
 /// The deliveries of an incident that wait or have failed for the same reason.
 #[derive(Debug)]
-pub struct Reason {
+pub struct IncidentReason {
     /// The sum of the deliveries. It has an error only if every delivery has that error.
     pub problem: Problem,
     /// The reason in words.
     pub diagnosis: Diagnosis,
     /// The number of deliveries in words, such as "200 e-mails are waiting."
-    pub tally: String,
+    pub count_message: String,
 }
 
 /// Reads the status of everything, of one channel, or of one of its owners. The headline is that of everything only in the
@@ -83,48 +83,56 @@ pub struct Reason {
 ///
 /// # Errors
 /// The database failed.
-pub fn status<'a>(
+pub fn read_status<'a>(
     connection: &'a mut PgConnection,
     channel: Option<&'a str>,
     owner: Option<&'a str>,
-) -> BoxFuture<'a, Result<Status, sqlx::Error>> {
+) -> BoxFuture<'a, Result<StatusReport, sqlx::Error>> {
     Box::pin(async move {
-        let look = QueueSnapshot::take(connection, channel, owner).await?;
+        let snapshot = QueueSnapshot::take(connection, channel, owner).await?;
         let (now, recent, mut problems) =
-            (look.context.now, look.context.recent_since, look.merge_problems(NAMED_OWNERS, true));
+            (snapshot.context.now, snapshot.context.recent_since, snapshot.merge_problems(MAX_LISTED_OWNERS, true));
         // A role that may only use the queue sees ids instead.
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
         }
         let (old, current) = problems.into_iter().partition(Problem::is_stale);
-        let replicas = look
+        let replicas = snapshot
             .context
             .reports
             .iter()
             .filter_map(|report| Some((report.problem_summary(), report.problem_report()?)))
             .collect();
-        let [incidents, old] = [current, old].map(|problems| incidents(problems, owner.is_some(), now));
-        Ok(Status { now, recent, headline: Headline::of(&look), incidents, old, replicas, look })
+        let [incidents, old] = [current, old].map(|problems| group_into_incidents(problems, owner.is_some(), now));
+        Ok(StatusReport {
+            now,
+            recent,
+            headline: Headline::from_snapshot(&snapshot),
+            incidents,
+            old,
+            replicas,
+            snapshot,
+        })
     })
 }
 
-/// Whether the trouble goes on, or ended only just now.
+/// Whether the problem goes on, or ended only just now.
 fn is_current(problem: &Problem, now: DateTime<Utc>) -> bool {
     match problem.state {
-        ProblemState::Failed => problem.blocked > 0 || problem.latest > now - NOW,
-        ProblemState::HeldAutomatically => problem.since > now - RECENT,
+        ProblemState::Failed => problem.blocked > 0 || problem.latest > now - RECENT_FAILURE_WINDOW,
+        ProblemState::HeldAutomatically => problem.since > now - RECENT_HOLD_WINDOW,
         _ => true,
     }
 }
 
-/// Lower is more urgent. Trouble of a whole channel comes before that of its receivers.
-fn urgency(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
+/// Lower is more urgent. A problem of a whole channel comes before that of its receivers.
+fn urgency_sort_key(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
     let is_of_all =
         matches!(problem.diagnosis.party, Party::Relay | Party::Service | Party::Operator) && problem.owner.is_none();
     (problem.diagnosis.severity, !is_current(problem, now), !is_of_all, Reverse(problem.deliveries + problem.blocked))
 }
 
-fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
+fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
     let mut grouped: BTreeMap<_, BTreeMap<_, Vec<Problem>>> = BTreeMap::new();
     for problem in problems {
         // A retry takes all failures with an error, whatever their cause. But bounces must not look like a fault of the relay.
@@ -142,38 +150,38 @@ fn incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) 
         grouped.entry((problem.channel.clone(), whose)).or_default().entry(reason).or_default().push(problem);
     }
     let incident = |reasons: BTreeMap<_, Vec<Problem>>| {
-        let reasons = reasons.into_values().filter_map(|parts| Reason::of(&parts, is_of_one_owner));
-        let mut reasons: Vec<Reason> = reasons.collect();
+        let reasons = reasons.into_values().filter_map(|parts| IncidentReason::from_problems(&parts, is_of_one_owner));
+        let mut reasons: Vec<IncidentReason> = reasons.collect();
         // Nothing is sent to a held receiver, whatever else is wrong with it.
-        reasons.sort_by_key(|reason| (!reason.problem.is_hold(), urgency(&reason.problem, now)));
+        reasons.sort_by_key(|reason| (!reason.problem.is_hold(), urgency_sort_key(&reason.problem, now)));
         let first = &reasons.first()?.problem;
-        let (whom, role) = Nouns::of(&first.channel).whom(first);
+        let (affected, role) = ChannelNouns::for_channel(&first.channel).describe_affected(first);
         let (channel, owner, severity) = (first.channel.clone(), first.owner.clone(), first.diagnosis.severity);
-        Some(Incident { channel, owner, whom, role, severity, reasons })
+        Some(Incident { channel, owner, affected, role, severity, reasons })
     };
     let mut incidents: Vec<Incident> = grouped.into_values().filter_map(incident).collect();
-    incidents.sort_by_key(|incident| incident.reasons.first().map(|first| urgency(&first.problem, now)));
+    incidents.sort_by_key(|incident| incident.reasons.first().map(|first| urgency_sort_key(&first.problem, now)));
     incidents
 }
 
-impl Reason {
-    fn of(parts: &[Problem], is_of_one_owner: bool) -> Option<Self> {
+impl IncidentReason {
+    fn from_problems(parts: &[Problem], is_of_one_owner: bool) -> Option<Self> {
         let mut problem = Problem::merge(parts)?;
         problem.error = problem.error.filter(|error| parts.iter().all(|part| part.error.as_ref() == Some(error)));
         if problem.diagnosis.party == Party::Relay && !is_of_one_owner {
             problem.owner = None;
         }
-        let tally = Nouns::of(&problem.channel).tally(&problem);
-        Some(Self { diagnosis: problem.diagnosis.clone(), problem, tally })
+        let count_message = ChannelNouns::for_channel(&problem.channel).describe_count(&problem);
+        Some(Self { diagnosis: problem.diagnosis.clone(), problem, count_message })
     }
 
-    /// Whether the deliveries failed before [`Status::recent_since`].
+    /// Whether the deliveries failed before [`StatusReport::recent_since`].
     pub fn is_old(&self) -> bool {
         self.problem.is_old
     }
 
     /// The time that says most about the reason, and the words that come before it.
-    pub fn when(&self) -> (&'static str, DateTime<Utc>) {
+    pub fn labelled_time(&self) -> (&'static str, DateTime<Utc>) {
         match self.problem.state {
             ProblemState::Failed => ("The last one failed", self.problem.latest),
             _ if self.problem.is_hold() => ("The hold began", self.problem.since),
@@ -184,7 +192,7 @@ impl Reason {
 }
 
 /// The number of deliveries in `incidents`.
-pub fn total(incidents: &[Incident]) -> Counted {
+pub fn total_deliveries(incidents: &[Incident]) -> Counted {
     let counts = incidents.iter().flat_map(|incident| &incident.reasons).map(|reason| reason.problem.count());
     counts
         .fold(Counted::default(), |sum, count| Counted { least: sum.least + count.least, more: sum.more || count.more })

@@ -6,18 +6,18 @@ use crate::queue::{Counted, Problem, ProblemState};
 
 /// The operators' word for one receiver of `channel`, such as `customer`.
 #[cfg(feature = "http")]
-pub(crate) fn role_in(channel: &str) -> &'static str {
-    Nouns::of(channel).owner[0]
+pub(crate) fn receiver_noun(channel: &str) -> &'static str {
+    ChannelNouns::for_channel(channel).owner[0]
 }
 
 /// Each pair is a singular and a plural.
-pub(super) struct Nouns {
+pub(super) struct ChannelNouns {
     message: [&'static str; 2],
     owner: [&'static str; 2],
 }
 
-impl Nouns {
-    pub(super) fn of(channel: &str) -> Self {
+impl ChannelNouns {
+    pub(super) fn for_channel(channel: &str) -> Self {
         let (message, owner) = match channel {
             names::EMAIL | names::ANNOUNCEMENT => (["e-mail", "e-mails"], ["person", "people"]),
             names::BACKCHANNEL_LOGOUT => (["logout", "logouts"], ["client", "clients"]),
@@ -30,35 +30,35 @@ impl Nouns {
     }
 
     /// Names those whom a problem concerns. A name comes with its role.
-    pub(super) fn whom(&self, problem: &Problem) -> (String, Option<&'static str>) {
-        let [one, many] = self.owner;
+    pub(super) fn describe_affected(&self, problem: &Problem) -> (String, Option<&'static str>) {
+        let [singular, plural] = self.owner;
         let is_of_the_channel =
             matches!(problem.state, ProblemState::Held | ProblemState::Unserved | ProblemState::Disagreeing);
-        let words = match (&problem.receiver, &problem.owner, problem.owners) {
-            (Some(name), Some(_), _) => return (name.clone(), Some(one)),
+        let description = match (&problem.receiver, &problem.owner, problem.owners) {
+            (Some(name), Some(_), _) => return (name.clone(), Some(singular)),
             // The owner of a mail is an id that says nothing to people.
-            (None, Some(_), _) if one == "person" => "One person".to_owned(),
-            (None, Some(owner), _) => return (owner.clone(), Some(one)),
+            (None, Some(_), _) if singular == "person" => "One person".to_owned(),
+            (None, Some(owner), _) => return (owner.clone(), Some(singular)),
             _ if is_of_the_channel => "The whole channel".to_owned(),
             _ if problem.diagnosis.party == Party::Relay => "The mail relay".to_owned(),
-            (.., least) => format!("{} {many}", Counted { least: least as u64, more: problem.is_truncated }),
+            (.., least) => format!("{} {plural}", Counted { least: least as u64, more: problem.is_truncated }),
         };
-        (words, None)
+        (description, None)
     }
 
     /// Says how many deliveries a problem has. It is empty if the problem is not about deliveries.
-    pub(super) fn tally(&self, problem: &Problem) -> String {
-        let (count, [one, many]) = (problem.count(), self.message);
+    pub(super) fn describe_count(&self, problem: &Problem) -> String {
+        let (count, [singular, plural]) = (problem.count(), self.message);
         let is_one = count == Counted { least: 1, more: false };
         let own = match (problem.diagnosis.label, is_one) {
             (StateLabel::Mismatch, _) => return String::new(),
             _ if count.least == 0 => "Nothing is waiting.".to_owned(),
-            (StateLabel::Bounced, true) => format!("1 {one} has bounced."),
-            (StateLabel::Bounced, false) => format!("{count} {many} have bounced."),
-            (StateLabel::Failed, true) => format!("1 {one} has failed."),
-            (StateLabel::Failed, false) => format!("{count} {many} have failed."),
-            (_, true) => format!("1 {one} is waiting."),
-            (_, false) => format!("{count} {many} are waiting."),
+            (StateLabel::Bounced, true) => format!("1 {singular} has bounced."),
+            (StateLabel::Bounced, false) => format!("{count} {plural} have bounced."),
+            (StateLabel::Failed, true) => format!("1 {singular} has failed."),
+            (StateLabel::Failed, false) => format!("{count} {plural} have failed."),
+            (_, true) => format!("1 {singular} is waiting."),
+            (_, false) => format!("{count} {plural} are waiting."),
         };
         match problem.blocked {
             0 => own,

@@ -1,6 +1,6 @@
-//! The history of acts as people read it, with the names of receivers in place of their ids.
+//! The history of actions as people read it, with the names of receivers in place of their ids.
 
-mod acts;
+mod actions;
 
 use std::collections::HashMap;
 
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use self::acts::act_page;
-pub use self::acts::{ActCursor, ActFilter, ActPage, ActTopic};
+use self::actions::read_action_page;
+pub use self::actions::{ActionCursor, ActionFilter, ActionPage, ActionTopic};
 use super::search::removed;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
@@ -22,10 +22,10 @@ use crate::model::boxed::BoxFuture;
 use crate::queue::{self, Operator, OperatorAct};
 use crate::receivers::{ReceiverKind, Receivers};
 
-/// One act.
+/// One action.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
-pub struct Entry {
+pub struct HistoryEntry {
     /// The id of its row in `postrider.events`, or of the first batch that matches.
     pub id: Uuid,
     /// When it was done.
@@ -34,7 +34,7 @@ pub struct Entry {
     pub by: String,
     /// The kind of the event, such as `owner_held`.
     pub kind: String,
-    /// The act in words, without the author, and with the names of that time.
+    /// The action in words, without the author, and with the names of that time.
     pub words: String,
     /// Lines for its filter and receivers, and for each setting that it changed.
     pub changes: Vec<String>,
@@ -45,86 +45,92 @@ pub struct Entry {
     pub receiver: Option<(String, String)>,
 }
 
-/// Reads up to `limit` acts behind `after`, the latest first. Call it outside a transaction: a role that may use only the queue
+/// Reads up to `limit` actions behind `after`, the latest first. Call it outside a transaction: a role that may use only the queue
 /// fails to read the names of receivers, and then gets their ids.
 ///
 /// # Errors
 /// The database failed.
-pub fn page<'a>(
+pub fn read_page<'a>(
     connection: &'a mut PgConnection,
-    filter: &'a ActFilter,
-    after: Option<ActCursor>,
+    filter: &'a ActionFilter,
+    after: Option<ActionCursor>,
     limit: u32,
-) -> BoxFuture<'a, Result<ActPage<Entry>, sqlx::Error>> {
+) -> BoxFuture<'a, Result<ActionPage<HistoryEntry>, sqlx::Error>> {
     Box::pin(async move {
         let mut named = Vec::new();
         if let Some(name) = &filter.about {
             named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
-            named.extend(removed::named(connection, name).await?.into_iter().map(|receiver| receiver.id));
+            named.extend(removed::find_by_name(connection, name).await?.into_iter().map(|receiver| receiver.id));
         }
-        let ActPage { acts, next, is_cut } = act_page(connection, filter, &named, after, limit).await?;
-        let owners: Vec<_> = acts.iter().map(|(_, act)| (channel(act), act.text_field("owner"))).collect();
+        let ActionPage { actions, next, is_truncated } =
+            read_action_page(connection, filter, &named, after, limit).await?;
+        let owners: Vec<_> =
+            actions.iter().map(|(_, action)| (owner_channel(action), action.text_field("owner"))).collect();
         let names = receiver_names(connection, &owners).await;
         let names = names.inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"));
         let names = names.unwrap_or_default();
-        Ok(ActPage { acts: acts.iter().map(|(id, act)| entry(*id, act, &names)).collect(), next, is_cut })
+        Ok(ActionPage {
+            actions: actions.iter().map(|(id, action)| build_entry(*id, action, &names)).collect(),
+            next,
+            is_truncated,
+        })
     })
 }
 
-fn entry(id: Uuid, act: &OperatorAct, names: &HashMap<(String, String), String>) -> Entry {
-    let owner = act.text_field("owner");
-    let receiver = (channel(act).to_owned(), owner.to_owned());
+fn build_entry(id: Uuid, action: &OperatorAct, names: &HashMap<(String, String), String>) -> HistoryEntry {
+    let owner = action.text_field("owner");
+    let receiver = (owner_channel(action).to_owned(), owner.to_owned());
     let name = names.get(&receiver);
-    // Earlier releases stored no name, and no act stores a person's.
-    let of_that_time = act.payload()["owner_name"].as_str().or(name.map(String::as_str));
+    // Earlier releases stored no name, and no action stores a person's.
+    let of_that_time = action.payload()["owner_name"].as_str().or(name.map(String::as_str));
     // Other ids are readable, and could be a part of another word.
     let words = match of_that_time.filter(|_| Uuid::try_parse(owner).is_ok()) {
-        Some(name) => act.words().replace(owner, name),
-        None => act.words(),
+        Some(name) => action.words().replace(owner, name),
+        None => action.words(),
     };
-    let announcement = act.payload()["announcement"].as_str().map(|id| format!("id: {id}"));
-    Entry {
+    let announcement = action.payload()["announcement"].as_str().map(|id| format!("id: {id}"));
+    HistoryEntry {
         id,
-        recorded_at: act.recorded_at,
-        by: act.by().to_owned(),
-        kind: act.kind.clone(),
-        words: withdrawal(act).unwrap_or(words),
-        changes: announcement.into_iter().chain(act.describe_changes()).collect(),
-        payload: act.payload().clone(),
+        recorded_at: action.recorded_at,
+        by: action.by().to_owned(),
+        kind: action.kind.clone(),
+        words: describe_withdrawal(action).unwrap_or(words),
+        changes: announcement.into_iter().chain(action.describe_changes()).collect(),
+        payload: action.payload().clone(),
         receiver: name.is_some().then_some(receiver),
     }
 }
 
-/// The words for a cancel of all e-mails of an announcement.
-fn withdrawal(act: &OperatorAct) -> Option<String> {
-    let mut filters = act.payload()["filter"].as_object()?.keys();
-    let subject = act.payload()["subject"].as_str()?;
-    (act.kind == "deliveries_cancelled" && filters.all(|name| name == "announcement" || name == "channel"))
-        .then(|| format!("withdrew “{subject}”: {}", act.words()))
+/// Describes a cancel of all e-mails of an announcement.
+fn describe_withdrawal(action: &OperatorAct) -> Option<String> {
+    let mut filters = action.payload()["filter"].as_object()?.keys();
+    let subject = action.payload()["subject"].as_str()?;
+    (action.kind == "deliveries_cancelled" && filters.all(|name| name == "announcement" || name == "channel"))
+        .then(|| format!("withdrew “{subject}”: {}", action.words()))
 }
 
-/// The channel of an act's owner. An act on a registered receiver names its kind instead.
-fn channel(act: &OperatorAct) -> &str {
+/// The channel of an action's owner. An action on a registered receiver names its kind instead.
+fn owner_channel(action: &OperatorAct) -> &str {
     let kinds = [
         (Endpoints::NOUN, Endpoints.channels()),
         (Clients::NOUN, Clients.channels()),
         (Streams::NOUN, Streams.channels()),
         (Destinations::NOUN, Destinations.channels()),
     ];
-    let kind = kinds.into_iter().find(|(noun, _)| *noun == act.text_field("receiver"));
-    kind.and_then(|(_, channels)| channels.first().copied()).unwrap_or_else(|| act.text_field("channel"))
+    let kind = kinds.into_iter().find(|(noun, _)| *noun == action.text_field("receiver"));
+    kind.and_then(|(_, channels)| channels.first().copied()).unwrap_or_else(|| action.text_field("channel"))
 }
 
-/// Records that an operator has paused, resumed or disabled a stream.
+/// Stores that an operator has paused, resumed or disabled a stream.
 ///
 /// # Errors
 /// The database failed.
-pub async fn note_stream_status(
+pub async fn store_stream_status_change(
     transaction: &mut PgConnection,
     stream: Uuid,
     status: StreamStatus,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    let act = json!({ "receiver": Streams::NOUN, "owner": stream, "status": status, "by": by.name() });
-    queue::log_action(transaction, "receiver_changed", &act).await
+    let action = json!({ "receiver": Streams::NOUN, "owner": stream, "status": status, "by": by.name() });
+    queue::log_action(transaction, "receiver_changed", &action).await
 }

@@ -10,7 +10,7 @@ use crate::channels::origin::host_directory_mark;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::replicas;
 
-const NOTE: &str = "the search cannot see the addresses and handles in your service's own tables; \
+const PARTIAL_SEARCH_MESSAGE: &str = "the search cannot see the addresses and handles in your service's own tables; \
                     to find links and announcements, search for the account's id";
 
 impl Criteria {
@@ -18,11 +18,14 @@ impl Criteria {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn not_searched(&self, connection: &mut PgConnection) -> Result<Option<&'static str>, sqlx::Error> {
+    pub async fn partial_search_warning(
+        &self,
+        connection: &mut PgConnection,
+    ) -> Result<Option<&'static str>, sqlx::Error> {
         let is_by_name = self.texts.get(&Criterion::To).is_some_and(|to| to.parse::<Uuid>().is_err());
         let may_find_mail = !self.texts.contains_key(&Criterion::Customer)
             && self.filter.channel.as_ref().is_none_or(|channel| MAIL_CHANNELS.contains(&channel.as_str()));
-        Ok((is_by_name && may_find_mail && host_has_addresses(connection).await?).then_some(NOTE))
+        Ok((is_by_name && may_find_mail && host_has_addresses(connection).await?).then_some(PARTIAL_SEARCH_MESSAGE))
     }
 }
 

@@ -1,14 +1,14 @@
 //! Turns the filters of the admin page, the API and the command line into a search of the queue. docs/search.md says what
 //! each one matches.
 
+mod audit;
+mod candidates;
 mod host_addresses;
 mod indexes;
-mod meaning;
-mod reading;
-mod recorded;
+mod input;
+mod interpretation;
 pub(super) mod removed;
 pub(crate) mod selection;
-mod typed;
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 #[cfg(feature = "http")]
-pub(crate) use self::meaning::is_stored;
-pub use self::reading::{Reading, readings};
-pub use self::selection::{Doubtful, Planning};
+pub(crate) use self::candidates::is_stored_value;
+pub use self::interpretation::{Interpretation, interpret};
+pub use self::selection::{PlanRequest, RetryRisk};
 use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
 use crate::identity::RecipientIdentifiers;
@@ -77,7 +77,7 @@ impl Criterion {
     }
 
     /// The name in a sentence.
-    pub const fn words(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             Self::EventType => "event type or template",
             Self::To => "recipient",
@@ -130,16 +130,20 @@ impl Criteria {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn search(&self, connection: &mut PgConnection) -> Result<DeliverySearch, sqlx::Error> {
+    pub async fn build_search(&self, connection: &mut PgConnection) -> Result<DeliverySearch, sqlx::Error> {
         let gone = match self.texts.get(&Criterion::Customer) {
-            Some(customer) => removed::named(connection, customer).await?,
+            Some(customer) => removed::find_by_name(connection, customer).await?,
             None => Vec::new(),
         };
-        self.search_with(connection, gone.into_iter().filter(|one| one.is_endpoint).map(|one| one.id).collect()).await
+        self.build_search_with_removed(
+            connection,
+            gone.into_iter().filter(|receiver| receiver.is_endpoint).map(|receiver| receiver.id).collect(),
+        )
+        .await
     }
 
     /// Returns the search. `gone` lists the removed endpoints that may have been the customer's.
-    pub(crate) async fn search_with(
+    pub(crate) async fn build_search_with_removed(
         &self,
         connection: &mut PgConnection,
         gone: Vec<String>,
@@ -148,28 +152,33 @@ impl Criteria {
         // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would tell
         // a customer how many deliveries those get.
         let endpoints = match self.texts.get(&Criterion::Customer) {
-            Some(customer) => Some([endpoints_of(connection, customer).await?, gone.clone()].concat()),
+            Some(customer) => Some([customer_endpoint_ids(connection, customer).await?, gone.clone()].concat()),
             None => None,
         };
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {
-                Criterion::Text => search.with_term(of_text(value)),
-                Criterion::EventType => search.with_term(of_event_type(value)),
+                Criterion::Text => search.with_term(text_term(value)),
+                Criterion::EventType => search.with_term(event_type_term(value)),
                 // A channel of the host may use an endpoint's id as its owner too.
                 Criterion::Customer => search
-                    .with_term(SearchTerm::without_index(IF_GONE_OF_CUSTOMER, [values, gone.clone()].concat()))
+                    .with_term(SearchTerm::without_index(
+                        REMOVED_ENDPOINT_CUSTOMER_SQL,
+                        [values, gone.clone()].concat(),
+                    ))
                     .with_term(
                         SearchTerm::from_owners(endpoints.clone().unwrap_or_default())
                             .and_where("d.channel = 'webhook'"),
                     ),
-                Criterion::Receiver => search.with_term(of_receiver(connection, value, endpoints.as_deref()).await?),
+                Criterion::Receiver => search.with_term(receiver_term(connection, value, endpoints.as_deref()).await?),
                 Criterion::Reference => search.with_term(SearchTerm::from_index_keys(&indexes::REFERENCE, values)),
-                Criterion::Announcement => search.with_term(SearchTerm::without_index(OF_ANNOUNCEMENT, values)),
+                Criterion::Announcement => {
+                    search.with_term(SearchTerm::without_index(MATCHES_ANNOUNCEMENT_SQL, values))
+                }
                 Criterion::To | Criterion::MessageId if endpoints.is_some() => {
                     search.with_term(SearchTerm::from_owners(Vec::new()))
                 }
-                Criterion::To => search.with_term(of_recipient(connection, value).await?),
+                Criterion::To => search.with_term(recipient_term(connection, value).await?),
                 Criterion::MessageId => {
                     let bare = value.trim().trim_start_matches('<').trim_end_matches('>');
                     match delivery_in_message_id(connection, bare).await? {
@@ -190,10 +199,10 @@ impl Criteria {
 }
 
 /// Bulk mail has a subject of the host's choice, so the payload decides.
-const OF_ANNOUNCEMENT: &str =
+const MATCHES_ANNOUNCEMENT_SQL: &str =
     "d.channel = 'announcement' and d.subject = pg_catalog.lower($0[1]) and d.payload ? 'announcement'";
-const IS_MAIL: &str = "d.channel in ('email', 'announcement')";
-const TEXT: &str = concat!(
+const IS_MAIL_SQL: &str = "d.channel in ('email', 'announcement')";
+const MATCHES_TEXT_SQL: &str = concat!(
     "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key),
          pg_catalog.lower(d.owner), pg_catalog.lower(pg_catalog.split_part(d.destination, '?', 1)), pg_catalog.lower(",
     event_type_sql!(),
@@ -202,8 +211,8 @@ const TEXT: &str = concat!(
          and pg_catalog.lower($0[1]) in (d.event_id::text, pg_catalog.right(d.id::text, pg_catalog.length($0[1]))))"
 );
 
-/// Two of the values of [`TEXT`], with a space between them.
-const TWO_TEXTS: &str = concat!(
+/// Two of the values of [`MATCHES_TEXT_SQL`], with a space between them.
+const MATCHES_TEXT_PAIR_SQL: &str = concat!(
     "exists (
          -- Planner hint: with `offset 0`, the array is built once, not for each use.
          select from (select array[d.subject, d.ordering_key, d.dedup_key, d.owner, d.event_id::text,
@@ -215,14 +224,15 @@ const TWO_TEXTS: &str = concat!(
                          where pg_catalog.lower(a.field || ' ' || b.field) = pg_catalog.lower($0[1])))"
 );
 /// The name of a removed endpoint does not say where its customer's name ends. The subject of each delivery does.
-const IF_GONE_OF_CUSTOMER: &str = "d.owner <> all ($0[2:]) or d.subject = $0[1]";
+const REMOVED_ENDPOINT_CUSTOMER_SQL: &str = "d.owner <> all ($0[2:]) or d.subject = $0[1]";
 
-fn of_text(text: &str) -> SearchTerm {
-    let condition: &str = if text.contains(' ') { &format!("{TEXT} or {TWO_TEXTS}") } else { TEXT };
+fn text_term(text: &str) -> SearchTerm {
+    let condition: &str =
+        if text.contains(' ') { &format!("{MATCHES_TEXT_SQL} or {MATCHES_TEXT_PAIR_SQL}") } else { MATCHES_TEXT_SQL };
     SearchTerm::without_index(condition, vec![text.to_owned()])
 }
 
-fn of_event_type(name: &str) -> SearchTerm {
+fn event_type_term(name: &str) -> SearchTerm {
     let (condition, name) = match name.strip_suffix('*') {
         Some(start) => (
             concat!("pg_catalog.starts_with(pg_catalog.lower(", event_type_sql!(), "), pg_catalog.lower($0[1]))"),
@@ -233,13 +243,13 @@ fn of_event_type(name: &str) -> SearchTerm {
     SearchTerm::without_index(condition, vec![name.to_owned()])
 }
 
-async fn endpoints_of(connection: &mut PgConnection, customer: &str) -> Result<Vec<String>, sqlx::Error> {
+async fn customer_endpoint_ids(connection: &mut PgConnection, customer: &str) -> Result<Vec<String>, sqlx::Error> {
     let endpoints = sqlx::query_scalar("select e.id::text from postrider.webhook_endpoints e where e.owner = $1");
     endpoints.bind(customer).fetch_all(connection).await
 }
 
 /// The deliveries of the receivers that a text names: among `endpoints`, or else among all.
-async fn of_receiver(
+async fn receiver_term(
     connection: &mut PgConnection,
     text: &str,
     endpoints: Option<&[String]>,
@@ -247,28 +257,35 @@ async fn of_receiver(
     let found = match endpoints {
         Some(ids) => {
             let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-            known_as(receivers::find(&webhook::Endpoints, connection, &ids, None).await?, text)
+            filter_by_id_name_or_url(receivers::find(&webhook::Endpoints, connection, &ids, None).await?, text)
         }
-        None => registered(connection, &[text.to_owned()]).await?,
+        None => find_registered_receivers(connection, &[text.to_owned()]).await?,
     };
-    let gone = removed::named(connection, text).await?.into_iter().filter(|one| one.is_whole).map(|one| one.id);
-    let owners = found.into_iter().map(|receiver| receiver.id).chain(gone).chain(as_owner(text));
+    let gone = removed::find_by_name(connection, text)
+        .await?
+        .into_iter()
+        .filter(|receiver| receiver.is_whole)
+        .map(|receiver| receiver.id);
+    let owners = found.into_iter().map(|receiver| receiver.id).chain(gone).chain(literal_owner_ids(text));
     Ok(SearchTerm::from_owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
 }
 
 /// The owners that a text names by itself. Channels of the host register no receivers, and removed ones keep their deliveries.
-fn as_owner(text: &str) -> Vec<String> {
+fn literal_owner_ids(text: &str) -> Vec<String> {
     text.parse::<Uuid>().ok().map(|id| id.to_string()).into_iter().chain([text.to_owned()]).collect()
 }
 
 /// The receivers that have one of `texts` as their id, name or URL, in any letter case.
-async fn registered(connection: &mut PgConnection, texts: &[String]) -> Result<Vec<Receiver>, sqlx::Error> {
+async fn find_registered_receivers(
+    connection: &mut PgConnection,
+    texts: &[String],
+) -> Result<Vec<Receiver>, sqlx::Error> {
     let kinds: [&dyn receivers::Receivers; 4] =
         [&logout::Clients, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
     receivers::find_by_id_name_or_url(&kinds, connection, texts).await
 }
 
-fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
+fn filter_by_id_name_or_url(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
     let text = text.to_lowercase();
     receivers.retain(|Receiver { id, name, url, .. }| {
         let url = url.as_deref().and_then(|url| url.split('?').next());
@@ -277,13 +294,13 @@ fn known_as(mut receivers: Vec<Receiver>, text: &str) -> Vec<Receiver> {
     receivers
 }
 
-async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<SearchTerm, sqlx::Error> {
-    let to = &*typed::address(to);
+async fn recipient_term(connection: &mut PgConnection, to: &str) -> Result<SearchTerm, sqlx::Error> {
+    let to = &*input::extract_address(to);
     // The page masks an address as `…@example.com`.
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
         let key = indexes::ADDRESS.key;
         let condition = format!(
-            "{IS_MAIL} and pg_catalog.split_part({key}, '@', -1) = any ((select postrider.lower_forms(words => $0[1]))::text[])"
+            "{IS_MAIL_SQL} and pg_catalog.split_part({key}, '@', -1) = any ((select postrider.lower_forms(words => $0[1]))::text[])"
         );
         return Ok(SearchTerm::without_index(&condition, vec![domain.to_owned()]));
     }
@@ -291,10 +308,10 @@ async fn of_recipient(connection: &mut PgConnection, to: &str) -> Result<SearchT
     // An announcement names only its account, and goes to the primary address.
     let of_account = match to.contains('@') {
         true => "d.channel = 'announcement' and not d.payload ? 'message'",
-        false => IS_MAIL,
+        false => IS_MAIL_SQL,
     };
     Ok(SearchTerm::from_index_keys(&indexes::ADDRESS, addresses)
-        .and_where(IS_MAIL)
+        .and_where(IS_MAIL_SQL)
         .or_owners_where(accounts, of_account))
 }
 

@@ -1,10 +1,10 @@
-//! Finds receivers that no longer exist. Deliveries outlast a receiver, but only the act of its removal has its name.
+//! Finds receivers that no longer exist. Deliveries outlast a receiver, but only the action of its removal has its name.
 
 use sqlx::PgConnection;
 
 /// A receiver as it was when it was removed.
 #[derive(sqlx::FromRow)]
-pub(in crate::status) struct Removed {
+pub(in crate::status) struct RemovedReceiver {
     pub(in crate::status) id: String,
     /// The beginning of its name that matched, in the stored letter case.
     pub(super) beginning: String,
@@ -14,7 +14,10 @@ pub(in crate::status) struct Removed {
 }
 
 /// The removed receivers whose name is `text` in any letter case, with or without a description in brackets.
-pub(in crate::status) async fn named(connection: &mut PgConnection, text: &str) -> Result<Vec<Removed>, sqlx::Error> {
+pub(in crate::status) async fn find_by_name(
+    connection: &mut PgConnection,
+    text: &str,
+) -> Result<Vec<RemovedReceiver>, sqlx::Error> {
     sqlx::query_as(
         "select n.id, pg_catalog.left(n.name, pg_catalog.length($1)) as beginning,
                 pg_catalog.length(n.name) = pg_catalog.length($1) as is_whole, n.is_endpoint is true as is_endpoint

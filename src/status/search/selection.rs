@@ -19,7 +19,7 @@ const ERASED: Rule = Rule {
     condition: "d.erased_at is not null",
     check: None,
 };
-const OUT_OF_ORDER: Rule = Rule {
+const CANCELLED_WITH_ORDERING_KEY: Rule = Rule {
     name: "out_of_order",
     title: "Cancelled with an ordering key",
     why: "They have lost their place in the order.",
@@ -56,7 +56,7 @@ const REPLACED: Rule = Rule {
           where m.nth > 1 and m.id = any ($1)",
     ),
 };
-const ENDED: Rule = Rule {
+const CANCELLED_BY_POSTRIDER: Rule = Rule {
     name: "ended",
     title: "Cancelled by Postrider",
     why: "Their receiver was removed or disabled, or they were abandoned or no longer needed.",
@@ -98,7 +98,7 @@ const ORDERED: Rule = Rule {
     check: None,
 };
 /// That release did not note whether the caller had marked such a mail as bulk.
-const MAY_NOT_BE_BULK: Rule = Rule {
+const LEGACY_LARGE_MAIL: Rule = Rule {
     name: "large_mail",
     title: "Large mails",
     why: "Release 0.3.0 put all mail of over 1 MiB into this channel, so they may not be bulk mail. Cancel them by id, \
@@ -109,7 +109,7 @@ const MAY_NOT_BE_BULK: Rule = Rule {
     check: None,
 };
 /// A search cannot find these, so they are counted afterwards.
-const UNFIT: Rule = Rule {
+const WRONG_STATUS: Rule = Rule {
     name: "status",
     title: "In another status",
     why: "Their status does not allow this, or they were deleted.",
@@ -119,7 +119,7 @@ const UNFIT: Rule = Rule {
 
 /// Deliveries that a retry can send, but usually should not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubtful {
+pub enum RetryRisk {
     /// Deliveries that a newer one has superseded, and mail whose dedup key a later mail has.
     Replaced,
     /// Deliveries that Postrider itself has cancelled for another reason.
@@ -130,21 +130,21 @@ pub enum Doubtful {
     Bounced,
 }
 
-impl Doubtful {
+impl RetryRisk {
     /// All kinds.
     pub const ALL: [Self; 4] = [Self::Replaced, Self::Ended, Self::Expired, Self::Bounced];
 
     const fn rule(self) -> Rule {
         match self {
             Self::Replaced => REPLACED,
-            Self::Ended => ENDED,
+            Self::Ended => CANCELLED_BY_POSTRIDER,
             Self::Expired => EXPIRED,
             Self::Bounced => BOUNCED,
         }
     }
 }
 
-impl FromStr for Doubtful {
+impl FromStr for RetryRisk {
     type Err = &'static str;
 
     /// Reads the name of its rule.
@@ -161,13 +161,13 @@ impl FromStr for Doubtful {
 /// # Errors
 /// The database failed.
 pub async fn retry_warning(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<&'static str>, sqlx::Error> {
-    let planning = Planning { action: BulkAction::Retry, include: &Doubtful::ALL, within: Duration::MAX };
-    let warnings = planning.of_ids(connection, &[id]).await?.warnings;
+    let plan_request = PlanRequest { action: BulkAction::Retry, include: &RetryRisk::ALL, time_budget: Duration::MAX };
+    let warnings = plan_request.plan_ids(connection, &[id]).await?.warnings;
     Ok(warnings.iter().find_map(|remark| match remark.rule {
         rule if rule == REPLACED => {
             Some("A newer message has replaced this one. A retry would send an old code or old data last.")
         }
-        rule if rule == ENDED => Some(
+        rule if rule == CANCELLED_BY_POSTRIDER => Some(
             "Postrider itself has cancelled this delivery. A retry may send it to a receiver that should no longer get it.",
         ),
         _ => None,
@@ -176,37 +176,37 @@ pub async fn retry_warning(connection: &mut PgConnection, id: DeliveryId) -> Res
 
 /// An operator's request for a plan.
 #[derive(Debug, Clone, Copy)]
-pub struct Planning<'a> {
-    /// The act.
+pub struct PlanRequest<'a> {
+    /// The action.
     pub action: BulkAction,
     /// A retry warns of these kinds, and leaves out the others.
-    pub include: &'a [Doubtful],
+    pub include: &'a [RetryRisk],
     /// After this time, the plan ends with the deliveries that it has, and says so.
-    pub within: Duration,
+    pub time_budget: Duration,
 }
 
-impl Planning<'_> {
-    /// Plans the act for the matches of `criteria`.
+impl PlanRequest<'_> {
+    /// Plans the action for the matches of `criteria`.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn of_matches(&self, connection: &mut PgConnection, criteria: &Criteria) -> Result<Plan, sqlx::Error> {
+    pub async fn plan_matches(&self, connection: &mut PgConnection, criteria: &Criteria) -> Result<Plan, sqlx::Error> {
         let Criteria { filter, texts, .. } = criteria;
         let mut planner = self.planner(filter.status.as_ref().map_or(self.action.statuses(), std::slice::from_ref));
         let is_of_announcements = filter.channel.as_ref().is_some_and(|name| name.as_str() == names::ANNOUNCEMENT);
         let names_mail = !texts.is_empty() || filter.owner.is_some() || filter.subject.is_some();
         if self.action == BulkAction::Cancel && is_of_announcements && !names_mail {
-            planner.exclusion_rules.push(MAY_NOT_BE_BULK);
+            planner.exclusion_rules.push(LEGACY_LARGE_MAIL);
         }
-        let search = criteria.search(connection).await?;
-        Ok(planner.plan(connection, &search).await?.with_log_fields(criteria.recorded(connection).await?))
+        let search = criteria.build_search(connection).await?;
+        Ok(planner.plan(connection, &search).await?.with_log_fields(criteria.to_audit_fields(connection).await?))
     }
 
-    /// Plans the act for the deliveries with these ids.
+    /// Plans the action for the deliveries with these ids.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn of_ids(&self, connection: &mut PgConnection, ids: &[DeliveryId]) -> Result<Plan, sqlx::Error> {
+    pub async fn plan_ids(&self, connection: &mut PgConnection, ids: &[DeliveryId]) -> Result<Plan, sqlx::Error> {
         let mut ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
         ids.sort_unstable();
         ids.dedup();
@@ -215,23 +215,24 @@ impl Planning<'_> {
         let mut plan = self.planner(&Status::ALL).plan(connection, &search).await?;
         let found = plan.ids.len() + plan.left_out.iter().map(|remark| remark.count).sum::<usize>();
         if found < named && !plan.more {
-            plan.left_out.push(Remark { rule: UNFIT, count: named - found });
+            plan.left_out.push(Remark { rule: WRONG_STATUS, count: named - found });
         }
         Ok(plan)
     }
 
     fn planner(&self, statuses: &[Status]) -> BulkPlanner {
-        let Self { action, include, within } = *self;
-        let doubtful = |is_included: bool| {
-            Doubtful::ALL.into_iter().filter(move |kind| include.contains(kind) == is_included).map(Doubtful::rule)
+        let Self { action, include, time_budget } = *self;
+        let risk_rules = |is_included: bool| {
+            RetryRisk::ALL.into_iter().filter(move |kind| include.contains(kind) == is_included).map(RetryRisk::rule)
         };
         let (leaves_out, warns_of) = match action {
-            BulkAction::Retry => {
-                ([ERASED, OUT_OF_ORDER].into_iter().chain(doubtful(false)).collect(), doubtful(true).collect())
-            }
+            BulkAction::Retry => (
+                [ERASED, CANCELLED_WITH_ORDERING_KEY].into_iter().chain(risk_rules(false)).collect(),
+                risk_rules(true).collect(),
+            ),
             BulkAction::Cancel => (Vec::new(), vec![SEALED, ORDERED]),
         };
         let statuses = statuses.iter().copied().filter(|status| action.allows(*status, false)).collect();
-        BulkPlanner { action, statuses, exclusion_rules: leaves_out, warning_rules: warns_of, time_budget: within }
+        BulkPlanner { action, statuses, exclusion_rules: leaves_out, warning_rules: warns_of, time_budget }
     }
 }

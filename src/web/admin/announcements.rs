@@ -7,75 +7,78 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::fields::query;
-use super::problem::Problem;
-use super::view::time;
-use super::visit::Visit;
+use super::context::RequestContext;
+use super::fields::build_query;
+use super::problem::PageError;
+use super::view::time_view;
 use crate::identity::sent_announcements::{self, AnnouncementProgress, SentAnnouncement};
 use crate::model::names::ANNOUNCEMENT;
 use crate::queue::{self, Counted};
 
-pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
-    let page = page(&visit, &id).await;
-    visit.answer("announcement", "Announcement", page)
+pub(super) async fn show(context: RequestContext, Path(id): Path<String>) -> Response {
+    let page = build_page(&context, &id).await;
+    context.respond("announcement", "Announcement", page)
 }
 
-async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
-    let id = Uuid::try_parse(id).map_err(|_| Problem::Unreadable("id"))?;
-    let mut connection = visit.connection().await?;
+async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageError> {
+    let id = Uuid::try_parse(id).map_err(|_| PageError::MalformedField("id"))?;
+    let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
     // A host with tables of its own has only the deliveries here.
     let sent = sent_announcements::find(&mut connection, id).await?;
-    shown(visit, &mut connection, (id, sent.as_ref()), now).await
+    build_card(context, &mut connection, (id, sent.as_ref()), now).await
 }
 
 /// The cards of the template `announcements`.
-pub(super) async fn going_out(
-    visit: &Visit,
+pub(super) async fn in_progress_cards(
+    context: &RequestContext,
     connection: &mut PgConnection,
     now: DateTime<Utc>,
-) -> Result<Value, Problem> {
+) -> Result<Value, PageError> {
     let mut cards = Vec::new();
     for sent in sent_announcements::announcements_in_progress(connection).await? {
-        cards.push(shown(visit, connection, (sent.id, Some(&sent)), now).await?);
+        cards.push(build_card(context, connection, (sent.id, Some(&sent)), now).await?);
     }
     Ok(cards.into())
 }
 
 /// The subject of the announcement that the query's filter names.
-pub(super) async fn filtered(visit: &Visit, connection: &mut PgConnection) -> Result<Option<String>, Problem> {
-    let Some(id) = visit.query.read("announcement")? else { return Ok(None) };
-    Ok(sent_announcements::find(connection, id).await?.map(|sent| visit.shown(&sent.subject)))
+pub(super) async fn subject_for_filter(
+    context: &RequestContext,
+    connection: &mut PgConnection,
+) -> Result<Option<String>, PageError> {
+    let Some(id) = context.query.parse_value("announcement")? else { return Ok(None) };
+    Ok(sent_announcements::find(connection, id).await?.map(|sent| context.mask(&sent.subject)))
 }
 
-async fn shown(
-    visit: &Visit,
+async fn build_card(
+    context: &RequestContext,
     connection: &mut PgConnection,
     (id, sent): (Uuid, Option<&SentAnnouncement>),
     now: DateTime<Utc>,
-) -> Result<Value, Problem> {
+) -> Result<Value, PageError> {
     let progress = sent_announcements::read_progress(connection, id, sent.map(|sent| sent.sent_at)).await?;
-    let is_held = visit.held_channels.get().into_iter().flatten().any(|held| held.channel == ANNOUNCEMENT);
+    let is_held = context.held_channels.get().into_iter().flatten().any(|held| held.channel == ANNOUNCEMENT);
     let waiting = progress.waiting.least;
     let bar =
         progress.stored_count().filter(|_| waiting > 0).map(|stored| progress.total.unwrap_or_default().max(stored));
     let id = id.to_string();
-    let list = query(&[], &[("announcement", &id)]);
+    let list = build_query(&[], &[("announcement", &id)]);
     Ok(json!({
         "id": id,
-        "subject": sent.map_or_else(|| "Announcement".to_owned(), |sent| visit.shown(&sent.subject)),
-        "text": sent.map(|sent| visit.shown(&sent.text)),
-        "by": sent.map(|sent| visit.shown(&sent.created_by)),
-        "sent": sent.map(|sent| time(sent.sent_at, now)),
-        "state": state(&progress, is_held),
-        "counts": counts(&progress),
+        "subject": sent.map_or_else(|| "Announcement".to_owned(), |sent| context.mask(&sent.subject)),
+        "text": sent.map(|sent| context.mask(&sent.text)),
+        "by": sent.map(|sent| context.mask(&sent.created_by)),
+        "sent": sent.map(|sent| time_view(sent.sent_at, now)),
+        "state": describe_progress(&progress, is_held),
+        "counts": counts_view(&progress),
         "bar": bar.map(|all| json!({ "all": all, "ended": all - waiting })),
         "withdraw": format!("{list}&act=cancel-all"),
         "list": list,
     }))
 }
 
-fn state(progress: &AnnouncementProgress, is_held: bool) -> &'static str {
+fn describe_progress(progress: &AnnouncementProgress, is_held: bool) -> &'static str {
     match progress.waiting {
         Counted { least: 1.., .. } if is_held => "An announcement waits, because its channel is held",
         Counted { least: 1.., .. } => "An announcement is going out by e-mail now",
@@ -85,7 +88,7 @@ fn state(progress: &AnnouncementProgress, is_held: bool) -> &'static str {
     }
 }
 
-fn counts(progress: &AnnouncementProgress) -> Value {
+fn counts_view(progress: &AnnouncementProgress) -> Value {
     let exactly = |least| Counted { least, more: false };
     // Without this number, an old announcement would look unsent.
     let deleted = progress.total.zip(progress.stored_count()).map_or(0, |(total, stored)| total.saturating_sub(stored));

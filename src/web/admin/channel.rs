@@ -5,101 +5,103 @@ use axum::response::Response;
 use postrider_actors::ChannelName;
 use serde_json::{Value, json};
 
-use super::chart::{Range, chart_with_times};
-use super::fields::query;
-use super::problem::{Problem, despite_locks};
-use super::rows::rows;
-use super::view::tile;
-use super::visit::{Acting, Visit};
-use super::wrong_now::wrong_now;
+use super::chart::{TimeRange, build_chart_with_latency};
+use super::context::{ActionRequest, RequestContext};
+use super::fields::build_query;
+use super::incidents::incidents_view;
+use super::problem::{PageError, retry_on_lock_timeout};
+use super::rows::build_delivery_rows;
+use super::view::stat_tile;
 use super::{announcements, holds, receiver, test_message};
 use crate::channels::receivers_of;
 use crate::model::names;
 use crate::queue::{self, ChannelOverview, Filter, Waiting};
 use crate::receivers::{self, Receivers};
-use crate::status::status;
+use crate::status::read_status;
 
-/// The latest deliveries that the page shows.
-const LATEST: u32 = 20;
+const MAX_LATEST_DELIVERIES: u32 = 20;
 
-pub(super) async fn show(visit: Visit, Path(name): Path<String>) -> Response {
-    let page = page(&visit, &name).await;
+pub(super) async fn show(context: RequestContext, Path(name): Path<String>) -> Response {
+    let page = build_page(&context, &name).await;
     let title = page.as_ref().ok().and_then(|page| page["name"].as_str()).unwrap_or(&name).to_owned();
-    visit.answer("channel", &title, page)
+    context.respond("channel", &title, page)
 }
 
-async fn page(visit: &Visit, name: &str) -> Result<Value, Problem> {
-    let mut connection = visit.connection().await?;
-    let channel = visit.known_channel(&mut connection, name.parse().ok()).await?;
-    let owner = visit.query.get("owner");
-    let status = status(&mut connection, Some(name), owner).await?;
-    let (now, wrong) = (status.now, wrong_now(visit, &status, false));
+async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageError> {
+    let mut connection = context.connection().await?;
+    let channel = context.require_channel(&mut connection, name.parse().ok()).await?;
+    let owner = context.query.get("owner");
+    let status = read_status(&mut connection, Some(name), owner).await?;
+    let (now, incidents) = (status.now, incidents_view(context, &status, false));
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
-    let latest = queue::search(&mut connection, &filter, LATEST).await?.rows;
-    let latest = rows(visit, &mut connection, &latest, now).await?;
+    let latest = queue::search(&mut connection, &filter, MAX_LATEST_DELIVERIES).await?.rows;
+    let latest = build_delivery_rows(context, &mut connection, &latest, now).await?;
     let held = queue::is_held(&mut connection, &channel, owner).await?;
     let parts = match owner {
-        Some(owner) => receiver::parts(visit, &mut connection, (name, owner), now).await?,
+        Some(owner) => receiver::build_page_sections(context, &mut connection, (name, owner), now).await?,
         None => {
-            let range = Range::named(visit.query.get("range"));
+            let range = TimeRange::from_name(context.query.get("range"));
             let mut activity = queue::activity(&mut connection, range.length(), range.step()).await?;
-            activity.retain(|one| one.channel == name);
+            activity.retain(|bucket| bucket.channel == name);
             json!({
                 "name": name,
                 "state": held.then(|| json!({ "word": "held", "mark": "held" })),
-                "tiles": queue::overview(&mut connection, &[name.to_owned()]).await?.first().map(tiles),
-                "chart": chart_with_times(&activity, range, now),
+                "tiles": queue::overview(&mut connection, &[name.to_owned()]).await?.first().map(count_tiles),
+                "chart": build_chart_with_latency(&activity, range, now),
             })
         }
     };
     // The recipient of a mail may be known only from its deliveries.
     let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
     let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
-    let going_out =
-        if is_of_announcements { announcements::going_out(visit, &mut connection, now).await? } else { json!([]) };
+    let in_progress = if is_of_announcements {
+        announcements::in_progress_cards(context, &mut connection, now).await?
+    } else {
+        json!([])
+    };
     Ok(json!({
-        "announcements": going_out,
+        "announcements": in_progress,
         "channel": name,
         "owner": owner,
-        "name": known.map_or_else(|| visit.shown(owner.unwrap_or(name)), str::to_owned),
+        "name": known.map_or_else(|| context.mask(owner.unwrap_or(name)), str::to_owned),
         "state": parts["state"],
         "tiles": parts["tiles"],
         "chart": parts["chart"],
         "facts": parts["facts"],
         "repair": parts["repair"],
         "tested": parts["tested"],
-        "wrong": wrong,
+        "wrong": incidents,
         "held": held,
         "rows": latest,
-        "all": query(&visit.query.only(&["owner", "addresses"]), &[("channel", name)]),
-        "tests": tested(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
-        "toggled": query(&visit.query.only(&["owner", "range"]), visit.toggled_addresses()),
-        "done": visit.query.get("done").and_then(done),
+        "all": build_query(&context.query.only(&["owner", "addresses"]), &[("channel", name)]),
+        "tests": testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
+        "toggled": build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params()),
+        "done": context.query.get("done").and_then(flash_message),
     }))
 }
 
-fn tiles(counts: &ChannelOverview) -> [Value; 4] {
+fn count_tiles(counts: &ChannelOverview) -> [Value; 4] {
     let list =
-        |status| Some(format!("/deliveries?{}", query(&[], &[("channel", &counts.channel), ("status", status)])));
+        |status| Some(format!("/deliveries?{}", build_query(&[], &[("channel", &counts.channel), ("status", status)])));
     [
-        tile("Pending", counts.pending.to_string(), list("pending")),
-        tile("Succeeded, last hour", counts.succeeded_lately.to_string(), list("succeeded")),
-        tile("Failed", counts.failed.to_string(), list("failed")),
-        tile("Held receivers", counts.held.to_string(), Some("/holds".to_owned())),
+        stat_tile("Pending", counts.pending.to_string(), list("pending")),
+        stat_tile("Succeeded, last hour", counts.succeeded_lately.to_string(), list("succeeded")),
+        stat_tile("Failed", counts.failed.to_string(), list("failed")),
+        stat_tile("Held receivers", counts.held.to_string(), Some("/holds".to_owned())),
     ]
 }
 
 /// The receivers that make the test message of this page. A message to an address belongs on the page of the channel
 /// that carries it.
-fn tested(channel: &str, owner: Option<&str>) -> Option<&'static dyn Receivers> {
+fn testable_receivers(channel: &str, owner: Option<&str>) -> Option<&'static dyn Receivers> {
     receivers_of(channel).filter(|receivers| match receivers.tests_addresses() {
         true => owner.is_none() && receivers.channels().first() == Some(&channel),
         false => owner.is_some(),
     })
 }
 
-fn done(word: &str) -> Option<&'static str> {
-    match word {
+fn flash_message(code: &str) -> Option<&'static str> {
+    match code {
         "send" => Some("Due now. The next free senders take them."),
         "none_due" => Some("Nothing was changed: no delivery waits for a retry."),
         "due_but_held" => Some("Due now, but nothing is sent until the hold ends."),
@@ -110,35 +112,36 @@ fn done(word: &str) -> Option<&'static str> {
         "saved" => Some("Saved."),
         "redirected" => Some("Saved. Pending deliveries go to the new URL now, and failed ones when you retry them."),
         "unchanged" => Some("Nothing was changed."),
-        _ => holds::done(word),
+        _ => holds::flash_message(code),
     }
 }
 
 /// Sends now what waits for a retry, sends a test message, or holds or releases the channel or the receiver.
-pub(super) async fn act(Path(name): Path<String>, acting: Acting) -> Response {
-    let next = despite_locks(|| perform(&acting, &name)).await;
-    acting.visit.redirect(next)
+pub(super) async fn handle_action(Path(name): Path<String>, request: ActionRequest) -> Response {
+    let next = retry_on_lock_timeout(|| perform_action(&request, &name)).await;
+    request.context.redirect(next)
 }
 
 /// Returns the path of the page that shows the result.
-async fn perform(acting: &Acting, name: &str) -> Result<String, Problem> {
-    let mut connection = acting.visit.connection().await?;
-    let channel: ChannelName = acting.visit.known_channel(&mut connection, name.parse().ok()).await?;
-    let (owner, by) = (acting.form.get("owner"), acting.by());
-    let done = match (acting.form.get("act"), owner) {
+async fn perform_action(request: &ActionRequest, name: &str) -> Result<String, PageError> {
+    let mut connection = request.context.connection().await?;
+    let channel: ChannelName = request.context.require_channel(&mut connection, name.parse().ok()).await?;
+    let (owner, by) = (request.form.get("owner"), request.operator());
+    let done = match (request.form.get("act"), owner) {
         (Some("test"), _) => {
-            let tested = tested(name, owner).ok_or(Problem::Unreadable("channel"))?;
+            let tested = testable_receivers(name, owner).ok_or(PageError::MalformedField("channel"))?;
             let Some(owner) = owner else {
-                let sent = tested.record_test(&mut connection, acting.form.get("address").unwrap_or_default()).await?;
+                let sent = tested.record_test(&mut connection, request.form.get("address").unwrap_or_default()).await?;
                 return Ok(format!("/deliveries/{sent}"));
             };
-            let found = receivers::get(tested, &mut connection, owner).await?.ok_or(Problem::NoReceiver("receiver"))?;
+            let found =
+                receivers::get(tested, &mut connection, owner).await?.ok_or(PageError::NoReceiver("receiver"))?;
             drop(connection);
-            let sent = test_message::send(acting, tested, &found).await?;
+            let sent = test_message::send(request, tested, &found).await?;
             return Ok(receiver::page_path(&found, &[("tested", &sent.to_string())]));
         }
         (Some("send"), _) => {
-            let error = acting.form.filter()?.error;
+            let error = request.form.parse_filter()?.error;
             let made_due = queue::make_all_due(&mut connection, &channel, owner, Waiting::Retries(error), by).await?;
             let is_held = queue::is_held(&mut connection, &channel, None).await?
                 || queue::is_held(&mut connection, &channel, owner).await?;
@@ -148,10 +151,10 @@ async fn perform(acting: &Acting, name: &str) -> Result<String, Problem> {
                 _ => "send",
             }
         }
-        (Some("hold"), _) => holds::hold(acting, &mut connection, &channel, owner).await?,
-        (Some("release"), _) => holds::release(acting, &mut connection, &channel, owner).await?,
-        _ => return Err(Problem::Unreadable("action")),
+        (Some("hold"), _) => holds::hold(request, &mut connection, &channel, owner).await?,
+        (Some("release"), _) => holds::release(request, &mut connection, &channel, owner).await?,
+        _ => return Err(PageError::MalformedField("action")),
     };
     let owner = owner.map(|owner| ("owner", owner));
-    Ok(format!("/channels/{name}?{}", query(&[], &owner.into_iter().chain([("done", done)]).collect::<Vec<_>>())))
+    Ok(format!("/channels/{name}?{}", build_query(&[], &owner.into_iter().chain([("done", done)]).collect::<Vec<_>>())))
 }

@@ -7,17 +7,16 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::fields::{Field, query};
+use super::fields::{FormField, build_query};
 use crate::queue::{Activity, Counted};
 
-/// The height of the bars' area, in pixels.
-const HEIGHT: f64 = 120.0;
+const PLOT_HEIGHT_PX: f64 = 120.0;
 /// Replicas count attempts in periods of so many seconds.
-const PERIOD: i64 = 300;
+const BUCKET_SECONDS: i64 = 300;
 
 /// A range of time, and how it is divided. Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Range {
+pub(super) struct TimeRange {
     name: &'static str,
     length: i64,
     /// The time of one bar, also in words.
@@ -26,16 +25,16 @@ pub(super) struct Range {
     tick: (i64, &'static str),
 }
 
-const RANGES: [Range; 3] = [
-    Range { name: "hour", length: 3_600, step: (PERIOD, "5 minutes"), tick: (600, "%H:%M") },
-    Range { name: "day", length: 86_400, step: (3_600, "hour"), tick: (10_800, "%H:%M") },
-    Range { name: "week", length: 604_800, step: (21_600, "6 hours"), tick: (86_400, "%b %-d") },
+const TIME_RANGES: [TimeRange; 3] = [
+    TimeRange { name: "hour", length: 3_600, step: (BUCKET_SECONDS, "5 minutes"), tick: (600, "%H:%M") },
+    TimeRange { name: "day", length: 86_400, step: (3_600, "hour"), tick: (10_800, "%H:%M") },
+    TimeRange { name: "week", length: 604_800, step: (21_600, "6 hours"), tick: (86_400, "%b %-d") },
 ];
 
-impl Range {
+impl TimeRange {
     /// The range of this name, or the last hour.
-    pub(super) fn named(name: Option<&str>) -> Self {
-        RANGES.into_iter().find(|range| Some(range.name) == name).unwrap_or(RANGES[0])
+    pub(super) fn from_name(name: Option<&str>) -> Self {
+        TIME_RANGES.into_iter().find(|range| Some(range.name) == name).unwrap_or(TIME_RANGES[0])
     }
 
     pub(super) const fn name(self) -> &'static str {
@@ -52,16 +51,18 @@ impl Range {
 }
 
 /// The chart of the sum of `activity`. The links to other ranges keep `fields`.
-pub(super) fn chart(activity: &[Activity], range: Range, now: DateTime<Utc>, fields: &[Field]) -> Value {
+pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime<Utc>, fields: &[FormField]) -> Value {
     let step = range.step.0;
-    let (first, last) = ((now.timestamp() - range.length + PERIOD).div_euclid(step), now.timestamp().div_euclid(step));
+    let (first, last) =
+        ((now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step), now.timestamp().div_euclid(step));
     let mut periods: BTreeMap<i64, [i64; 3]> = BTreeMap::new();
-    for one in activity {
-        let [succeeded, retried, failed] = periods.entry(one.began_at.timestamp().div_euclid(step)).or_default();
-        (*succeeded, *retried, *failed) = (*succeeded + one.succeeded, *retried + one.retried, *failed + one.failed);
+    for bucket in activity {
+        let [succeeded, retried, failed] = periods.entry(bucket.began_at.timestamp().div_euclid(step)).or_default();
+        (*succeeded, *retried, *failed) =
+            (*succeeded + bucket.succeeded, *retried + bucket.retried, *failed + bucket.failed);
     }
     periods.retain(|period, _| (first..=last).contains(period));
-    let top = top_of_scale(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
+    let top = y_axis_max(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
     let width = 100.0 / (last - first + 1) as f64;
     let left = |period: i64| (period - first) as f64 * width;
     let label = |period: i64, format: &str| {
@@ -69,30 +70,30 @@ pub(super) fn chart(activity: &[Activity], range: Range, now: DateTime<Utc>, fie
     };
     let bars = periods.iter().map(|(period, counts)| {
         json!({
-            "x": round(left(*period) + width * 0.12),
-            "width": round(width * 0.76),
-            "parts": stacked(*counts, top),
+            "x": round_to_hundredths(left(*period) + width * 0.12),
+            "width": round_to_hundredths(width * 0.76),
+            "parts": stack_bar_segments(*counts, top),
             "from": label(*period, "%b %-d %H:%M"),
-            "succeeded": number(counts[0]),
-            "retried": number(counts[1]),
-            "failed": number(counts[2]),
+            "succeeded": format_count(counts[0]),
+            "retried": format_count(counts[1]),
+            "failed": format_count(counts[2]),
         })
     });
     let (tick, format) = range.tick;
     let ticks = (first..=last).filter(|period| period * step % tick == 0).map(|period| {
         let minor = period * step / tick % 2 == 1;
-        json!({ "x": round(left(period)), "below": HEIGHT + 4.0, "label": label(period, format), "minor": minor })
+        json!({ "x": round_to_hundredths(left(period)), "below": PLOT_HEIGHT_PX + 4.0, "label": label(period, format), "minor": minor })
     });
-    let levels = [(0, HEIGHT), (top / 2, HEIGHT / 2.0), (top, 0.0)];
-    let ranges = RANGES.map(|Range { name, .. }| {
-        json!({ "name": name, "chosen": name == range.name, "query": query(fields, &[("range", name)]) })
+    let levels = [(0, PLOT_HEIGHT_PX), (top / 2, PLOT_HEIGHT_PX / 2.0), (top, 0.0)];
+    let ranges = TIME_RANGES.map(|TimeRange { name, .. }| {
+        json!({ "name": name, "chosen": name == range.name, "query": build_query(fields, &[("range", name)]) })
     });
-    let total = |part: usize| number(periods.values().map(|counts| counts[part]).sum());
+    let total = |part: usize| format_count(periods.values().map(|counts| counts[part]).sum());
     json!({
-        "height": HEIGHT,
+        "height": PLOT_HEIGHT_PX,
         "bars": bars.collect::<Value>(),
         "ticks": ticks.collect::<Value>(),
-        "levels": levels.map(|(count, y)| json!({ "y": y, "label": short(count) })),
+        "levels": levels.map(|(count, y)| json!({ "y": y, "label": format_compact_count(count) })),
         "range": range.name,
         "ranges": ranges,
         "step": range.step.1,
@@ -106,46 +107,46 @@ pub(super) fn chart(activity: &[Activity], range: Range, now: DateTime<Utc>, fie
     })
 }
 
-/// Like [`chart`], with the times from due to delivered, which are known for whole channels.
-pub(super) fn chart_with_times(activity: &[Activity], range: Range, now: DateTime<Utc>) -> Value {
-    let mut chart = chart(activity, range, now, &[]);
-    if activity.iter().any(|one| one.succeeded > 0) {
+/// Like [`build_chart`], with the times from due to delivered, which are known for whole channels.
+pub(super) fn build_chart_with_latency(activity: &[Activity], range: TimeRange, now: DateTime<Utc>) -> Value {
+    let mut chart = build_chart(activity, range, now, &[]);
+    if activity.iter().any(|bucket| bucket.succeeded > 0) {
         let all: Vec<&Activity> = activity.iter().collect();
         for (name, share) in [("half", 0.5), ("most", 0.99)] {
-            chart[name] = took(Activity::quantile(&all, share)).into();
+            chart[name] = format_latency_bound(Activity::quantile(&all, share)).into();
         }
     }
     chart
 }
 
 /// The parts of one bar, from the bottom up.
-fn stacked(counts: [i64; 3], top: i64) -> Value {
-    let mut y = HEIGHT;
+fn stack_bar_segments(counts: [i64; 3], top: i64) -> Value {
+    let mut y = PLOT_HEIGHT_PX;
     let parts = ["succeeded", "retried", "failed"].into_iter().zip(counts).filter(|(_, count)| *count > 0);
     let part = |(name, count): (&str, i64)| {
         // A single failure among thousands is still visible.
-        let height = (count as f64 / top as f64 * HEIGHT).max(2.0);
+        let height = (count as f64 / top as f64 * PLOT_HEIGHT_PX).max(2.0);
         y -= height;
-        json!({ "name": name, "y": round(y), "height": round(height) })
+        json!({ "name": name, "y": round_to_hundredths(y), "height": round_to_hundredths(height) })
     };
     parts.map(part).collect()
 }
 
 /// A round number at or above `highest` whose half is a whole number.
-fn top_of_scale(highest: i64) -> i64 {
+fn y_axis_max(highest: i64) -> i64 {
     let larger = (0..17).flat_map(|power| [10, 16, 20, 30, 40, 60, 80].map(|digits| digits * 10_i64.pow(power)));
     [2, 4, 6, 8].into_iter().chain(larger).find(|top| *top >= highest).unwrap_or(highest)
 }
 
-fn round(number: f64) -> f64 {
+fn round_to_hundredths(number: f64) -> f64 {
     (number * 100.0).round() / 100.0
 }
 
-fn number(count: i64) -> String {
+fn format_count(count: i64) -> String {
     Counted { least: count.unsigned_abs(), more: false }.to_string()
 }
 
-fn short(count: i64) -> String {
+fn format_compact_count(count: i64) -> String {
     match count {
         ..1_000 => count.to_string(),
         1_000..1_000_000 => format!("{}k", count as f64 / 1e3),
@@ -153,7 +154,7 @@ fn short(count: i64) -> String {
     }
 }
 
-fn took(bound: Option<Duration>) -> String {
+fn format_latency_bound(bound: Option<Duration>) -> String {
     match bound.map(|bound| bound.as_millis()) {
         Some(millis @ 0..1_000) => format!("up to {millis} ms"),
         Some(millis) => format!("up to {} s", millis as f64 / 1_000.0),

@@ -2,14 +2,14 @@
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-use super::fields::{FILTER, Fields};
-use super::problem::Problem;
+use super::fields::{FILTER_NAMES, FormFields};
+use super::problem::PageError;
 use crate::model::time::{EmptyRangeError, Moment};
 use crate::queue::Period;
 use crate::status::search::{Criteria, Criterion};
 
 /// The filters that take any text.
-const TEXTS: [Criterion; 8] = [
+const TEXT_CRITERIA: [Criterion; 8] = [
     Criterion::To,
     Criterion::Customer,
     Criterion::Receiver,
@@ -21,17 +21,17 @@ const TEXTS: [Criterion; 8] = [
 ];
 
 /// Takes each `name:value` out of the text of the box. Returns those filters and the rest of the text.
-pub(super) fn named_filters(text: &str) -> (Vec<(&'static str, &str)>, String) {
+pub(super) fn extract_named_filters(text: &str) -> (Vec<(&'static str, &str)>, String) {
     let (mut named, mut others, mut rest) = (Vec::new(), String::new(), text.trim());
     while !rest.is_empty() {
         let (name, after) = rest.split_once(':').unwrap_or_default();
-        let name = FILTER.into_iter().find(|known| known.eq_ignore_ascii_case(name));
-        let (value, after) = first_value(after.trim_start());
+        let name = FILTER_NAMES.into_iter().find(|known| known.eq_ignore_ascii_case(name));
+        let (value, after) = split_first_value(after.trim_start());
         if let Some(name) = name.filter(|_| !value.is_empty()) {
             named.push((name, value));
             rest = after;
         } else {
-            let after = first_value(rest).1;
+            let after = split_first_value(rest).1;
             others.push_str(&rest[..rest.len() - after.len()]);
             rest = after;
         }
@@ -40,30 +40,31 @@ pub(super) fn named_filters(text: &str) -> (Vec<(&'static str, &str)>, String) {
 }
 
 /// Splits off the first word, or the words in quotes.
-fn first_value(text: &str) -> (&str, &str) {
+fn split_first_value(text: &str) -> (&str, &str) {
     let quoted = [('"', '"'), ('“', '”')].into_iter().find_map(|(open, end)| text.strip_prefix(open)?.split_once(end));
     let (value, rest) = quoted.or_else(|| text.split_once(char::is_whitespace)).unwrap_or((text, ""));
     (value.trim(), rest.trim_start())
 }
 
-/// Writes a filter as [`named_filters`] reads it.
-pub(super) fn as_named(name: &str, value: &str) -> String {
+/// Writes a filter as [`extract_named_filters`] reads it.
+pub(super) fn format_named_filter(name: &str, value: &str) -> String {
     if value.contains(char::is_whitespace) { format!("{name}:\"{value}\"") } else { format!("{name}:{value}") }
 }
 
-impl Fields {
-    /// The filters. The text of the box must have been replaced by its reading: it can mean something else later, so an
+impl FormFields {
+    /// The filters. The text of the box must have been replaced by its interpretation: it can mean something else later, so an
     /// action never takes it.
-    pub(super) fn criteria(&self) -> Result<Criteria, Problem> {
+    pub(super) fn parse_criteria(&self) -> Result<Criteria, PageError> {
         if self.get("q").is_some() {
-            return Err(Problem::Unreadable("q"));
+            return Err(PageError::MalformedField("q"));
         }
-        let period = self.period()?;
-        Ok(Criteria::new(self.filter()?, period).with(TEXTS.map(|criterion| (criterion, self.get(criterion.name())))))
+        let period = self.parse_period()?;
+        Ok(Criteria::new(self.parse_filter()?, period)
+            .with(TEXT_CRITERIA.map(|criterion| (criterion, self.get(criterion.name())))))
     }
 
     /// Replaces a time such as `3h` by the time itself, so that later pages and actions mean the same range.
-    pub(super) fn with_fixed_times(&self, now: DateTime<Utc>) -> Self {
+    pub(super) fn with_absolute_times(&self, now: DateTime<Utc>) -> Self {
         ["since", "until"].into_iter().fold(self.clone(), |fields, name| {
             match self.get(name).map(str::parse::<Moment>) {
                 Some(Ok(ago @ Moment::Ago(_))) => {
@@ -74,33 +75,33 @@ impl Fields {
         })
     }
 
-    pub(super) fn period(&self) -> Result<Period, Problem> {
-        let (since, until) = (self.time("since")?, self.time("until")?);
+    pub(super) fn parse_period(&self) -> Result<Period, PageError> {
+        let (since, until) = (self.parse_time("since")?, self.parse_time("until")?);
         EmptyRangeError::check_order(since, until)?;
         Ok(Period { since, until })
     }
 
-    /// Reads a time. A duration must have gone through [`Self::with_fixed_times`].
-    pub(super) fn time(&self, name: &'static str) -> Result<Option<DateTime<Utc>>, Problem> {
+    /// Reads a time. A duration must have gone through [`Self::with_absolute_times`].
+    pub(super) fn parse_time(&self, name: &'static str) -> Result<Option<DateTime<Utc>>, PageError> {
         match self.get(name).map(str::parse::<Moment>).transpose() {
             Ok(None) => Ok(None),
-            Ok(Some(Moment::Ago(_))) => Err(Problem::Unreadable(name)),
+            Ok(Some(Moment::Ago(_))) => Err(PageError::MalformedField(name)),
             Ok(Some(fixed)) => Ok(Some(fixed.resolve(DateTime::UNIX_EPOCH))),
-            Err(why) => Err(Problem::Invalid(name, why.to_string())),
+            Err(why) => Err(PageError::InvalidField(name, why.to_string())),
         }
     }
 }
 
-impl From<EmptyRangeError> for Problem {
+impl From<EmptyRangeError> for PageError {
     fn from(empty: EmptyRangeError) -> Self {
         let is_of_end = matches!(empty, EmptyRangeError::OneDate(_) | EmptyRangeError::Reversed { .. });
-        Self::Invalid(if is_of_end { "until" } else { "since" }, empty.to_string())
+        Self::InvalidField(if is_of_end { "until" } else { "since" }, empty.to_string())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::named_filters;
+    use super::extract_named_filters;
 
     #[test]
     fn only_the_name_of_a_filter_with_a_value_is_taken_out_of_the_text() {
@@ -114,7 +115,7 @@ mod tests {
             ("tenant:4711 https://a.example/ error:", &[], "tenant:4711 https://a.example/ error:"),
             ("Message-ID: <1@host> to:\"\"", &[], "Message-ID: <1@host> to:\"\""),
         ] {
-            assert_eq!(named_filters(text), (named.to_vec(), rest.to_owned()), "{text}");
+            assert_eq!(extract_named_filters(text), (named.to_vec(), rest.to_owned()), "{text}");
         }
     }
 }

@@ -9,13 +9,13 @@ use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::query;
+use super::context::{ActionRequest, RequestContext};
+use super::fields::build_query;
 use super::holds;
-use super::json::indented;
-use super::problem::{Problem, despite_locks};
-use super::rows::rows;
-use super::view::{fact, time, timed_fact};
-use super::visit::{Acting, Visit};
+use super::json::pretty_print;
+use super::problem::{PageError, retry_on_lock_timeout};
+use super::rows::build_delivery_rows;
+use super::view::{detail_row, time_detail_row, time_view};
 use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
 use crate::model::diagnosis::{AttemptError, Remedy};
 use crate::model::names;
@@ -23,24 +23,24 @@ use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanat
 use crate::queue::{self, Attempt, DeliveryRow};
 use crate::status::search::selection::retry_warning;
 
-pub(super) async fn show(visit: Visit, Path(id): Path<String>) -> Response {
-    let page = page(&visit, &id).await;
-    visit.answer("delivery", "Delivery", page)
+pub(super) async fn show(context: RequestContext, Path(id): Path<String>) -> Response {
+    let page = build_page(&context, &id).await;
+    context.respond("delivery", "Delivery", page)
 }
 
-fn parse(id: &str) -> Result<DeliveryId, Problem> {
-    id.parse().map_err(|_| Problem::Unreadable("id"))
+fn parse_delivery_id(id: &str) -> Result<DeliveryId, PageError> {
+    id.parse().map_err(|_| PageError::MalformedField("id"))
 }
 
-async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
-    let id = parse(id)?;
-    let mut connection = visit.connection().await?;
-    let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
-    let explained = read_explanation(&mut connection, id, &visit.admin.0.policies()).await?;
-    let Explanation { diagnosis, lines, now } = explained.ok_or(Problem::NoDelivery(id))?;
+async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageError> {
+    let id = parse_delivery_id(id)?;
+    let mut connection = context.connection().await?;
+    let row = queue::get(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
+    let explained = read_explanation(&mut connection, id, &context.admin.0.policies()).await?;
+    let Explanation { diagnosis, lines, now } = explained.ok_or(PageError::NoDelivery(id))?;
     let attempts = queue::attempt_log(&mut connection, id).await?;
-    let about = about(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
-    let shown = rows(visit, &mut connection, std::slice::from_ref(&row), now).await?;
+    let about = about(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
+    let shown = build_delivery_rows(context, &mut connection, std::slice::from_ref(&row), now).await?;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
     let (pending, failed) = (row.status == Status::Pending.as_str(), row.status == Status::Failed.as_str());
     let ordered = row.ordering_key.is_some();
@@ -53,14 +53,14 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
     let is_announcement = row.channel == names::ANNOUNCEMENT && about.payload["announcement"].is_string();
     Ok(json!({
         "row": shown[0],
-        "payload": indented(&about.payload_text, |text| visit.shown(text)),
-        "withheld": about.withheld.map(withheld),
-        "why": lines.iter().map(|line| reason(visit, line)).collect::<Value>(),
+        "payload": pretty_print(&about.payload_text, |text| context.mask(text)),
+        "withheld": about.withheld.map(withheld_message),
+        "why": lines.iter().map(|line| explanation_line_view(context, line)).collect::<Value>(),
         "step": diagnosis.next_step,
         "how_to_read_refusal": diagnosis.how_to_read_refusal(),
-        "facts": facts(visit, &row, &about, now),
-        "old_url": old_url_note(&mut connection, id).await.inspect_err(log_old_url).unwrap_or_default(),
-        "attempts": attempts.iter().map(|one| attempt(one, &row.channel, &meanings, now)).collect::<Value>(),
+        "facts": detail_rows(context, &row, &about, now),
+        "old_url": old_url_note(&mut connection, id).await.inspect_err(log_url_read_error).unwrap_or_default(),
+        "attempts": attempts.iter().map(|entry| attempt_view(entry, &row.channel, &meanings, now)).collect::<Value>(),
         "can_send": !held && row.due_at.is_some_and(|due| due > now),
         "can_send_again": can_send_again(&row),
         "can_retry": !about.is_erased && row.status.parse().is_ok_and(|status| queue::BulkAction::Retry.allows(status, ordered)),
@@ -71,16 +71,16 @@ async fn page(visit: &Visit, id: &str) -> Result<Value, Problem> {
         "sealed": about.withheld == Some(Withheld::Sealed),
         "held": receiver_is_held,
         "announcement": row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement),
-        "done": visit.query.get("done").and_then(|word| done(word, held)),
+        "done": context.query.get("done").and_then(|code| flash_message(code, held)),
     }))
 }
 
 /// A role that may only use the queue cannot read the receiver's URL, and still gets the page.
-fn log_old_url(error: &sqlx::Error) {
+fn log_url_read_error(error: &sqlx::Error) {
     tracing::debug!(%error, "cannot read the current URL of a receiver");
 }
 
-const fn withheld(reason: Withheld) -> &'static str {
+const fn withheld_message(reason: Withheld) -> &'static str {
     match reason {
         Withheld::Sealed => "The content was sealed, so this page cannot show it.",
         Withheld::Secret => {
@@ -89,34 +89,35 @@ const fn withheld(reason: Withheld) -> &'static str {
     }
 }
 
-/// Returns the message for a completed action, or `None` if the word names none.
-fn done(word: &str, is_held: bool) -> Option<&'static str> {
-    match word {
+/// Returns the message for a completed action, or `None` if the code names none.
+fn flash_message(code: &str, is_held: bool) -> Option<&'static str> {
+    match code {
         "retry" | "send" | "again" if is_held => Some("Due now, but it is not sent until the hold ends."),
         "retry" | "send" => Some("Due now. The next free sender takes it."),
         "unchanged" => Some("Nothing was changed: it is due already, or it waits for its ordering key."),
         "again" => Some("This is the copy. The next free sender takes it."),
         "cancel" => Some("Cancelled."),
-        _ => holds::done(word),
+        _ => holds::flash_message(code),
     }
 }
 
-fn reason(visit: &Visit, line: &ExplanationLine) -> Value {
-    let sentence = visit.shown(&line.text);
+fn explanation_line_view(context: &RequestContext, line: &ExplanationLine) -> Value {
+    let sentence = context.mask(&line.text);
     let other = line.other.map(|other| other.to_string()).unwrap_or_default();
     // The id of the other delivery becomes a link within the sentence.
     let (before, after) = sentence.split_once(&other).filter(|_| !other.is_empty()).unwrap_or((&sentence, ""));
     json!({ "before": before, "other": other, "after": after })
 }
 
-fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) -> Value {
-    let text = |name: &str, value: &str| fact(name, &visit.shown(value), None);
+fn detail_rows(context: &RequestContext, row: &DeliveryRow, about: &About, now: DateTime<Utc>) -> Value {
+    let text = |name: &str, value: &str| detail_row(name, &context.mask(value), None);
     // A link contains the text itself, so a masked value gets none.
     let linked = |name: &str, field: &str, value: &str| {
-        let path = (visit.shown(value) == value).then(|| format!("/deliveries?{}", query(&[], &[(field, value)])));
-        fact(name, &visit.shown(value), path)
+        let path =
+            (context.mask(value) == value).then(|| format!("/deliveries?{}", build_query(&[], &[(field, value)])));
+        detail_row(name, &context.mask(value), path)
     };
-    let original = row.metadata.as_ref().and_then(|metadata| parse(metadata["copy_of"].as_str()?).ok());
+    let original = row.metadata.as_ref().and_then(|metadata| parse_delivery_id(metadata["copy_of"].as_str()?).ok());
     let reference = row.metadata.as_ref().and_then(|metadata| metadata["reference"].as_str());
     let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
     let message = &about.payload["message"];
@@ -129,8 +130,11 @@ fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) ->
     // "Subject" would be taken for a mail's subject line.
     let subject_name = if message["kind"] == "mail" { "Account" } else { "Subject" };
     let only_reference = reference.is_some_and(|reference| row.metadata == Some(json!({ "reference": reference })));
-    let metadata =
-        about.metadata_text.as_deref().filter(|_| !only_reference).map(|json| indented(json, |text| visit.shown(text)));
+    let metadata = about
+        .metadata_text
+        .as_deref()
+        .filter(|_| !only_reference)
+        .map(|json| pretty_print(json, |text| context.mask(text)));
     let facts = [
         reference.map(|reference| linked("Reference", "reference", reference)),
         Some(linked("Channel", "channel", &row.channel)),
@@ -144,22 +148,22 @@ fn facts(visit: &Visit, row: &DeliveryRow, about: &About, now: DateTime<Utc>) ->
         row.ordinal.map(|ordinal| text("Number in the key", &ordinal.to_string())),
         row.dedup_key.as_deref().map(|key| text("Dedup key", key)),
         row.last_error.as_deref().map(|error| linked("Last error", "error", error)),
-        Some(timed_fact("Recorded", row.created_at, now)),
-        Some(timed_fact("Status since", row.status_since, now)),
-        original.map(|id| fact("Copy of", &id.to_string(), Some(format!("/deliveries/{id}")))),
-        metadata.map(|metadata| fact("Metadata", &metadata, None)),
+        Some(time_detail_row("Recorded", row.created_at, now)),
+        Some(time_detail_row("Status since", row.status_since, now)),
+        original.map(|id| detail_row("Copy of", &id.to_string(), Some(format!("/deliveries/{id}")))),
+        metadata.map(|metadata| detail_row("Metadata", &metadata, None)),
     ];
     facts.into_iter().flatten().collect()
 }
 
-fn attempt(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
+fn attempt_view(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>, now: DateTime<Utc>) -> Value {
     let meaning = |error: &str| {
         let cause = attempt.cause.map(|cause| cause.as_str().to_owned());
         AttemptError { error: error.to_owned(), cause, meaning: meanings.get(error).cloned() }
             .describe_without_advice(channel)
     };
     let clock = |at: DateTime<Utc>| {
-        let mut time = time(at, now);
+        let mut time = time_view(at, now);
         time["at"] = at.format("%Y-%m-%d %H:%M:%S%.3f").to_string().into();
         time
     };
@@ -183,30 +187,34 @@ fn attempt(attempt: &Attempt, channel: &str, meanings: &HashMap<String, String>,
 }
 
 /// Sends the delivery now or again, retries or cancels it, or holds or releases its owner.
-pub(super) async fn act(Path((id, act)): Path<(String, String)>, acting: Acting) -> Response {
-    let done = despite_locks(|| perform(&acting, &id, &act)).await;
-    acting.visit.redirect(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
+pub(super) async fn handle_action(Path((id, action)): Path<(String, String)>, request: ActionRequest) -> Response {
+    let done = retry_on_lock_timeout(|| perform_action(&request, &id, &action)).await;
+    request.context.redirect(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
 }
 
-/// Returns the delivery that shows the result, and the word for it.
-async fn perform<'a>(acting: &Acting, id: &str, act: &'a str) -> Result<(DeliveryId, &'a str), Problem> {
-    let (id, by) = (parse(id)?, acting.by());
-    let mut connection = acting.visit.connection().await?;
-    match act {
-        "send" => return Ok((id, if queue::send_now(&mut connection, id, by).await? { act } else { "unchanged" })),
-        "again" => return Ok((send_again(&mut connection, id, by).await?, act)),
+/// Returns the delivery that shows the result, and the code of its flash message.
+async fn perform_action<'a>(
+    request: &ActionRequest,
+    id: &str,
+    action: &'a str,
+) -> Result<(DeliveryId, &'a str), PageError> {
+    let (id, by) = (parse_delivery_id(id)?, request.operator());
+    let mut connection = request.context.connection().await?;
+    match action {
+        "send" => return Ok((id, if queue::send_now(&mut connection, id, by).await? { action } else { "unchanged" })),
+        "again" => return Ok((send_again(&mut connection, id, by).await?, action)),
         "retry" => queue::retry(&mut connection, id, by).await?,
         "cancel" => queue::cancel(&mut connection, id, by).await?,
         "hold" | "release" => {
-            let row = queue::get(&mut connection, id).await?.ok_or(Problem::NoDelivery(id))?;
-            let channel: ChannelName = row.channel.parse().map_err(|_| Problem::Unreadable("channel"))?;
-            let done = match act {
-                "hold" => holds::hold(acting, &mut connection, &channel, Some(&row.owner)).await?,
-                _ => holds::release(acting, &mut connection, &channel, Some(&row.owner)).await?,
+            let row = queue::get(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
+            let channel: ChannelName = row.channel.parse().map_err(|_| PageError::MalformedField("channel"))?;
+            let done = match action {
+                "hold" => holds::hold(request, &mut connection, &channel, Some(&row.owner)).await?,
+                _ => holds::release(request, &mut connection, &channel, Some(&row.owner)).await?,
             };
             return Ok((id, done));
         }
-        _ => return Err(Problem::Unreadable("action")),
+        _ => return Err(PageError::MalformedField("action")),
     }
-    Ok((id, act))
+    Ok((id, action))
 }

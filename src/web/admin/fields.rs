@@ -6,12 +6,12 @@ use postrider_actors::{DeliveryId, Reason};
 use serde::Serialize;
 use url::form_urlencoded::{Serializer, parse};
 
-use super::problem::Problem;
+use super::problem::PageError;
 use crate::model::time::duration::parse_age;
 use crate::queue::Filter;
 
 /// The fields that filter deliveries.
-pub(super) const FILTER: [&str; 17] = [
+pub(super) const FILTER_NAMES: [&str; 17] = [
     "status",
     "channel",
     "owner",
@@ -33,16 +33,16 @@ pub(super) const FILTER: [&str; 17] = [
 
 /// Names and values in their order. An empty value counts as missing.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Fields(Vec<(String, String)>);
+pub(super) struct FormFields(Vec<(String, String)>);
 
 /// One field, for a hidden input.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Field {
+pub(super) struct FormField {
     pub(super) name: String,
     pub(super) value: String,
 }
 
-impl Fields {
+impl FormFields {
     pub(super) fn parse(encoded: &[u8]) -> Self {
         let pairs = parse(encoded).map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
         // PostgreSQL refuses a text with a null character.
@@ -55,14 +55,14 @@ impl Fields {
     }
 
     /// The values of a field that can be repeated.
-    pub(super) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(super) fn get_all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
     /// Refuses a field that the page does not take.
-    pub(super) fn refuse_unknown(&self, filters: &[&str], parameters: &[&str]) -> Result<(), Problem> {
+    pub(super) fn refuse_unknown(&self, filters: &[&str], parameters: &[&str]) -> Result<(), PageError> {
         match self.without(filters).without(parameters).0.first() {
-            Some((name, _)) => Err(Problem::UnknownFilter(name.chars().take(40).collect())),
+            Some((name, _)) => Err(PageError::UnknownFilter(name.chars().take(40).collect())),
             None => Ok(()),
         }
     }
@@ -79,44 +79,42 @@ impl Fields {
     }
 
     /// Parses a value. Returns `None` if the field is missing and a problem if the value does not parse.
-    pub(super) fn read<T: std::str::FromStr>(&self, name: &'static str) -> Result<Option<T>, Problem> {
-        self.get(name).map(|text| text.parse().map_err(|_| Problem::Unreadable(name))).transpose()
+    pub(super) fn parse_value<T: std::str::FromStr>(&self, name: &'static str) -> Result<Option<T>, PageError> {
+        self.get(name).map(|text| text.parse().map_err(|_| PageError::MalformedField(name))).transpose()
     }
 
-    pub(super) fn ids(&self) -> Result<Vec<DeliveryId>, Problem> {
-        self.all("id").map(|id| id.parse().map_err(|_| Problem::Unreadable("id"))).collect()
+    pub(super) fn parse_delivery_ids(&self) -> Result<Vec<DeliveryId>, PageError> {
+        self.get_all("id").map(|id| id.parse().map_err(|_| PageError::MalformedField("id"))).collect()
     }
 
-    pub(super) fn filter(&self) -> Result<Filter, Problem> {
+    pub(super) fn parse_filter(&self) -> Result<Filter, PageError> {
         let text = |name| self.get(name).map(str::to_owned);
         // The links of earlier releases have a number of seconds.
         let age = self.get("age").map(|age| age.parse().map(Duration::from_secs).or_else(|_| parse_age(age)));
         Ok(Filter {
-            channel: self.read("channel")?,
-            status: self.read("status")?,
+            channel: self.parse_value("channel")?,
+            status: self.parse_value("status")?,
             owner: text("owner"),
             subject: text("subject"),
             ordering_key: text("key"),
-            error: self.get("error").map(Reason::stored).transpose().map_err(|_| Problem::Unreadable("error"))?,
-            older_than: age.transpose().map_err(|why| Problem::Invalid("age", why.to_string()))?,
+            error: self.get("error").map(Reason::stored).transpose().map_err(|_| PageError::MalformedField("error"))?,
+            older_than: age.transpose().map_err(|why| PageError::InvalidField("age", why.to_string()))?,
         })
     }
 
-    /// Returns the fields that filter deliveries.
-    pub(super) fn of_filter(&self) -> Vec<Field> {
-        self.only(&FILTER)
+    pub(super) fn filter_fields(&self) -> Vec<FormField> {
+        self.only(&FILTER_NAMES)
     }
 
     /// Returns the fields with these names.
-    pub(super) fn only(&self, names: &[&str]) -> Vec<Field> {
+    pub(super) fn only(&self, names: &[&str]) -> Vec<FormField> {
         let described = self.0.iter().filter(|(name, _)| names.contains(&name.as_str()));
-        described.map(|(name, value)| Field { name: name.clone(), value: value.clone() }).collect()
+        described.map(|(name, value)| FormField { name: name.clone(), value: value.clone() }).collect()
     }
 }
 
-/// Builds a query from `fields` and `further`.
-pub(super) fn query(fields: &[Field], further: &[(&str, &str)]) -> String {
+pub(super) fn build_query(fields: &[FormField], extra: &[(&str, &str)]) -> String {
     let mut query = Serializer::new(String::new());
-    query.extend_pairs(fields.iter().map(|field| (&field.name, &field.value))).extend_pairs(further);
+    query.extend_pairs(fields.iter().map(|field| (&field.name, &field.value))).extend_pairs(extra);
     query.finish()
 }

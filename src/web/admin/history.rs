@@ -1,54 +1,51 @@
-//! The page that lists the acts of operators and tokens.
+//! The page that lists the actions of operators and tokens.
 
 use axum::response::Response;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fields::query;
-use super::problem::Problem;
-use super::view::time;
-use super::visit::Visit;
+use super::context::RequestContext;
+use super::fields::build_query;
+use super::problem::PageError;
+use super::view::time_view;
 use crate::model::time::EmptyRangeError;
 use crate::queue;
-use crate::status::history::{self, ActFilter, ActTopic, Entry};
+use crate::status::history::{self, ActionFilter, ActionTopic, HistoryEntry};
 
-/// The number of acts on a page.
-const ROWS: u32 = 50;
-const FILTERS: [&str; 5] = ["topic", "author", "about", "since", "until"];
-/// The parameters besides the filters.
-const PARAMETERS: [&str; 2] = ["after", "addresses"];
-/// A time as the value of an input.
-const IN_INPUT: &str = "%Y-%m-%dT%H:%M:%S";
+const PAGE_SIZE: u32 = 50;
+const FILTER_NAMES: [&str; 5] = ["topic", "author", "about", "since", "until"];
+const NON_FILTER_PARAMETERS: [&str; 2] = ["after", "addresses"];
+const DATETIME_INPUT_FORMAT: &str = "%Y-%m-%dT%H:%M:%S";
 
-pub(super) async fn show(visit: Visit) -> Response {
-    let page = page(&visit).await;
-    visit.answer("history", "History", page)
+pub(super) async fn show(context: RequestContext) -> Response {
+    let page = build_page(&context).await;
+    context.respond("history", "History", page)
 }
 
-async fn page(visit: &Visit) -> Result<Value, Problem> {
-    // A filter that is ignored would show acts that the reader takes for matches.
-    visit.query.refuse_unknown(&FILTERS, &PARAMETERS)?;
-    let mut connection = visit.connection().await?;
+async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
+    // A filter that is ignored would show actions that the reader takes for matches.
+    context.query.refuse_unknown(&FILTER_NAMES, &NON_FILTER_PARAMETERS)?;
+    let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
-    let fields = visit.query.with_fixed_times(now);
-    let period = fields.period()?;
+    let fields = context.query.with_absolute_times(now);
+    let period = fields.parse_period()?;
     EmptyRangeError::check_start(period.since, None, now)?;
-    let text = |name| visit.query.get(name).map(str::to_owned);
-    let topic = visit.query.read("topic")?;
-    let filter = ActFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
-    let after = visit.query.read("after")?;
-    let page = history::page(&mut connection, &filter, after, ROWS).await?;
-    let (filters, addresses) = (fields.only(&FILTERS), visit.addresses());
-    let tab = |topic: Option<ActTopic>| {
+    let text = |name| context.query.get(name).map(str::to_owned);
+    let topic = context.query.parse_value("topic")?;
+    let filter = ActionFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
+    let after = context.query.parse_value("after")?;
+    let page = history::read_page(&mut connection, &filter, after, PAGE_SIZE).await?;
+    let (filters, addresses) = (fields.only(&FILTER_NAMES), context.masking_params());
+    let tab = |topic: Option<ActionTopic>| {
         let chosen = topic.map(|topic| ("topic", topic.as_str()));
-        let query = query(&fields.only(&FILTERS[1..]), &[chosen.as_slice(), addresses].concat());
-        json!({ "name": topic.map_or("all but sign-ins", ActTopic::as_str), "chosen": filter.topic == topic, "query": query })
+        let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), addresses].concat());
+        json!({ "name": topic.map_or("all but sign-ins", ActionTopic::as_str), "chosen": filter.topic == topic, "query": query })
     };
-    let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(IN_INPUT).to_string());
+    let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(DATETIME_INPUT_FORMAT).to_string());
     Ok(json!({
-        "acts": page.acts.iter().map(|act| row(visit, act, now)).collect::<Value>(),
-        "topics": std::iter::once(None).chain(ActTopic::ALL.iter().copied().map(Some)).map(tab).collect::<Value>(),
+        "acts": page.actions.iter().map(|action| entry_view(context, action, now)).collect::<Value>(),
+        "topics": std::iter::once(None).chain(ActionTopic::ALL.iter().copied().map(Some)).map(tab).collect::<Value>(),
         "topic": text("topic"),
         "author": filter.author,
         "about": filter.about,
@@ -56,25 +53,25 @@ async fn page(visit: &Visit) -> Result<Value, Problem> {
         "until": in_input(filter.period.until),
         "narrow": !filters.is_empty(),
         "first": after.is_none(),
-        "newest": query(&filters, addresses),
-        "older": page.next.map(|next| query(&filters, &[&[("after", next.to_string().as_str())], addresses].concat())),
-        "back_to": page.next.filter(|_| page.is_cut).map(|next| time(next.at, now)),
-        "toggled": query(&fields.only(&[&FILTERS[..], &["after"]].concat()), visit.toggled_addresses()),
+        "newest": build_query(&filters, addresses),
+        "older": page.next.map(|next| build_query(&filters, &[&[("after", next.to_string().as_str())], addresses].concat())),
+        "back_to": page.next.filter(|_| page.is_truncated).map(|next| time_view(next.at, now)),
+        "toggled": build_query(&fields.only(&[&FILTER_NAMES[..], &["after"]].concat()), context.toggled_masking_params()),
     }))
 }
 
-fn row(visit: &Visit, act: &Entry, now: DateTime<Utc>) -> Value {
+fn entry_view(context: &RequestContext, action: &HistoryEntry, now: DateTime<Utc>) -> Value {
     let path =
-        |field: &str, pages: &str| Some(format!("/{pages}/{}", Uuid::try_parse(act.payload[field].as_str()?).ok()?));
+        |field: &str, pages: &str| Some(format!("/{pages}/{}", Uuid::try_parse(action.payload[field].as_str()?).ok()?));
     let of_receiver =
-        |(channel, owner): &(String, String)| Some(format!("/channels/{channel}?{}", visit.of_receiver(owner)?));
+        |(channel, owner): &(String, String)| Some(format!("/channels/{channel}?{}", context.receiver_query(owner)?));
     json!({
-        "at": time(act.recorded_at, now),
-        "by": visit.shown(&act.by),
-        "words": visit.shown(&act.words),
-        "changes": act.changes.iter().map(|line| visit.shown(line)).collect::<Value>(),
+        "at": time_view(action.recorded_at, now),
+        "by": context.mask(&action.by),
+        "words": context.mask(&action.words),
+        "changes": action.changes.iter().map(|line| context.mask(line)).collect::<Value>(),
         "path": path("delivery", "deliveries")
             .or_else(|| path("announcement", "announcements"))
-            .or_else(|| act.receiver.as_ref().and_then(of_receiver)),
+            .or_else(|| action.receiver.as_ref().and_then(of_receiver)),
     })
 }

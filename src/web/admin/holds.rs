@@ -6,45 +6,44 @@ use postrider_actors::ChannelName;
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
-use super::names::Names;
-use super::problem::{Problem, despite_locks};
-use super::receiver::kind_of;
-use super::view::{time, upcoming};
-use super::visit::{Acting, Visit};
+use super::context::{ActionRequest, RequestContext};
+use super::names::ReceiverNames;
+use super::problem::{PageError, retry_on_lock_timeout};
+use super::receiver::kind_for_channel;
+use super::view::{due_time_view, time_view};
 use crate::channels::holds::{self, Notice};
 use crate::channels::{owners_meant, release_owner};
 use crate::queue::{self, HeldChannel, Hold};
-use crate::status::role_in;
+use crate::status::receiver_noun;
 
-/// The most owners that the page shows.
-const SHOWN: u32 = 500;
+const MAX_LISTED_HOLDS: u32 = 500;
 
-pub(super) async fn show(visit: Visit) -> Response {
-    let page = page(&visit).await;
-    visit.answer("holds", "Holds", page)
+pub(super) async fn show(context: RequestContext) -> Response {
+    let page = build_page(&context).await;
+    context.respond("holds", "Holds", page)
 }
 
-async fn page(visit: &Visit) -> Result<Value, Problem> {
-    let mut connection = visit.connection().await?;
+async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
+    let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
-    let channels = visit.channels(&mut connection).await?;
-    let owners = queue::holds(&mut connection, None, None, SHOWN).await?;
+    let channels = context.channels(&mut connection).await?;
+    let owners = queue::holds(&mut connection, None, None, MAX_LISTED_HOLDS).await?;
     let ids: Vec<_> = owners.iter().map(|Hold { held, .. }| (held.channel.as_str(), held.owner.as_str())).collect();
-    let names = Names::read(&mut connection, &ids).await;
-    let whole = |one: &HeldChannel| json!({ "channel": one.channel, "by": visit.shown(&one.held_by), "since": time(one.held_since, now) });
+    let names = ReceiverNames::read(&mut connection, &ids).await;
+    let whole = |held: &HeldChannel| json!({ "channel": held.channel, "by": context.mask(&held.held_by), "since": time_view(held.held_since, now) });
     Ok(json!({
-        "whole": visit.held_channels.get().into_iter().flatten().map(whole).collect::<Value>(),
-        "can_stop_mail": can_stop_mail(visit, &channels),
-        "owners": owners.iter().map(|hold| shown(visit, hold, &names, now)).collect::<Value>(),
-        "cut": owners.len() == SHOWN as usize,
+        "whole": context.held_channels.get().into_iter().flatten().map(whole).collect::<Value>(),
+        "can_stop_mail": can_stop_mail(context, &channels),
+        "owners": owners.iter().map(|hold| hold_view(context, hold, &names, now)).collect::<Value>(),
+        "cut": owners.len() == MAX_LISTED_HOLDS as usize,
         "channels": channels,
-        "done": visit.query.get("done").and_then(done),
+        "done": context.query.get("done").and_then(flash_message),
     }))
 }
 
 /// The message for a result of [`hold`] or [`release`], on any page.
-pub(super) fn done(word: &str) -> Option<&'static str> {
-    match word {
+pub(super) fn flash_message(code: &str) -> Option<&'static str> {
+    match code {
         "held" => Some("The hold has begun. Deliveries that are being sent may still arrive."),
         "held_unknown" => Some(
             "Nothing was stopped, because nothing is stored for this name. Check its spelling. Later deliveries to it are held.",
@@ -69,82 +68,82 @@ pub(super) fn done(word: &str) -> Option<&'static str> {
     }
 }
 
-fn shown(visit: &Visit, hold: &Hold, names: &Names, now: DateTime<Utc>) -> Value {
+fn hold_view(context: &RequestContext, hold: &Hold, names: &ReceiverNames, now: DateTime<Utc>) -> Value {
     let held = &hold.held;
     json!({
         "channel": held.channel,
-        "role": role_in(held.channel.as_str()),
-        "name": visit.shown(names.get(&held.channel, &held.owner).unwrap_or(&held.owner)),
-        "link": visit.of_receiver(&held.owner),
+        "role": receiver_noun(held.channel.as_str()),
+        "name": context.mask(names.get(&held.channel, &held.owner).unwrap_or(&held.owner)),
+        "link": context.receiver_query(&held.owner),
         // The form sends this value. There is none while the owner is masked.
-        "value": (visit.shown(&held.owner) == held.owner).then_some(&held.owner),
-        "why": visit.shown(&hold.words()),
-        "since": held.held_since.map(|since| time(since, now)),
-        "next": held.next_try_at.map(|next| upcoming(next, now)),
+        "value": (context.mask(&held.owner) == held.owner).then_some(&held.owner),
+        "why": context.mask(&hold.words()),
+        "since": held.held_since.map(|since| time_view(since, now)),
+        "next": held.next_try_at.map(|next| due_time_view(next, now)),
         "failures": held.failures,
         "is_held": held.held_since.is_some(),
     })
 }
 
 /// The notices of held channels, for the frame of every page.
-pub(super) fn notices(visit: &Visit) -> Vec<Value> {
-    let shown = |Notice { channel, what, details }: Notice| json!({ "channel": channel, "what": what, "details": visit.shown(&details) });
-    holds::notices(visit.held_channels.get().map_or(&[], Vec::as_slice)).into_iter().map(shown).collect()
+pub(super) fn held_channel_notices(context: &RequestContext) -> Vec<Value> {
+    let shown = |Notice { channel, what, details }: Notice| json!({ "channel": channel, "what": what, "details": context.mask(&details) });
+    holds::notices(context.held_channels.get().map_or(&[], Vec::as_slice)).into_iter().map(shown).collect()
 }
 
 /// Whether to offer "Stop all mail". `channels` are all that exist.
-pub(super) fn can_stop_mail(visit: &Visit, channels: &[String]) -> bool {
-    let held = visit.held_channels.get().map_or(&[][..], Vec::as_slice);
-    visit.acts()
+pub(super) fn can_stop_mail(context: &RequestContext, channels: &[String]) -> bool {
+    let held = context.held_channels.get().map_or(&[][..], Vec::as_slice);
+    context.can_write()
         && channels.iter().any(|channel| holds::is_mail(channel))
         && holds::notices(held).iter().all(|notice| notice.channel.is_some())
 }
 
-pub(super) async fn change(acting: Acting) -> Response {
-    let done = despite_locks(|| perform(&acting)).await;
-    acting.visit.redirect(done.map(|done| format!("/holds?done={done}")))
+pub(super) async fn handle_action(request: ActionRequest) -> Response {
+    let done = retry_on_lock_timeout(|| perform_action(&request)).await;
+    request.context.redirect(done.map(|done| format!("/holds?done={done}")))
 }
 
-async fn perform(acting: &Acting) -> Result<&'static str, Problem> {
-    let (mut connection, by) = (acting.visit.connection().await?, acting.by());
-    let act = acting.form.get("act").unwrap_or_default();
-    if act == "hold-mail" {
+async fn perform_action(request: &ActionRequest) -> Result<&'static str, PageError> {
+    let (mut connection, by) = (request.context.connection().await?, request.operator());
+    let action = request.form.get("act").unwrap_or_default();
+    if action == "hold-mail" {
         let held = holds::hold_all_mail(&mut connection, by).await?;
         return Ok(if held.is_empty() { "held_mail_already" } else { "held_mail" });
     }
-    if act == "release-mail" {
+    if action == "release-mail" {
         let released = holds::release_all_mail(&mut connection, by).await?;
         return Ok(if released.is_empty() { "mail_not_held" } else { "released_mail" });
     }
-    let channel = acting.visit.known_channel(&mut connection, acting.form.read("channel")?).await?;
-    match (act, acting.form.get("owner")) {
-        ("hold", Some(name)) => hold_by_name(acting, &mut connection, &channel, name).await,
-        ("release", Some(owner)) => release(acting, &mut connection, &channel, Some(owner)).await,
-        ("release-channel", _) => release(acting, &mut connection, &channel, None).await,
-        ("hold" | "release", None) => Err(Problem::Unreadable("owner")),
-        _ => Err(Problem::Unreadable("action")),
+    let channel = request.context.require_channel(&mut connection, request.form.parse_value("channel")?).await?;
+    match (action, request.form.get("owner")) {
+        ("hold", Some(name)) => hold_by_name(request, &mut connection, &channel, name).await,
+        ("release", Some(owner)) => release(request, &mut connection, &channel, Some(owner)).await,
+        ("release-channel", _) => release(request, &mut connection, &channel, None).await,
+        ("hold" | "release", None) => Err(PageError::MalformedField("owner")),
+        _ => Err(PageError::MalformedField("action")),
     }
 }
 
 /// Holds the owners that a typed name stands for.
 async fn hold_by_name(
-    acting: &Acting,
+    request: &ActionRequest,
     connection: &mut PgConnection,
     channel: &ChannelName,
     name: &str,
-) -> Result<&'static str, Problem> {
+) -> Result<&'static str, PageError> {
     let owners = owners_meant(connection, channel, name).await?;
     let is_known = holds::any_is_known(connection, channel, &owners).await?;
     // Recipients of mail and the owners of a host's channels are not registered, so they may be held in advance.
-    if !is_known && kind_of(channel.as_str()).is_some() {
+    if !is_known && kind_for_channel(channel.as_str()).is_some() {
         let similar = holds::similar_names(connection, channel, name).await?.join("” or “");
         let hint = if similar.is_empty() { String::new() } else { format!("; did you mean “{similar}”?") };
-        let role = role_in(channel.as_str());
-        return Err(Problem::Refused(acting.visit.shown(&format!("{channel} has no {role} “{name}”{hint}"))));
+        let role = receiver_noun(channel.as_str());
+        return Err(PageError::Refused(request.context.mask(&format!("{channel} has no {role} “{name}”{hint}"))));
     }
     let mut is_new = false;
     for owner in &owners {
-        is_new |= queue::hold(connection, channel, owner, acting.by()).await?;
+        is_new |= queue::hold(connection, channel, owner, request.operator()).await?;
     }
     Ok(match (is_known, is_new) {
         (false, _) => "held_unknown",
@@ -153,34 +152,34 @@ async fn hold_by_name(
     })
 }
 
-/// Holds an owner or a whole channel. Returns the word for the result.
+/// Holds an owner or a whole channel. Returns the code of the flash message.
 pub(super) async fn hold(
-    acting: &Acting,
+    request: &ActionRequest,
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: Option<&str>,
-) -> Result<&'static str, Problem> {
+) -> Result<&'static str, PageError> {
     Ok(match owner {
-        Some(owner) if queue::hold(connection, channel, owner, acting.by()).await? => "held",
+        Some(owner) if queue::hold(connection, channel, owner, request.operator()).await? => "held",
         Some(_) => "held_already",
-        None if queue::hold_channel(connection, channel, acting.by()).await? => "held_channel",
+        None if queue::hold_channel(connection, channel, request.operator()).await? => "held_channel",
         None if queue::is_held(connection, channel, None).await? => "held_channel_already",
-        None => return Err(Problem::Refused(format!("{channel} cannot be held until a replica has served it"))),
+        None => return Err(PageError::Refused(format!("{channel} cannot be held until a replica has served it"))),
     })
 }
 
-/// Releases an owner or a whole channel. Returns the word for the result.
+/// Releases an owner or a whole channel. Returns the code of the flash message.
 pub(super) async fn release(
-    acting: &Acting,
+    request: &ActionRequest,
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: Option<&str>,
-) -> Result<&'static str, Problem> {
+) -> Result<&'static str, PageError> {
     let Some(owner) = owner else {
-        let was_held = queue::release_channel(connection, channel, acting.by()).await?;
+        let was_held = queue::release_channel(connection, channel, request.operator()).await?;
         return Ok(if was_held { "released_channel" } else { "channel_not_held" });
     };
-    let was_held = release_owner(connection, channel, owner, acting.by()).await?;
+    let was_held = release_owner(connection, channel, owner, request.operator()).await?;
     Ok(match (queue::is_held(connection, channel, None).await?, was_held) {
         (true, _) => "channel_still_held",
         (false, true) => "released",

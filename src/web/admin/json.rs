@@ -3,12 +3,12 @@
 use crate::channels::mail::content::json_text::tokens;
 
 /// Deeper levels get no more indentation, so that the result is at most a multiple of the text's size.
-const DEEPEST: usize = 16;
+const MAX_INDENT_DEPTH: usize = 16;
 
-/// Indents valid JSON, and passes each string and each member's name through `shown`.
-pub(super) fn indented(json: &str, shown: impl Fn(&str) -> String) -> String {
+/// Indents valid JSON, and passes each string and each member's name through `mask`.
+pub(super) fn pretty_print(json: &str, mask: impl Fn(&str) -> String) -> String {
     let (mut result, mut rest, mut depth) = (String::new(), tokens(json).peekable(), 0_usize);
-    let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(DEEPEST)));
+    let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(MAX_INDENT_DEPTH)));
     while let Some(token) = rest.next() {
         match token {
             "{" if rest.next_if_eq(&"}").is_some() => result += "{}",
@@ -25,7 +25,7 @@ pub(super) fn indented(json: &str, shown: impl Fn(&str) -> String) -> String {
             ":" => result += ": ",
             _ if token.starts_with('"') => {
                 let text = serde_json::from_str::<String>(token).unwrap_or_else(|_| token.to_owned());
-                result += &serde_json::Value::from(shown(&text)).to_string();
+                result += &serde_json::Value::from(mask(&text)).to_string();
             }
             _ => result += token,
         }
@@ -37,24 +37,24 @@ pub(super) fn indented(json: &str, shown: impl Fn(&str) -> String) -> String {
 mod tests {
     use serde_json::json;
 
-    use super::indented;
+    use super::pretty_print;
 
     #[test]
     fn it_indents_like_serde_json() {
         let value = json!({ "a": [1, -2.5, null, [], {}], "b \"{\\": { "ü\n": "],:\\", "c": true }, "": [[false]] });
-        assert_eq!(indented(&value.to_string(), str::to_owned), format!("{value:#}"));
+        assert_eq!(pretty_print(&value.to_string(), str::to_owned), format!("{value:#}"));
     }
 
     #[test]
     fn numbers_stay_as_they_are_and_only_texts_change() {
         let stored = r#"{"wei": 123456789012345678901, "sum": 1234567890.123456789, "price": 1.50, "to": "ada"}"#;
         let expected = "{\n  \"WEI\": 123456789012345678901,\n  \"SUM\": 1234567890.123456789,\n  \"PRICE\": 1.50,\n  \"TO\": \"ADA\"\n}";
-        assert_eq!(indented(stored, str::to_uppercase), expected);
+        assert_eq!(pretty_print(stored, str::to_uppercase), expected);
     }
 
     #[test]
     fn deep_nesting_does_not_grow_without_bound() {
         let deep = format!("{}1{}", "[".repeat(5_000), "]".repeat(5_000));
-        assert!(indented(&deep, str::to_owned).len() < 40 * deep.len());
+        assert!(pretty_print(&deep, str::to_owned).len() < 40 * deep.len());
     }
 }

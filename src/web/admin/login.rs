@@ -19,18 +19,18 @@ use serde_json::json;
 use url::form_urlencoded::{Serializer, parse};
 use uuid::Uuid;
 
-use super::guesses::{Guess, Guesses, Refusal, Standing, Verify};
+use super::context::{cookie, is_same_origin};
+use super::login_throttle::{LoginAttempt, LoginError, LoginThrottle, TrustLevel, VerifyPasswordFn};
 use super::view::render;
-use super::visit::{cookie, is_from_here};
-use super::{Admin, LARGEST_BODY, Visitor, guard};
+use super::{Admin, MAX_BODY_BYTES, Visitor, middleware};
 use crate::channels::body_limit::add_limit_message;
 use crate::model::mutex::IgnorePoison;
 
-const COOKIE: &str = "postrider_admin_session";
+const SESSION_COOKIE: &str = "postrider_admin_session";
 /// From signing in.
-const LIFETIME: Duration = Duration::from_secs(12 * 3600);
+const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// With one more, the oldest ends.
-const SESSIONS: usize = 1000;
+const MAX_SESSIONS: usize = 1000;
 /// Shows that a browser has signed in under a name before. It is no session.
 const BROWSER_COOKIE: &str = "postrider_admin_browser";
 const BROWSER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -41,10 +41,10 @@ struct Session {
 }
 
 /// Returns the stored hash of a name's password.
-pub(super) type PasswordHashes = dyn Fn(&str) -> Option<String> + Send + Sync;
+pub(super) type PasswordHashLookup = dyn Fn(&str) -> Option<String> + Send + Sync;
 
 pub(super) struct Login {
-    guesses: Guesses,
+    throttle: LoginThrottle,
     sessions: Mutex<HashMap<String, Session>>,
     /// Marks browsers if the host names no password hashes.
     secret: String,
@@ -52,20 +52,20 @@ pub(super) struct Login {
 
 /// The page, and the login that its forms need.
 #[derive(Clone)]
-struct Door {
+struct LoginState {
     admin: Admin,
     login: Arc<Login>,
 }
 
 /// Puts `login` in front of the page's routes.
-pub(super) fn before(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
-    let door = Door { admin, login };
-    let forms = Router::new().route("/login", get(form).post(log_in)).route("/logout", post(log_out));
+pub(super) fn protect_routes(pages: Router, admin: Admin, login: Arc<Login>) -> Router {
+    let state = LoginState { admin, login };
+    let forms = Router::new().route("/login", get(show_form).post(log_in)).route("/logout", post(log_out));
     let forms = forms
-        .layer(from_fn(guard::headers))
-        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, add_limit_message)))
-        .with_state(door.clone());
-    pages.layer(from_fn_with_state(door, only_known)).merge(forms)
+        .layer(from_fn(middleware::add_security_headers))
+        .layer((DefaultBodyLimit::max(MAX_BODY_BYTES), map_response_with_state(MAX_BODY_BYTES, add_limit_message)))
+        .with_state(state.clone());
+    pages.layer(from_fn_with_state(state, require_login)).merge(forms)
 }
 
 /// Two UUIDs: 244 random bits.
@@ -74,21 +74,21 @@ fn random_token() -> String {
 }
 
 impl Login {
-    pub(super) fn new(verify: Arc<Verify>) -> Self {
-        Self { guesses: Guesses::new(verify), sessions: Mutex::default(), secret: random_token() }
+    pub(super) fn new(verify: Arc<VerifyPasswordFn>) -> Self {
+        Self { throttle: LoginThrottle::new(verify), sessions: Mutex::default(), secret: random_token() }
     }
 
     /// The visitor whose session the request belongs to, and the time at which it began.
     pub(super) fn session(&self, headers: &HeaderMap) -> Option<(Visitor, Instant)> {
         let sessions = self.sessions.locked();
-        let session = sessions.get(cookie(headers, COOKIE)?)?;
-        (session.since.elapsed() < LIFETIME).then(|| (session.visitor.clone(), session.since))
+        let session = sessions.get(cookie(headers, SESSION_COOKIE)?)?;
+        (session.since.elapsed() < SESSION_LIFETIME).then(|| (session.visitor.clone(), session.since))
     }
 
-    fn begin(&self, visitor: Visitor) -> String {
+    fn start_session(&self, visitor: Visitor) -> String {
         let mut sessions = self.sessions.locked();
-        sessions.retain(|_, session| session.since.elapsed() < LIFETIME);
-        if sessions.len() >= SESSIONS {
+        sessions.retain(|_, session| session.since.elapsed() < SESSION_LIFETIME);
+        if sessions.len() >= MAX_SESSIONS {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.since).map(|(token, _)| token.clone());
             oldest.and_then(|token| sessions.remove(&token));
         }
@@ -98,12 +98,12 @@ impl Login {
     }
 }
 
-impl Door {
+impl LoginState {
     /// The value of [`BROWSER_COOKIE`] for a name, or `None` if there is no such name.
     ///
     /// A password's hash is the same in every process, and changes with the password. The salt keeps the value from helping to
     /// guess the password.
-    fn browser_mark(&self, name: &str) -> Option<String> {
+    fn browser_cookie_value(&self, name: &str) -> Option<String> {
         let key =
             self.admin.0.password_hashes.as_ref().map_or_else(|| Some(self.login.secret.clone()), |of| of(name))?;
         let mark =
@@ -111,24 +111,26 @@ impl Door {
         Some(BASE64_URL_SAFE_NO_PAD.encode(mark))
     }
 
-    fn standing(&self, mark: Option<&str>, headers: &HeaderMap) -> Standing {
-        let Some(mark) = mark else { return Standing::NoSuchName };
+    fn trust_level(&self, mark: Option<&str>, headers: &HeaderMap) -> TrustLevel {
+        let Some(mark) = mark else { return TrustLevel::NoSuchName };
         match cookie(headers, BROWSER_COOKIE) {
-            Some(shown) if verify_slices_are_equal(shown.as_bytes(), mark.as_bytes()).is_ok() => Standing::KnownBrowser,
-            _ if self.admin.0.password_hashes.is_some() => Standing::KnownName,
-            _ => Standing::AnyName,
+            Some(shown) if verify_slices_are_equal(shown.as_bytes(), mark.as_bytes()).is_ok() => {
+                TrustLevel::KnownBrowser
+            }
+            _ if self.admin.0.password_hashes.is_some() => TrustLevel::KnownName,
+            _ => TrustLevel::UncheckedName,
         }
     }
 
-    fn page(&self, base: &str, status: StatusCode, to: &str, wrong: Option<&str>) -> Response {
-        render(&self.admin, (base, None), status, "log_in", "Sign in", &json!({ "wrong": wrong, "to": to }))
+    fn render_form(&self, base: &str, status: StatusCode, to: &str, error: Option<&str>) -> Response {
+        render(&self.admin, (base, None), status, "log_in", "Sign in", &json!({ "wrong": error, "to": to }))
     }
 }
 
 /// Sends strangers to the form, whose style they may load.
-async fn only_known(State(door): State<Door>, base: NestedPath, request: Request, next: Next) -> Response {
+async fn require_login(State(state): State<LoginState>, base: NestedPath, request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
-    let may_pass = door.admin.0.visitor(&parts).is_some() || parts.uri.path().starts_with("/assets/");
+    let may_pass = state.admin.0.authenticate(&parts).is_some() || parts.uri.path().starts_with("/assets/");
     let request = Request::from_parts(parts, body);
     if may_pass {
         return next.run(request).await;
@@ -140,48 +142,53 @@ async fn only_known(State(door): State<Door>, base: NestedPath, request: Request
 }
 
 /// Where to after signing in: a path below the page, whatever the link said.
-fn destination(pairs: &[u8]) -> String {
+fn return_path(pairs: &[u8]) -> String {
     let to = parse(pairs).find(|(name, _)| name == "to").map(|(_, to)| to.into_owned()).unwrap_or_default();
     let is_path = to.starts_with('/') && to.len() > 1 && to.bytes().all(|byte| byte.is_ascii_graphic());
     if is_path { to } else { String::new() }
 }
 
-async fn form(State(door): State<Door>, base: NestedPath, request: Request) -> Response {
-    let to = destination(request.uri().query().unwrap_or_default().as_bytes());
-    door.page(base.as_str(), StatusCode::OK, &to, None)
+async fn show_form(State(state): State<LoginState>, base: NestedPath, request: Request) -> Response {
+    let to = return_path(request.uri().query().unwrap_or_default().as_bytes());
+    state.render_form(base.as_str(), StatusCode::OK, &to, None)
 }
 
-async fn log_in(State(door): State<Door>, base: NestedPath, headers: HeaderMap, RawForm(form): RawForm) -> Response {
+async fn log_in(
+    State(state): State<LoginState>,
+    base: NestedPath,
+    headers: HeaderMap,
+    RawForm(form): RawForm,
+) -> Response {
     let field = |wanted: &str| parse(&form).find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned());
     let (name, password) = (field("name").unwrap_or_default(), field("password").unwrap_or_default());
-    let to = destination(&form);
-    let refused = |status, wrong| door.page(base.as_str(), status, &to, Some(wrong));
-    if !is_from_here(&headers) {
+    let to = return_path(&form);
+    let refused = |status, error| state.render_form(base.as_str(), status, &to, Some(error));
+    if !is_same_origin(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
-    let mark = door.browser_mark(&name);
-    let standing = door.standing(mark.as_deref(), &headers);
-    let guess = Guess { name: &name, password: &password, standing, address: client_address(&headers) };
-    let visitor = match door.login.guesses.verify(&guess).await {
+    let mark = state.browser_cookie_value(&name);
+    let trust = state.trust_level(mark.as_deref(), &headers);
+    let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };
+    let visitor = match state.login.throttle.verify(&attempt).await {
         Ok(visitor) => visitor,
-        Err(Refusal::TooMany) => {
+        Err(LoginError::TooManyAttempts) => {
             let why = "Too many sign-ins are waiting. Try again in a minute, or in a browser that you have signed in with before.";
             return refused(StatusCode::TOO_MANY_REQUESTS, why);
         }
-        Err(Refusal::Wrong) => {
+        Err(LoginError::InvalidCredentials) => {
             tracing::warn!("failed login to the admin page");
             return refused(StatusCode::FORBIDDEN, "The name or the password is wrong.");
         }
     };
-    let token = door.login.begin(visitor);
+    let token = state.login.start_session(visitor);
     let secure = if headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https") { "; Secure" } else { "" };
-    let (path, age) = (base.as_str(), LIFETIME.as_secs());
-    let session = format!("{COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
+    let (path, age) = (base.as_str(), SESSION_LIFETIME.as_secs());
+    let session = format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
     let age = BROWSER_LIFETIME.as_secs();
     let browser = mark.map(|mark| {
         format!("{BROWSER_COOKIE}={mark}; Path={path}/login; Max-Age={age}; SameSite=Strict; HttpOnly{secure}")
     });
-    with_cookies([session].into_iter().chain(browser), &format!("{path}{to}"))
+    redirect_with_cookies([session].into_iter().chain(browser), &format!("{path}{to}"))
 }
 
 /// The address that the nearest proxy saw. The client wrote any earlier ones itself.
@@ -190,17 +197,17 @@ fn client_address(headers: &HeaderMap) -> Option<&str> {
     last.to_str().ok()?.rsplit(',').next().map(str::trim)
 }
 
-async fn log_out(State(door): State<Door>, base: NestedPath, headers: HeaderMap) -> Response {
-    if is_from_here(&headers)
-        && let Some(token) = cookie(&headers, COOKIE)
+async fn log_out(State(state): State<LoginState>, base: NestedPath, headers: HeaderMap) -> Response {
+    if is_same_origin(&headers)
+        && let Some(token) = cookie(&headers, SESSION_COOKIE)
     {
-        door.login.sessions.locked().remove(token);
+        state.login.sessions.locked().remove(token);
     }
-    let cookie = format!("{COOKIE}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
-    with_cookies([cookie], &format!("{}/login", base.as_str()))
+    let cookie = format!("{SESSION_COOKIE}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
+    redirect_with_cookies([cookie], &format!("{}/login", base.as_str()))
 }
 
-fn with_cookies(cookies: impl IntoIterator<Item = String>, to: &str) -> Response {
+fn redirect_with_cookies(cookies: impl IntoIterator<Item = String>, to: &str) -> Response {
     (AppendHeaders(cookies.into_iter().map(|cookie| (SET_COOKIE, cookie))), Redirect::to(to)).into_response()
 }
 
@@ -235,14 +242,15 @@ mod tests {
         let admin = admin.with_session_check(|visitor, _| visitor.operator.name() != "removed");
         let login = admin.0.login.clone().unwrap();
 
-        assert_eq!(admin.0.visitor(&request(colleague, "ada")), Some(visitor("ada")));
-        let guess = |password| Guess { name: "bob", password, standing: Standing::AnyName, address: None };
-        assert_eq!(login.guesses.verify(&guess("wrong")).await, Err(Refusal::Wrong));
-        let session = login.begin(login.guesses.verify(&guess("right")).await.unwrap());
-        let with_session = |session: &str| request(COOKIE_HEADER, &format!("{COOKIE}={session}"));
-        assert_eq!(admin.0.visitor(&with_session(&session)), Some(visitor("bob")));
-        assert_eq!(admin.0.visitor(&with_session("another")), None);
-        let removed = login.begin(visitor("removed"));
-        assert_eq!(admin.0.visitor(&with_session(&removed)), None);
+        assert_eq!(admin.0.authenticate(&request(colleague, "ada")), Some(visitor("ada")));
+        let attempt =
+            |password| LoginAttempt { name: "bob", password, trust: TrustLevel::UncheckedName, address: None };
+        assert_eq!(login.throttle.verify(&attempt("wrong")).await, Err(LoginError::InvalidCredentials));
+        let session = login.start_session(login.throttle.verify(&attempt("right")).await.unwrap());
+        let with_session = |session: &str| request(COOKIE_HEADER, &format!("{SESSION_COOKIE}={session}"));
+        assert_eq!(admin.0.authenticate(&with_session(&session)), Some(visitor("bob")));
+        assert_eq!(admin.0.authenticate(&with_session("another")), None);
+        let removed = login.start_session(visitor("removed"));
+        assert_eq!(admin.0.authenticate(&with_session(&removed)), None);
     }
 }

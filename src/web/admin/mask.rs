@@ -1,45 +1,45 @@
 //! Masks addresses and the secret parts of links, unless an operator asks to see them.
 
 /// Returns the text without the local parts of addresses and without the queries and credentials of links.
-pub(super) fn masked(text: &str) -> String {
+pub(super) fn mask_sensitive(text: &str) -> String {
     let word = |with_space: &str| {
         let word = with_space.trim_end();
-        masked_word(word) + &with_space[word.len()..]
+        mask_word(word) + &with_space[word.len()..]
     };
     text.split_inclusive(char::is_whitespace).map(word).collect()
 }
 
-fn masked_word(word: &str) -> String {
-    let Some((before, links)) = word.split_once("://") else { return without_local_parts(word) };
+fn mask_word(word: &str) -> String {
+    let Some((before, links)) = word.split_once("://") else { return mask_local_parts(word) };
     let (links, query) = links.find(['?', '#']).map_or((links, ""), |at| (&links[..at], "?…"));
     // Links can follow each other without a space, as in a list.
-    let links: Vec<String> = links.split("://").map(link).collect();
-    format!("{}://{}{query}", without_local_parts(before), links.join("://"))
+    let links: Vec<String> = links.split("://").map(mask_link).collect();
+    format!("{}://{}{query}", mask_local_parts(before), links.join("://"))
 }
 
 /// Masks what stands between a link's scheme and its query.
-fn link(text: &str) -> String {
+fn mask_link(text: &str) -> String {
     let mut segments = text.split('/');
     let authority = segments.next().unwrap_or_default();
     let host = authority.rsplit_once('@').map_or_else(|| authority.to_owned(), |(_, host)| format!("…@{host}"));
-    let segment = |segment: &str| without_local_parts(&segment.replace("%40", "@"));
+    let segment = |segment: &str| mask_local_parts(&segment.replace("%40", "@"));
     std::iter::once(host).chain(segments.map(segment)).collect::<Vec<_>>().join("/")
 }
 
-fn without_local_parts(text: &str) -> String {
+fn mask_local_parts(text: &str) -> String {
     let mut parts: Vec<&str> = text.split('@').collect();
     let last = parts.pop().unwrap_or_default();
-    let masked = parts.into_iter().map(|part| format!("{}…@", part.trim_end_matches(is_local)));
+    let masked = parts.into_iter().map(|part| format!("{}…@", part.trim_end_matches(is_local_part_char)));
     masked.chain([last.to_owned()]).collect()
 }
 
-fn is_local(c: char) -> bool {
+fn is_local_part_char(c: char) -> bool {
     c.is_alphanumeric() || "!#$%&'*+-/=?^_`{|}~.…".contains(c)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::masked;
+    use super::mask_sensitive;
 
     #[test]
     fn local_parts_queries_and_credentials_are_left_out() {
@@ -52,7 +52,7 @@ mod tests {
             ("https://me:secret@rp.example/a?code=s3cret#x", "https://…@rp.example/a?…"),
             ("https://rp.example?a@b", "https://rp.example?…"),
         ] {
-            assert_eq!(masked(text), expected);
+            assert_eq!(mask_sensitive(text), expected);
         }
     }
 
@@ -66,7 +66,7 @@ mod tests {
             ("https://b.example/users/ida%40a.example", "https://b.example/users/…@a.example"),
             ("https://b.example/,https://me:pw@c.example/?k=1", "https://b.example/,https://…@c.example/?…"),
         ] {
-            assert_eq!(masked(text), expected);
+            assert_eq!(mask_sensitive(text), expected);
         }
     }
 }

@@ -27,22 +27,24 @@
 //! # Ok(site) }
 //! ```
 
-mod act;
 mod announcements;
+mod bulk_action;
 mod channel;
 mod chart;
+mod context;
 mod criteria;
 mod delivery;
 mod edit;
 mod fields;
-mod guard;
-mod guesses;
 mod history;
 mod holds;
+mod incidents;
 mod json;
 mod list;
 mod login;
+mod login_throttle;
 mod mask;
+mod middleware;
 mod names;
 mod operations;
 mod overview;
@@ -53,8 +55,6 @@ mod replicas;
 mod rows;
 mod test_message;
 mod view;
-mod visit;
-mod wrong_now;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -69,8 +69,8 @@ use postrider_actors::ChannelPolicy;
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 
-use self::login::{Login, PasswordHashes};
-use self::operations::Operations;
+use self::login::{Login, PasswordHashLookup};
+use self::operations::BulkOperationRunner;
 use crate::channels::body_limit::add_limit_message;
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
@@ -80,12 +80,12 @@ use crate::queue::{Operator, pool_with_short_idle_transactions};
 
 /// The time limit for one statement of the page, so that the page cannot burden the queue.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most connections in the page's own pool.
-const CONNECTIONS: u32 = 4;
-/// The largest request body, in bytes. It has room for the largest selection.
-const LARGEST_BODY: usize = 64 * 1024;
+/// The size of the page's own pool.
+const MAX_CONNECTIONS: u32 = 4;
+/// Leaves room for the largest selection.
+const MAX_BODY_BYTES: usize = 64 * 1024;
 
-/// The rights of a visitor.
+/// The privileges of a visitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Can look but not change anything. Addresses stay masked.
@@ -99,7 +99,7 @@ pub enum Role {
 pub struct Visitor {
     /// The name that is recorded with each of the visitor's actions.
     pub operator: Operator,
-    /// The visitor's rights.
+    /// The visitor's privileges.
     pub role: Role,
 }
 
@@ -108,28 +108,28 @@ pub struct Visitor {
 #[error("a template of the admin page is not valid")]
 pub struct BrokenTemplate(#[source] Box<handlebars::TemplateError>);
 
-type Who = dyn Fn(&Parts) -> Option<Visitor> + Send + Sync;
+type Authenticator = dyn Fn(&Parts) -> Option<Visitor> + Send + Sync;
 /// Whether a session that began at this time still holds.
 type SessionCheck = dyn Fn(&Visitor, Instant) -> bool + Send + Sync;
 
 /// The state of the page. Cheap to clone. When the last clone is dropped, running bulk operations end after their
 /// current batch.
 #[derive(Clone)]
-pub struct Admin(Arc<Inner>);
+pub struct Admin(Arc<AdminInner>);
 
-struct Inner {
+struct AdminInner {
     pool: PgPool,
-    who: Box<Who>,
+    authenticator: Box<Authenticator>,
     subsystem: Option<Subsystem>,
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
     remark: Option<String>,
-    log_out: bool,
+    has_logout: bool,
     login: Option<Arc<Login>>,
-    password_hashes: Option<Box<PasswordHashes>>,
+    password_hashes: Option<Box<PasswordHashLookup>>,
     session_check: Box<SessionCheck>,
     templates: Handlebars<'static>,
-    operations: Operations,
+    operations: BulkOperationRunner,
 }
 
 impl std::fmt::Debug for Admin {
@@ -160,23 +160,23 @@ impl Admin {
         primary: &Primary,
         who: impl Fn(&Parts) -> Option<Visitor> + Send + Sync + 'static,
     ) -> Result<Self, BrokenTemplate> {
-        Ok(Self(Arc::new(Inner {
-            pool: pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, CONNECTIONS),
-            who: Box::new(who),
+        Ok(Self(Arc::new(AdminInner {
+            pool: pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, MAX_CONNECTIONS),
+            authenticator: Box::new(who),
             subsystem: None,
             policy: AddressPolicy::default(),
             webhook_key: None,
             remark: None,
-            log_out: false,
+            has_logout: false,
             login: None,
             password_hashes: None,
             session_check: Box::new(|_, _| true),
-            templates: view::templates().map_err(|error| BrokenTemplate(Box::new(error)))?,
-            operations: Operations::default(),
+            templates: view::register_templates().map_err(|error| BrokenTemplate(Box::new(error)))?,
+            operations: BulkOperationRunner::default(),
         })))
     }
 
-    fn with(mut self, change: impl FnOnce(&mut Inner)) -> Self {
+    fn configure(mut self, change: impl FnOnce(&mut AdminInner)) -> Self {
         // This succeeds during the set-up, before the page is cloned.
         if let Some(inner) = Arc::get_mut(&mut self.0) {
             change(inner);
@@ -186,30 +186,30 @@ impl Admin {
 
     /// Also shows this process's channels, and the details of its actors. Call this before you clone or mount the page.
     pub fn with_subsystem(self, subsystem: Subsystem) -> Self {
-        self.with(|inner| inner.subsystem = Some(subsystem))
+        self.configure(|inner| inner.subsystem = Some(subsystem))
     }
 
     /// Judges the addresses in receivers' URLs with the policy of your channels. By default, the page accepts only public
     /// ones. Call this before you clone or mount the page.
     pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
-        self.with(|inner| inner.policy = policy)
+        self.configure(|inner| inner.policy = policy)
     }
 
     /// Sets the key of the webhook channel. Without it, the page shows no new secret, rotates none, and stores no headers.
     /// Call this before you clone or mount the page.
     pub fn with_webhook_key(self, key: WebhookKey) -> Self {
-        self.with(|inner| inner.webhook_key = Some(key))
+        self.configure(|inner| inner.webhook_key = Some(key))
     }
 
     /// Shows `remark` at the foot of every page. Call this before you clone or mount the page.
     pub fn with_remark(self, remark: impl Into<String>) -> Self {
-        self.with(|inner| inner.remark = Some(remark.into()))
+        self.configure(|inner| inner.remark = Some(remark.into()))
     }
 
     /// Adds a button to log out. It posts to `logout` below the path of the page, and the host must serve that path.
     /// Call this before you clone or mount the page.
     pub fn with_logout(self) -> Self {
-        self.with(|inner| inner.log_out = true)
+        self.configure(|inner| inner.has_logout = true)
     }
 
     /// Asks visitors whom the host does not know for a name and a password, instead of refusing them. For a host without a
@@ -220,7 +220,7 @@ impl Admin {
     /// every two seconds. A browser that has signed in before does not wait behind strangers. Sessions last 12 hours and are
     /// kept in memory: they end with the process, and a load balancer has to send each visitor to the same process every time.
     pub fn with_login(self, verify: impl Fn(&str, &str) -> Option<Visitor> + Send + Sync + 'static) -> Self {
-        self.with(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
+        self.configure(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
     }
 
     /// Tells [`Admin::with_login`] which names exist. `password_hash` returns the stored, salted hash of a name's password, or `None`.
@@ -229,25 +229,25 @@ impl Admin {
     /// Wrong names then delay no login, and every process knows the browsers that have signed in before. Without this, a process
     /// knows only its own, and a flood of wrong names can keep other browsers out.
     pub fn with_password_hashes(self, hash_of: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.with(|inner| inner.password_hashes = Some(Box::new(hash_of)))
+        self.configure(|inner| inner.password_hashes = Some(Box::new(hash_of)))
     }
 
     /// Ends a session of [`Admin::with_login`] early. `holds` gets its visitor and its beginning, and returns false if,
     /// for example, the visitor was removed or has a new password since. The page asks at each request, so it must be
     /// quick. Call this before you clone or mount the page.
     pub fn with_session_check(self, holds: impl Fn(&Visitor, Instant) -> bool + Send + Sync + 'static) -> Self {
-        self.with(|inner| inner.session_check = Box::new(holds))
+        self.configure(|inner| inner.session_check = Box::new(holds))
     }
 }
 
-impl Inner {
+impl AdminInner {
     /// The visitor who makes the request, as the host or the page's own login knows them.
-    fn visitor(&self, request: &Parts) -> Option<Visitor> {
+    fn authenticate(&self, request: &Parts) -> Option<Visitor> {
         let signed_in = || {
             let (visitor, began) = self.login.as_ref()?.session(&request.headers)?;
             (self.session_check)(&visitor, began).then_some(visitor)
         };
-        (self.who)(request).or_else(signed_in)
+        (self.authenticator)(request).or_else(signed_in)
     }
 
     fn policies(&self) -> Vec<ChannelPolicy> {
@@ -257,33 +257,33 @@ impl Inner {
 
 /// Returns the page's router for the host to nest. Every change is a POST with a token from the page itself.
 pub fn router(admin: Admin) -> Router {
-    let pages = pages(admin.clone());
+    let pages = page_routes(admin.clone());
     match admin.0.login.clone() {
-        Some(login) => login::before(pages, admin, login),
+        Some(login) => login::protect_routes(pages, admin, login),
         None => pages,
     }
 }
 
-fn pages(admin: Admin) -> Router {
+fn page_routes(admin: Admin) -> Router {
     Router::new()
         .route("/", get(overview::show))
         .route("/deliveries", get(list::show))
         .route("/deliveries/{id}", get(delivery::show))
-        .route("/deliveries/{id}/{act}", post(delivery::act))
-        .route("/confirm", get(act::confirm))
-        .route("/operations", post(act::begin))
-        .route("/operations/{id}", get(act::progress).post(act::stop))
+        .route("/deliveries/{id}/{act}", post(delivery::handle_action))
+        .route("/confirm", get(bulk_action::show_confirmation))
+        .route("/operations", post(bulk_action::handle_start))
+        .route("/operations/{id}", get(bulk_action::show_progress).post(bulk_action::handle_stop))
         .route("/receivers", get(receivers::show))
         .merge(edit::routes())
-        .route("/holds", get(holds::show).post(holds::change))
-        .route("/channels/{name}", get(channel::show).post(channel::act))
+        .route("/holds", get(holds::show).post(holds::handle_action))
+        .route("/channels/{name}", get(channel::show).post(channel::handle_action))
         .route("/announcements/{id}", get(announcements::show))
         .route("/replicas", get(replicas::show))
         .route("/history", get(history::show))
-        .route("/assets/{name}", get(view::asset))
-        .fallback(problem::no_such_page)
-        .layer(from_fn_with_state(admin.clone(), guard::in_time))
-        .layer(from_fn(guard::headers))
-        .layer((DefaultBodyLimit::max(LARGEST_BODY), map_response_with_state(LARGEST_BODY, add_limit_message)))
+        .route("/assets/{name}", get(view::serve_asset))
+        .fallback(problem::not_found_page)
+        .layer(from_fn_with_state(admin.clone(), middleware::enforce_timeout))
+        .layer(from_fn(middleware::add_security_headers))
+        .layer((DefaultBodyLimit::max(MAX_BODY_BYTES), map_response_with_state(MAX_BODY_BYTES, add_limit_message)))
         .with_state(admin)
 }

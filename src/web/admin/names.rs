@@ -4,14 +4,14 @@ use std::collections::HashMap;
 
 use sqlx::PgConnection;
 
-use super::fields::query;
-use super::visit::Visit;
+use super::context::RequestContext;
+use super::fields::build_query;
 use crate::channels::receiver_names;
 
 /// The names of some receivers, by channel and owner.
-pub(super) struct Names(HashMap<(String, String), String>);
+pub(super) struct ReceiverNames(HashMap<(String, String), String>);
 
-impl Names {
+impl ReceiverNames {
     /// Reads the names. There are none if the page's role may only use the queue.
     pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Self {
         let names = receiver_names(connection, owners).await;
@@ -27,17 +27,21 @@ impl Names {
     }
 }
 
-impl Visit {
+impl RequestContext {
     /// The query of a receiver's page. A link contains the text itself, so a masked owner gets none.
-    pub(super) fn of_receiver(&self, owner: &str) -> Option<String> {
-        (self.shown(owner) == owner).then(|| query(&[], &[&[("owner", owner)], self.addresses()].concat()))
+    pub(super) fn receiver_query(&self, owner: &str) -> Option<String> {
+        (self.mask(owner) == owner).then(|| build_query(&[], &[&[("owner", owner)], self.masking_params()].concat()))
     }
 
     /// The name of the receiver that the query's filter asks for.
-    pub(super) async fn filtered_receiver(&self, connection: &mut PgConnection, channels: &[String]) -> Option<String> {
+    pub(super) async fn filtered_receiver_name(
+        &self,
+        connection: &mut PgConnection,
+        channels: &[String],
+    ) -> Option<String> {
         let owner = self.query.get("owner")?;
         let owners: Vec<_> = channels.iter().map(|channel| (channel.as_str(), owner)).collect();
-        let names = Names::read(connection, &owners).await;
-        channels.iter().find_map(|channel| names.get(channel, owner)).map(|name| self.shown(name))
+        let names = ReceiverNames::read(connection, &owners).await;
+        channels.iter().find_map(|channel| names.get(channel, owner)).map(|name| self.mask(name))
     }
 }

@@ -8,53 +8,52 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::problem::{Problem, despite_locks};
+use super::problem::{PageError, retry_on_lock_timeout};
 use crate::queue::{Operator, PlanState, StoredPlan};
 
-/// The most operations that run at the same time.
-const RUNNING: usize = 2;
+const MAX_CONCURRENT_OPERATIONS: usize = 2;
 
 /// The operations of this process. Dropping this value ends them after their current batch.
 #[derive(Debug)]
-pub(super) struct Operations {
-    places: Arc<Semaphore>,
-    end: CancellationToken,
+pub(super) struct BulkOperationRunner {
+    permits: Arc<Semaphore>,
+    shutdown: CancellationToken,
 }
 
-impl Default for Operations {
+impl Default for BulkOperationRunner {
     fn default() -> Self {
-        Self { places: Arc::new(Semaphore::new(RUNNING)), end: CancellationToken::new() }
+        Self { permits: Arc::new(Semaphore::new(MAX_CONCURRENT_OPERATIONS)), shutdown: CancellationToken::new() }
     }
 }
 
-impl Drop for Operations {
+impl Drop for BulkOperationRunner {
     fn drop(&mut self) {
-        self.end.cancel();
+        self.shutdown.cancel();
     }
 }
 
-impl Operations {
+impl BulkOperationRunner {
     /// Reserves room for one operation.
-    pub(super) fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| Problem::Busy)
+    pub(super) fn try_acquire(&self) -> Result<OwnedSemaphorePermit, PageError> {
+        Arc::clone(&self.permits).try_acquire_owned().map_err(|_| PageError::Busy)
     }
 
     /// Carries out a confirmed plan. The task returns the problem that interrupted it, if there was one.
-    pub(super) fn run(
+    pub(super) fn spawn(
         &self,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
         pool: PgPool,
         plan: Uuid,
         by: Operator,
-    ) -> JoinHandle<Option<Problem>> {
-        let end = self.end.clone();
+    ) -> JoinHandle<Option<PageError>> {
+        let shutdown = self.shutdown.clone();
         tokio::spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let (pool, by) = (&pool, &by);
-            while !end.is_cancelled() {
+            while !shutdown.is_cancelled() {
                 let advance =
                     || async move { Ok(StoredPlan::run_next_batch(&mut *pool.acquire().await?, plan, by).await?) };
-                match despite_locks(advance).await {
+                match retry_on_lock_timeout(advance).await {
                     Ok(Some(StoredPlan { state: PlanState::Running, .. })) => {}
                     Ok(_) => break,
                     Err(problem) => {

@@ -1,52 +1,52 @@
-//! The overview page: whether resets and logouts are getting out, what is wrong now, and the state of each channel.
+//! The overview page: whether resets and logouts are being delivered, what is wrong now, and the state of each channel.
 
 use axum::response::Response;
 use postrider_actors::Status;
 use serde_json::{Value, json};
 
-use super::chart::{Range, chart_with_times};
-use super::problem::Problem;
-use super::replicas::tally;
-use super::view::time;
-use super::visit::Visit;
-use super::wrong_now::wrong_now;
+use super::chart::{TimeRange, build_chart_with_latency};
+use super::context::RequestContext;
+use super::incidents::incidents_view;
+use super::problem::PageError;
+use super::replicas::summarize_states;
+use super::view::time_view;
 use super::{announcements, holds};
 use crate::model::diagnosis::DeliveryHealth;
 use crate::queue::{self, ChannelActorHealth, Counted, Filter, QueueSnapshot};
-use crate::status::{share, status};
+use crate::status::{format_delivered_ratio, read_status};
 
-pub(super) async fn show(visit: Visit) -> Response {
-    let page = page(&visit).await;
-    visit.answer("overview", "Overview", page)
+pub(super) async fn show(context: RequestContext) -> Response {
+    let page = build_page(&context).await;
+    context.respond("overview", "Overview", page)
 }
 
-async fn page(visit: &Visit) -> Result<Value, Problem> {
-    let mut connection = visit.connection().await?;
-    let status = status(&mut connection, None, None).await?;
+async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
+    let mut connection = context.connection().await?;
+    let status = read_status(&mut connection, None, None).await?;
     let now = status.now;
     let mut channels = Vec::new();
-    for name in status.look.verdicts.keys() {
+    for name in status.snapshot.verdicts.keys() {
         let pending = Filter { channel: name.parse().ok(), status: Some(Status::Pending), ..Filter::default() };
-        channels.push(channel(&status.look, name, queue::count(&mut connection, &pending).await?));
+        channels.push(channel_view(&status.snapshot, name, queue::count(&mut connection, &pending).await?));
     }
-    let all = visit.channels(&mut connection).await?;
-    let range = Range::named(visit.query.get("range"));
+    let all = context.channels(&mut connection).await?;
+    let range = TimeRange::from_name(context.query.get("range"));
     let activity = queue::activity(&mut connection, range.length(), range.step()).await?;
     Ok(json!({
-        "now": time(now, now),
+        "now": time_view(now, now),
         "headline": status.headline,
-        "wrong": wrong_now(visit, &status, true),
-        "announcements": announcements::going_out(visit, &mut connection, now).await?,
+        "wrong": incidents_view(context, &status, true),
+        "announcements": announcements::in_progress_cards(context, &mut connection, now).await?,
         "channels": channels,
-        "unused": all.iter().filter(|name| !status.look.verdicts.contains_key(*name)).collect::<Vec<_>>(),
-        "replicas": tally(&status.look.context.reports),
-        "can_stop_mail": holds::can_stop_mail(visit, &all),
-        "chart": chart_with_times(&activity, range, now),
+        "unused": all.iter().filter(|name| !status.snapshot.verdicts.contains_key(*name)).collect::<Vec<_>>(),
+        "replicas": summarize_states(&status.snapshot.context.reports),
+        "can_stop_mail": holds::can_stop_mail(context, &all),
+        "chart": build_chart_with_latency(&activity, range, now),
     }))
 }
 
-fn channel(look: &QueueSnapshot, name: &str, pending: Counted) -> Value {
-    let verdict = &look.verdicts[name];
+fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value {
+    let verdict = &snapshot.verdicts[name];
     let (word, mark) = match verdict.health {
         DeliveryHealth::Held => ("held", "held"),
         DeliveryHealth::Idle => ("no sender", "cancelled"),
@@ -55,7 +55,7 @@ fn channel(look: &QueueSnapshot, name: &str, pending: Counted) -> Value {
         DeliveryHealth::Quiet => ("quiet", "cancelled"),
         DeliveryHealth::Sending => ("sending", "succeeded"),
     };
-    let (actors, are_well) = match ChannelActorHealth::from_reports(&look.context.reports, name) {
+    let (actors, are_well) = match ChannelActorHealth::from_reports(&snapshot.context.reports, name) {
         ChannelActorHealth::Running => ("Its actors are running.", true),
         ChannelActorHealth::Degraded => ("Some of its actors have died. Others are running.", false),
         ChannelActorHealth::Stopped => ("Its actors are down.", false),
@@ -68,6 +68,6 @@ fn channel(look: &QueueSnapshot, name: &str, pending: Counted) -> Value {
         "actors": actors,
         "are_actors_well": are_well,
         "pending": pending.to_string(),
-        "got_out": (verdict.outcomes.due_count() > 0).then(|| share(&verdict.outcomes, look.context.now)),
+        "got_out": (verdict.outcomes.due_count() > 0).then(|| format_delivered_ratio(&verdict.outcomes, snapshot.context.now)),
     })
 }

@@ -7,15 +7,15 @@ use postrider_actors::DeliveryId;
 use serde_json::json;
 
 use super::Admin;
+use super::context::RequestContext;
 use super::view::render;
-use super::visit::Visit;
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
 use crate::receivers::third_party::{LockRetries, is_lock_or_idle_timeout};
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
-pub(super) enum Problem {
+pub(super) enum PageError {
     /// The database does not answer or refused the statement.
     Database(sqlx::Error),
     /// A statement took longer than its limit.
@@ -33,9 +33,9 @@ pub(super) enum Problem {
     /// There is no such receiver of this kind.
     NoReceiver(&'static str),
     /// This field cannot be parsed.
-    Unreadable(&'static str),
+    MalformedField(&'static str),
     /// This field is refused, for this reason.
-    Invalid(&'static str, String),
+    InvalidField(&'static str, String),
     /// The list has no filter with this name.
     UnknownFilter(String),
     /// The delivery does not exist.
@@ -44,34 +44,34 @@ pub(super) enum Problem {
     NoOperation,
     /// The status of the delivery does not allow the action.
     NotAllowed(String),
-    /// An act on a receiver was refused, for this reason.
+    /// An action on a receiver was refused, for this reason.
     Refused(String),
     /// A receiver was saved, and its test failed for this reason.
     NotTested(String),
     /// The typed number is not the number of deliveries.
     NotConfirmed,
-    /// The most operations that may run at the same time are running.
+    /// The maximum number of operations is running.
     Busy,
     /// The form did not come from this page.
-    NotFromHere,
+    CsrfCheckFailed,
     /// The visitor is a viewer and cannot change anything.
-    OnlyLooks,
+    ViewerRole,
 }
 
-/// Repeats an act for some seconds while it meets a lock, or the server ends its stalled transaction.
-pub(super) async fn despite_locks<T, F: Future<Output = Result<T, Problem>>>(
-    act: impl Fn() -> F,
-) -> Result<T, Problem> {
+/// Repeats an action for some seconds while it meets a lock, or the server ends its stalled transaction.
+pub(super) async fn retry_on_lock_timeout<T, F: Future<Output = Result<T, PageError>>>(
+    action: impl Fn() -> F,
+) -> Result<T, PageError> {
     let mut retries = LockRetries::default();
     loop {
-        match act().await {
-            Err(Problem::Locked) if retries.wait().await => {}
+        match action().await {
+            Err(PageError::Locked) if retries.wait().await => {}
             done => return done,
         }
     }
 }
 
-impl From<sqlx::Error> for Problem {
+impl From<sqlx::Error> for PageError {
     fn from(error: sqlx::Error) -> Self {
         if is_lock_or_idle_timeout(&error) {
             return Self::Locked;
@@ -92,7 +92,7 @@ impl From<sqlx::Error> for Problem {
     }
 }
 
-impl From<OperateError> for Problem {
+impl From<OperateError> for PageError {
     fn from(error: OperateError) -> Self {
         match error {
             OperateError::NotFound(id) => Self::NoDelivery(id),
@@ -102,31 +102,31 @@ impl From<OperateError> for Problem {
     }
 }
 
-impl From<ReceiverError> for Problem {
+impl From<ReceiverError> for PageError {
     fn from(error: ReceiverError) -> Self {
         match error {
             ReceiverError::Database(error) => error.into(),
-            error => Self::Refused(in_words(&error)),
+            error => Self::Refused(describe_receiver_error(&error)),
         }
     }
 }
 
 /// The reason for a refusal, and the next step if it has one.
-pub(super) fn in_words(error: &ReceiverError) -> String {
+pub(super) fn describe_receiver_error(error: &ReceiverError) -> String {
     match error {
         ReceiverError::Refused { why, next: Some(next) } => format!("{why}; {}", next.trim_end_matches('.')),
         error => error.to_string(),
     }
 }
 
-impl Problem {
+impl PageError {
     pub(super) const fn status(&self) -> StatusCode {
         match self {
             Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::ReadOnly => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            Self::Unreadable(_)
-            | Self::Invalid(..)
+            Self::MalformedField(_)
+            | Self::InvalidField(..)
             | Self::UnknownFilter(_)
             | Self::Refused(_)
             | Self::NotConfirmed => StatusCode::BAD_REQUEST,
@@ -134,18 +134,18 @@ impl Problem {
                 StatusCode::NOT_FOUND
             }
             Self::NotAllowed(_) | Self::NotTested(_) | Self::NoWebhookKey => StatusCode::CONFLICT,
-            Self::NotFromHere | Self::OnlyLooks | Self::NoPrivilege => StatusCode::FORBIDDEN,
+            Self::CsrfCheckFailed | Self::ViewerRole | Self::NoPrivilege => StatusCode::FORBIDDEN,
         }
     }
 
     pub(super) fn advice(&self) -> &'static str {
-        self.words().1
+        self.message_and_advice().1
     }
 
     /// The problem and the remedy as one text, for a page that shows more.
-    pub(super) fn in_short(&self) -> String {
-        let (wrong, advice) = self.words();
-        if let Self::Refused(why) = self { why.clone() } else { format!("{wrong}. {}", advice.trim_end_matches('.')) }
+    pub(super) fn summary(&self) -> String {
+        let (message, advice) = self.message_and_advice();
+        if let Self::Refused(why) = self { why.clone() } else { format!("{message}. {}", advice.trim_end_matches('.')) }
     }
 
     pub(super) fn log(&self) {
@@ -154,9 +154,8 @@ impl Problem {
         }
     }
 
-    /// Returns the problem and the remedy.
-    fn words(&self) -> (String, &'static str) {
-        let (wrong, advice) = match self {
+    fn message_and_advice(&self) -> (String, &'static str) {
+        let (message, advice) = match self {
             Self::Database(_) => (
                 "The database does not answer, or is a read-only standby",
                 "Nothing is lost: deliveries wait until it is back. `postrider doctor` and the log of this process name the cause. Then reload the page.",
@@ -191,8 +190,10 @@ impl Problem {
             Self::NotTested(why) => {
                 return (format!("Saved, but not tested: {why}"), "The receiver's page can send a test message later.");
             }
-            Self::Invalid(field, why) => return (format!("“{field}” is not valid: {why}"), "Go back and correct it."),
-            Self::Unreadable(field) => {
+            Self::InvalidField(field, why) => {
+                return (format!("“{field}” is not valid: {why}"), "Go back and correct it.");
+            }
+            Self::MalformedField(field) => {
                 let advice = match *field {
                     "error" => "An error is a status code such as 503, or a kind such as timeout or connection.",
                     "since" | "until" => "Give a date and a time in UTC.",
@@ -225,42 +226,42 @@ impl Problem {
                 "Go back and type the number of deliveries, without commas.",
             ),
             Self::Busy => ("Two operations are already running", "Wait until one of them ends, then try again."),
-            Self::NotFromHere => (
+            Self::CsrfCheckFailed => (
                 "Nothing was changed: the form did not come from this page",
                 "Allow cookies, reload the page and try again. A proxy must pass on cookies and the Host header unchanged.",
             ),
-            Self::OnlyLooks => (
+            Self::ViewerRole => (
                 "Nothing was changed: you have the role of a viewer",
                 "Ask an operator to do it, or to give you the role `operator`.",
             ),
         };
-        (wrong.to_owned(), advice)
+        (message.to_owned(), advice)
     }
 }
 
-impl Visit {
-    pub(super) fn problem(&self, problem: &Problem) -> Response {
-        problem.log();
-        let (wrong, advice) = problem.words();
-        self.render(problem.status(), "problem", &wrong, &json!({ "advice": advice }))
+impl RequestContext {
+    pub(super) fn error_page(&self, error: &PageError) -> Response {
+        error.log();
+        let (message, advice) = error.message_and_advice();
+        self.render(error.status(), "problem", &message, &json!({ "advice": advice }))
     }
 }
 
 /// Answers a visitor that the host does not know.
-pub(super) fn stranger(admin: &Admin, base: &str) -> Response {
+pub(super) fn unauthenticated_page(admin: &Admin, base: &str) -> Response {
     let advice =
         "Sign in to the service that this page belongs to, with an account that may see it. Then reload the page.";
     let page = json!({ "advice": advice });
     render(admin, (base, None), StatusCode::FORBIDDEN, "problem", "You are not signed in", &page)
 }
 
-pub(super) fn no_answer(admin: &Admin, base: &str) -> Response {
+pub(super) fn timeout_page(admin: &Admin, base: &str) -> Response {
     let advice = "The action may have been carried out all the same. Check before you repeat it.";
     let page = json!({ "advice": advice });
     render(admin, (base, None), StatusCode::SERVICE_UNAVAILABLE, "problem", "No answer in time", &page)
 }
 
-pub(super) async fn no_such_page(State(admin): State<Admin>, request: Request) -> Response {
+pub(super) async fn not_found_page(State(admin): State<Admin>, request: Request) -> Response {
     let base = request.extensions().get::<NestedPath>().map_or("", NestedPath::as_str);
     let page = json!({ "advice": "Start again from the overview." });
     render(&admin, (base, None), StatusCode::NOT_FOUND, "problem", "This page does not exist", &page)

@@ -3,76 +3,78 @@
 use axum::response::Response;
 use serde_json::{Value, json};
 
-use super::fields::query;
-use super::problem::Problem;
-use super::receiver::{KINDS, edit_path, registered, state};
-use super::view::time;
-use super::visit::Visit;
+use super::context::RequestContext;
+use super::fields::build_query;
+use super::problem::PageError;
+use super::receiver::{RECEIVER_KINDS, edit_path, find_registered, status_badge};
+use super::view::time_view;
 use crate::model::diagnosis::describe_error;
 use crate::queue::{self, Backlog};
 use crate::receivers::{self, Receiver};
 
-/// The number of receivers on a page.
-const ROWS: u32 = 50;
+const PAGE_SIZE: u32 = 50;
 /// Counts in the list stop at this number. The page of a receiver counts further.
-const COUNTED: u32 = 1_000;
+const MAX_BACKLOG_COUNT: u32 = 1_000;
 
-pub(super) async fn show(visit: Visit) -> Response {
-    let page = page(&visit).await;
-    visit.answer("receivers", "Receivers", page)
+pub(super) async fn show(context: RequestContext) -> Response {
+    let page = build_page(&context).await;
+    context.respond("receivers", "Receivers", page)
 }
 
-async fn page(visit: &Visit) -> Result<Value, Problem> {
-    let (kind, text) = (visit.query.get("kind"), visit.query.get("q").unwrap_or_default());
-    let asked: Vec<_> =
-        KINDS.iter().filter(|one| kind.is_none_or(|kind| kind == one.noun)).map(|one| one.all).collect();
+async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
+    let (kind, text) = (context.query.get("kind"), context.query.get("q").unwrap_or_default());
+    let asked: Vec<_> = RECEIVER_KINDS
+        .iter()
+        .filter(|info| kind.is_none_or(|kind| kind == info.noun))
+        .map(|info| info.receivers)
+        .collect();
     if asked.is_empty() {
-        return Err(Problem::Unreadable("kind"));
+        return Err(PageError::MalformedField("kind"));
     }
-    let mut connection = visit.connection().await?;
+    let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
     // The cursor is an id, because a name may be masked.
-    let after = match visit.query.get("after").and_then(|after| after.split_once(' ')) {
-        Some((channel, id)) => registered(&mut connection, channel, id).await,
+    let after = match context.query.get("after").and_then(|after| after.split_once(' ')) {
+        Some((channel, id)) => find_registered(&mut connection, channel, id).await,
         None => None,
     };
-    let mut found = receivers::search(&asked, &mut connection, text, after.as_ref(), ROWS + 1).await?;
-    let has_more = found.len() > ROWS as usize;
-    found.truncate(ROWS as usize);
-    let owners: Vec<_> = found.iter().map(|one| (one.channel.as_str(), one.id.as_str())).collect();
-    let backlogs = queue::backlogs(&mut connection, &owners, COUNTED).await?;
+    let mut found = receivers::search(&asked, &mut connection, text, after.as_ref(), PAGE_SIZE + 1).await?;
+    let has_more = found.len() > PAGE_SIZE as usize;
+    found.truncate(PAGE_SIZE as usize);
+    let owners: Vec<_> = found.iter().map(|receiver| (receiver.channel.as_str(), receiver.id.as_str())).collect();
+    let backlogs = queue::backlogs(&mut connection, &owners, MAX_BACKLOG_COUNT).await?;
     let row = |(receiver, backlog): (&Receiver, &Backlog)| {
         let error = backlog.retried_for.as_deref().or(backlog.failed_for.as_deref());
         json!({
-            "name": visit.shown(&receiver.name),
-            "link": visit.of_receiver(&receiver.id),
-            "edit": visit.of_receiver(&receiver.id).and(edit_path(receiver.channel.as_str(), &receiver.id)),
-            "url": receiver.url.as_deref().map(|url| visit.shown(url)),
+            "name": context.mask(&receiver.name),
+            "link": context.receiver_query(&receiver.id),
+            "edit": context.receiver_query(&receiver.id).and(edit_path(receiver.channel.as_str(), &receiver.id)),
+            "url": receiver.url.as_deref().map(|url| context.mask(url)),
             "channel": receiver.channel.as_str(),
-            "state": state(backlog),
+            "state": status_badge(backlog),
             "pending": backlog.pending.to_string(),
-            "oldest": backlog.oldest_pending.map(|oldest| time(oldest, now)),
+            "oldest": backlog.oldest_pending.map(|oldest| time_view(oldest, now)),
             "failed": backlog.failed.to_string(),
             "any_failed": backlog.failed.least > 0,
             "error": error,
             "meaning": error.map(|error| describe_error(receiver.channel.as_str(), error)),
         })
     };
-    let (fields, searched) = (visit.query.only(&["kind", "q", "addresses"]), visit.query.only(&["q", "addresses"]));
-    let all = json!({ "name": "All", "chosen": kind.is_none(), "query": query(&searched, &[]) });
-    let kinds = KINDS.iter().map(|one| {
-        json!({ "name": one.title, "chosen": kind == Some(one.noun), "query": query(&searched, &[("kind", one.noun)]) })
+    let (fields, searched) = (context.query.only(&["kind", "q", "addresses"]), context.query.only(&["q", "addresses"]));
+    let all = json!({ "name": "All", "chosen": kind.is_none(), "query": build_query(&searched, &[]) });
+    let kinds = RECEIVER_KINDS.iter().map(|info| {
+        json!({ "name": info.title, "chosen": kind == Some(info.noun), "query": build_query(&searched, &[("kind", info.noun)]) })
     });
     let next = found.last().filter(|_| has_more).map(|last| format!("{} {}", last.channel, last.id));
     Ok(json!({
         "rows": found.iter().zip(&backlogs).map(row).collect::<Value>(),
-        "removed": visit.query.get("done") == Some("removed"),
+        "removed": context.query.get("done") == Some("removed"),
         "kind": kind,
         "text": text,
         "kinds": std::iter::once(all).chain(kinds).collect::<Value>(),
         "first": after.is_none(),
-        "start": query(&fields, &[]),
-        "next": next.map(|next| query(&fields, &[("after", &next)])),
-        "toggled": query(&visit.query.only(&["kind", "q", "after"]), visit.toggled_addresses()),
+        "start": build_query(&fields, &[]),
+        "next": next.map(|next| build_query(&fields, &[("after", &next)])),
+        "toggled": build_query(&context.query.only(&["kind", "q", "after"]), context.toggled_masking_params()),
     }))
 }

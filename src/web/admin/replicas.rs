@@ -5,63 +5,64 @@ use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::{ActorHealth, ActorState, ChildId};
 use serde_json::{Value, json};
 
-use super::problem::Problem;
-use super::view::time;
-use super::visit::Visit;
+use super::context::RequestContext;
+use super::problem::PageError;
+use super::view::time_view;
 use crate::queue::inspect::messages::format_duration;
 use crate::queue::{self, ActorReport, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState};
 
-/// The most trees that are unfolded at first. Among more replicas than this, only those with problems are.
-const UNFOLDED: usize = 4;
+/// Among more replicas than this, only those with problems are expanded at first.
+const MAX_EXPANDED_CARDS: usize = 4;
 
-pub(super) async fn show(visit: Visit) -> Response {
-    let page = page(&visit).await;
-    visit.answer("replicas", "Replicas", page)
+pub(super) async fn show(context: RequestContext) -> Response {
+    let page = build_page(&context).await;
+    context.respond("replicas", "Replicas", page)
 }
 
-async fn page(visit: &Visit) -> Result<Value, Problem> {
-    let mut connection = visit.connection().await?;
+async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
+    let mut connection = context.connection().await?;
     let replicas = queue::replica_reports(&mut connection).await?;
     let now = queue::database_now(&mut connection).await?;
-    let subsystem = visit.admin.0.subsystem.as_ref();
-    let silent = count(&replicas, ReplicaState::Silent);
+    let subsystem = context.admin.0.subsystem.as_ref();
+    let silent = count_in_state(&replicas, ReplicaState::Silent);
     let running = replicas.len() - silent;
-    let cards = replicas.iter().enumerate().map(|(nth, one)| {
-        let is_one_of_few = running <= UNFOLDED && one.state != ReplicaState::Silent;
-        let mut card = card(one, now);
-        card["open"] = (nth < UNFOLDED && (is_one_of_few || !one.problems.is_empty())).into();
-        card["is_own"] = subsystem.is_some_and(|own| own.replica() == one.id).into();
+    let cards = replicas.iter().enumerate().map(|(nth, replica)| {
+        let is_one_of_few = running <= MAX_EXPANDED_CARDS && replica.state != ReplicaState::Silent;
+        let mut card = replica_card(replica, now);
+        card["open"] = (nth < MAX_EXPANDED_CARDS && (is_one_of_few || !replica.problems.is_empty())).into();
+        card["is_own"] = subsystem.is_some_and(|own| own.replica() == replica.id).into();
         card
     });
     Ok(json!({
-        "now": time(now, now),
-        "tally": tally(&replicas),
+        "now": time_view(now, now),
+        "tally": summarize_states(&replicas),
         "running": running,
         "replicas": cards.collect::<Value>(),
         "silent_cut_at": (silent >= usize::from(MAX_SILENT_REPLICAS)).then_some(MAX_SILENT_REPLICAS),
-        "actors": subsystem.map(|own| own.health().tree.actors.iter().map(own_actor).collect::<Value>()),
+        "actors": subsystem.map(|own| own.health().tree.actors.iter().map(local_actor_view).collect::<Value>()),
     }))
 }
 
-fn count(replicas: &[ReplicaReport], state: ReplicaState) -> usize {
-    replicas.iter().filter(|one| one.state == state).count()
+fn count_in_state(replicas: &[ReplicaReport], state: ReplicaState) -> usize {
+    replicas.iter().filter(|replica| replica.state == state).count()
 }
 
 /// Such as "3 running (1 in trouble), 1 silent".
-pub(super) fn tally(replicas: &[ReplicaReport]) -> String {
-    let (troubled, silent) = (count(replicas, ReplicaState::InTrouble), count(replicas, ReplicaState::Silent));
-    let mut words = format!("{} running", replicas.len() - silent);
+pub(super) fn summarize_states(replicas: &[ReplicaReport]) -> String {
+    let (troubled, silent) =
+        (count_in_state(replicas, ReplicaState::InTrouble), count_in_state(replicas, ReplicaState::Silent));
+    let mut summary = format!("{} running", replicas.len() - silent);
     if troubled > 0 {
-        words += &format!(" ({troubled} in trouble)");
+        summary += &format!(" ({troubled} in trouble)");
     }
     if silent > 0 {
-        words +=
+        summary +=
             &format!(", {silent}{} silent", if silent >= usize::from(MAX_SILENT_REPLICAS) { " or more" } else { "" });
     }
-    words
+    summary
 }
 
-fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
+fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     let (word, mark) = match replica.state {
         ReplicaState::Starting => ("starting", "pending"),
         ReplicaState::Running => ("running", "succeeded"),
@@ -76,7 +77,7 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
         replica.actors.iter().partition(|actor| actor.name == ChildId::Supervisor.kind());
     let branch = |channel: Option<&str>, idle: Option<&str>| {
         let actors = children.iter().filter(|actor| actor.channel_and_name().0 == channel);
-        let actors: Value = actors.map(|actor| node(actor, is_silent, now)).collect();
+        let actors: Value = actors.map(|actor| actor_tree_node(actor, is_silent, now)).collect();
         json!({ "channel": channel, "idle": idle, "actors": actors })
     };
     let channels = replica.channels.iter().map(|(name, idle)| branch(Some(name), idle.as_deref()));
@@ -89,14 +90,14 @@ fn card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
         "release": replica.release,
         "word": word,
         "mark": mark,
-        "started": time(replica.started_at, now),
-        "seen": time(replica.seen_at, now),
-        "root": roots.first().map(|root| node(root, is_silent, now)),
+        "started": time_view(replica.started_at, now),
+        "seen": time_view(replica.seen_at, now),
+        "root": roots.first().map(|root| actor_tree_node(root, is_silent, now)),
         "branches": channels.chain(upkeep).collect::<Value>(),
     })
 }
 
-fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
+fn actor_tree_node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
     let mark = if is_stale {
         "cancelled"
     } else if actor.is_broken() {
@@ -117,15 +118,15 @@ fn node(actor: &ActorReport, is_stale: bool, now: DateTime<Utc>) -> Value {
     })
 }
 
-fn actor_state(state: ActorState) -> Value {
+fn actor_state_badge(state: ActorState) -> Value {
     let mark = if state == ActorState::Running { "succeeded" } else { "failed" };
     json!({ "word": state.as_str().replace('_', " "), "mark": mark })
 }
 
-fn own_actor(actor: &ActorHealth) -> Value {
+fn local_actor_view(actor: &ActorHealth) -> Value {
     json!({
         "name": actor.child.to_string(),
-        "state": actor_state(actor.state),
+        "state": actor_state_badge(actor.state),
         "restarts": actor.restarts,
         "last_restart": actor.last_restart.map(|reason| reason.as_str()),
         "in_flight": actor.in_flight,

@@ -7,41 +7,44 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 use tokio::time::{Instant, sleep};
 
-use super::problem::Problem;
-use super::receiver::kind_of;
-use super::visit::Acting;
+use super::context::ActionRequest;
+use super::problem::PageError;
+use super::receiver::kind_for_channel;
 use crate::model::diagnosis::{how_to_read_refusal, to_sentence};
 use crate::queue::messages::error_in_words;
 use crate::queue::{self, Attempt, AttemptOutcome};
 use crate::receivers::{self, Receiver, Receivers, last_attempt};
 
 /// Longer than an attempt takes by default, and shorter than the time limit of a request.
-const TIMEOUT: Duration = Duration::from_secs(12);
-const RECHECK_DELAY: Duration = Duration::from_millis(200);
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Records the message with its author, and waits for its first attempt. A message that is not accepted is cancelled.
-pub(super) async fn send(acting: &Acting, kind: &dyn Receivers, receiver: &Receiver) -> Result<DeliveryId, Problem> {
-    let (until, channel) = (Instant::now() + TIMEOUT, receiver.channel.as_str());
-    let mut connection = acting.visit.connection().await?;
+pub(super) async fn send(
+    request: &ActionRequest,
+    kind: &dyn Receivers,
+    receiver: &Receiver,
+) -> Result<DeliveryId, PageError> {
+    let (until, channel) = (Instant::now() + FIRST_ATTEMPT_TIMEOUT, receiver.channel.as_str());
+    let mut connection = request.context.connection().await?;
     let mut transaction = connection.begin().await?;
     let delivery = receivers::test(kind, &mut transaction, receiver).await?;
-    let act =
-        json!({ "receiver": kind_of(channel).map(|kind| kind.noun), "owner": receiver.id, "by": acting.by().name() });
-    queue::log_action(&mut transaction, "receiver_tested", &act).await?;
+    let action = json!({ "receiver": kind_for_channel(channel).map(|kind| kind.noun), "owner": receiver.id, "by": request.operator().name() });
+    queue::log_action(&mut transaction, "receiver_tested", &action).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(channel).is_none();
     transaction.commit().await?;
     // It waits without a connection, so that slow receivers cannot use up the pool.
     drop(connection);
     // The message is committed, so no error may count as a lock, which would repeat the request.
     while is_served && receiver.url.is_some() && Instant::now() < until {
-        sleep(RECHECK_DELAY).await;
-        let mut connection = acting.visit.connection().await?;
+        sleep(POLL_INTERVAL).await;
+        let mut connection = request.context.connection().await?;
         if last_attempt(&mut connection, delivery)
             .await
-            .map_err(Problem::Database)?
+            .map_err(PageError::Database)?
             .is_some_and(|last| last.outcome != AttemptOutcome::Deferred)
         {
-            receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await.map_err(Problem::Database)?;
+            receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await.map_err(PageError::Database)?;
             break;
         }
     }
@@ -49,11 +52,15 @@ pub(super) async fn send(acting: &Acting, kind: &dyn Receivers, receiver: &Recei
 }
 
 /// The result of a test message to `owner`. It is null if the delivery is another owner's, or was deleted.
-pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, owner: &str) -> Result<Value, Problem> {
+pub(super) async fn result_view(
+    connection: &mut PgConnection,
+    delivery: DeliveryId,
+    owner: &str,
+) -> Result<Value, PageError> {
     let Some(row) = queue::get(connection, delivery).await?.filter(|row| row.owner == owner) else {
         return Ok(Value::Null);
     };
-    let (mark, words) = match last_attempt(connection, delivery).await? {
+    let (mark, message) = match last_attempt(connection, delivery).await? {
         Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => {
             ("succeeded", "The receiver accepted the test message.".to_owned())
         }
@@ -71,5 +78,5 @@ pub(super) async fn result(connection: &mut PgConnection, delivery: DeliveryId, 
         }
         _ => ("pending", "The test message has no result yet.".to_owned()),
     };
-    Ok(json!({ "id": delivery.to_string(), "mark": mark, "words": words }))
+    Ok(json!({ "id": delivery.to_string(), "mark": mark, "words": message }))
 }

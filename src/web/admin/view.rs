@@ -10,11 +10,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Admin;
-use super::visit::Visit;
+use super::context::RequestContext;
 use crate::queue::inspect::messages::{ago, format_timestamp};
 
 // A macro named `file` would replace the one that older releases of tracing call.
-macro_rules! admin_file {
+macro_rules! include_admin_file {
     ($name:expr) => {
         include_str!(concat!("../../../templates/admin/", $name))
     };
@@ -23,7 +23,7 @@ macro_rules! admin_file {
 /// Pairs each name with the text of its file.
 macro_rules! named_templates {
     ($($name:literal,)+) => {
-        &[$(($name, admin_file!(concat!($name, ".html.hbs")))),+]
+        &[$(($name, include_admin_file!(concat!($name, ".html.hbs")))),+]
     };
 }
 
@@ -60,10 +60,10 @@ const TEMPLATES: &[(&str, &str)] = named_templates![
     "log_in",
 ];
 
-pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
+pub(super) fn register_templates() -> Result<Handlebars<'static>, TemplateError> {
     let mut registry = Handlebars::new();
     registry.set_strict_mode(true);
-    registry.register_helper("prose", Box::new(prose));
+    registry.register_helper("prose", Box::new(inline_code_helper));
     for (name, template) in TEMPLATES {
         registry.register_template_string(name, template)?;
     }
@@ -71,7 +71,7 @@ pub(super) fn templates() -> Result<Handlebars<'static>, TemplateError> {
 }
 
 /// Writes a sentence that the command line prints too. The parts between backticks become code.
-fn prose(
+fn inline_code_helper(
     helper: &Helper<'_>,
     _: &Handlebars<'_>,
     _: &Context,
@@ -87,18 +87,18 @@ fn prose(
 
 pub(super) fn render(
     admin: &Admin,
-    (base, visit): (&str, Option<&Visit>),
+    (base, context): (&str, Option<&RequestContext>),
     status: StatusCode,
     template: &str,
     title: &str,
     page: &Value,
 ) -> Response {
-    let visitor =
-        visit.map_or(Value::Null, |visit| json!({ "name": visit.visitor.operator.name(), "acts": visit.acts() }));
+    let visitor = context
+        .map_or(Value::Null, |context| json!({ "name": context.visitor.operator.name(), "acts": context.can_write() }));
     // The entry of the navigation that the page belongs to.
     let section = match template {
         "list" | "delivery" | "confirm" | "operation" => "deliveries",
-        "channel" if visit.is_some_and(|visit| visit.query.get("owner").is_some()) => "receivers",
+        "channel" if context.is_some_and(|context| context.query.get("owner").is_some()) => "receivers",
         "edit" | "secret" => "receivers",
         "channel" | "announcement" => "overview",
         other => other,
@@ -109,11 +109,11 @@ pub(super) fn render(
         "section": section,
         "version": env!("CARGO_PKG_VERSION"),
         "visitor": visitor,
-        "token": visit.map_or("", |visit| &visit.token),
+        "token": context.map_or("", |context| &context.csrf_token),
         "remark": admin.0.remark,
-        "log_out": admin.0.log_out && visit.is_some(),
-        "addresses": visit.is_some_and(Visit::shows_addresses),
-        "held": visit.map(super::holds::notices).unwrap_or_default(),
+        "log_out": admin.0.has_logout && context.is_some(),
+        "addresses": context.is_some_and(RequestContext::shows_addresses),
+        "held": context.map(super::holds::held_channel_notices).unwrap_or_default(),
         "page": page,
     });
     match admin.0.templates.render(template, &frame) {
@@ -129,21 +129,21 @@ pub(super) fn render(
     }
 }
 
-impl Visit {
+impl RequestContext {
     pub(super) fn render(&self, status: StatusCode, template: &str, title: &str, page: &Value) -> Response {
         render(&self.admin, (&self.base, Some(self)), status, template, title, page)
     }
 }
 
 /// Returns a time for the template `time`, both relative to `now` and absolute.
-pub(super) fn time(time: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+pub(super) fn time_view(time: DateTime<Utc>, now: DateTime<Utc>) -> Value {
     let ago = if (now - time).num_seconds() == 0 { "now".to_owned() } else { ago(time, now) };
     json!({ "iso": time.to_rfc3339_opts(SecondsFormat::Millis, true), "at": format_timestamp(time), "ago": ago })
 }
 
-/// Like [`time`], for something that has not happened yet, even if its time has passed.
-pub(super) fn upcoming(at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
-    let mut time = time(at, now);
+/// Like [`time_view`], for something that has not happened yet, even if its time has passed.
+pub(super) fn due_time_view(at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+    let mut time = time_view(at, now);
     if at <= now {
         time["ago"] = "due now".into();
     }
@@ -151,25 +151,27 @@ pub(super) fn upcoming(at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
 }
 
 /// One figure for the template `tiles`. `path` leads to the things that it counts.
-pub(super) fn tile(name: &str, value: impl Serialize, path: Option<String>) -> Value {
+pub(super) fn stat_tile(name: &str, value: impl Serialize, path: Option<String>) -> Value {
     json!({ "name": name, "value": value, "path": path })
 }
 
 /// One line for the template `facts`.
-pub(super) fn fact(name: &str, value: &str, path: Option<String>) -> Value {
+pub(super) fn detail_row(name: &str, value: &str, path: Option<String>) -> Value {
     json!({ "name": name, "value": value, "path": path, "time": null })
 }
 
-pub(super) fn timed_fact(name: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
-    json!({ "name": name, "value": null, "path": null, "time": time(at, now) })
+pub(super) fn time_detail_row(name: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+    json!({ "name": name, "value": null, "path": null, "time": time_view(at, now) })
 }
 
 /// Serves the style, the script and the icon, which change only with a release.
-pub(super) async fn asset(Path(name): Path<String>) -> Response {
+pub(super) async fn serve_asset(Path(name): Path<String>) -> Response {
     let (kind, content) = match name.as_str() {
-        "admin.css" => ("text/css; charset=utf-8", concat!(admin_file!("admin.css"), admin_file!("overview.css"))),
-        "admin.js" => ("text/javascript; charset=utf-8", admin_file!("admin.js")),
-        "icon.svg" => ("image/svg+xml", admin_file!("icon.svg")),
+        "admin.css" => {
+            ("text/css; charset=utf-8", concat!(include_admin_file!("admin.css"), include_admin_file!("overview.css")))
+        }
+        "admin.js" => ("text/javascript; charset=utf-8", include_admin_file!("admin.js")),
+        "icon.svg" => ("image/svg+xml", include_admin_file!("icon.svg")),
         _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),
     };
     ([(CONTENT_TYPE, kind), (CACHE_CONTROL, "no-cache")], content).into_response()

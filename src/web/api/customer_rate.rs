@@ -5,25 +5,30 @@
 
 use sqlx::PgConnection;
 
-use super::call::Call;
-use super::problem::Refusal;
+use super::context::ApiContext;
+use super::problem::ApiError;
 
 /// The operator's rate in the row `r` of `owner_rates`, or null.
-macro_rules! ceiling {
+macro_rules! operator_rate_sql {
     () => {
         "coalesce(r.ceiling, case when not r.only_lowers then r.per_second end)"
     };
 }
 
 /// Sets the rate that a customer wants. 0 returns to the operator's.
-pub(super) async fn choose(call: &Call, transaction: &mut PgConnection, id: &str, wanted: u32) -> Result<(), Refusal> {
+pub(super) async fn set(
+    context: &ApiContext,
+    transaction: &mut PgConnection,
+    id: &str,
+    wanted: u32,
+) -> Result<(), ApiError> {
     if wanted == 0 {
         return Ok(clear(transaction, id).await?);
     }
     let (ceiling, only_lowers): (Option<i32>, bool) = sqlx::query_as(concat!(
         "insert into postrider.owner_rates as r (channel, owner, per_second, only_lowers) values ('webhook', $1, $2, true)
              on conflict (channel, owner) do update set per_second = $2, ceiling = ",
-        ceiling!(),
+        operator_rate_sql!(),
         " returning r.ceiling, r.only_lowers"
     ))
     .bind(id)
@@ -31,10 +36,10 @@ pub(super) async fn choose(call: &Call, transaction: &mut PgConnection, id: &str
     .fetch_one(transaction)
     .await?;
     // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not get.
-    let of_channel = call.api.owner_per_second.filter(|_| only_lowers).map(u32::from);
+    let of_channel = context.api.owner_per_second.filter(|_| only_lowers).map(u32::from);
     match ceiling.map(i32::unsigned_abs).into_iter().chain(of_channel).min() {
-        Some(most) if wanted > most => Err(Refusal::forbidden(format!(
-            "an operator limits this endpoint to {most} messages in a second; choose a per_second up to that, or ask them"
+        Some(max) if wanted > max => Err(ApiError::forbidden(format!(
+            "an operator limits this endpoint to {max} messages in a second; choose a per_second up to that, or ask them"
         ))),
         _ => Ok(()),
     }
@@ -51,8 +56,12 @@ async fn clear(transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Err
 }
 
 /// Gives an endpoint that a customer has just added the rate that it inherits, if any.
-pub(super) async fn inherit(call: &Call, transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
-    let Some(customer) = call.customer() else { return Ok(()) };
+pub(super) async fn inherit_operator_rate(
+    context: &ApiContext,
+    transaction: &mut PgConnection,
+    id: &str,
+) -> Result<(), sqlx::Error> {
+    let Some(customer) = context.customer() else { return Ok(()) };
     sqlx::query(concat!(
         "with of_removed as (
              delete from postrider.owner_rates r where r.channel = 'webhook' and r.left_by = $2 returning r.per_second),
@@ -60,7 +69,7 @@ pub(super) async fn inherit(call: &Call, transaction: &mut PgConnection, id: &st
              select o.per_second from of_removed o
               union all
              select ",
-        ceiling!(),
+        operator_rate_sql!(),
         "
                from postrider.webhook_endpoints e
                join postrider.owner_rates r on r.channel = 'webhook' and r.owner = e.id::text
@@ -78,28 +87,36 @@ pub(super) async fn inherit(call: &Call, transaction: &mut PgConnection, id: &st
 }
 
 /// The operator's rate of an endpoint that a customer is about to remove.
-pub(super) async fn of_operator(
-    call: &Call,
+pub(super) async fn read_operator_rate(
+    context: &ApiContext,
     transaction: &mut PgConnection,
     id: &str,
 ) -> Result<Option<i32>, sqlx::Error> {
-    if call.customer().is_none() {
+    if context.customer().is_none() {
         return Ok(None);
     }
-    let read =
-        concat!("select ", ceiling!(), " from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1");
+    let read = concat!(
+        "select ",
+        operator_rate_sql!(),
+        " from postrider.owner_rates r where r.channel = 'webhook' and r.owner = $1"
+    );
     Ok(sqlx::query_scalar(read).bind(id).fetch_optional(transaction).await?.flatten())
 }
 
-/// Stores that rate for [`inherit`], after the removal has deleted the endpoint's rate.
-pub(super) async fn leave(call: &Call, transaction: &mut PgConnection, id: &str, rate: i32) -> Result<(), sqlx::Error> {
+/// Stores that rate for [`inherit_operator_rate`], after the removal has deleted the endpoint's rate.
+pub(super) async fn store_for_inheritance(
+    context: &ApiContext,
+    transaction: &mut PgConnection,
+    id: &str,
+    rate: i32,
+) -> Result<(), sqlx::Error> {
     sqlx::query(
         "insert into postrider.owner_rates (channel, owner, per_second, left_by) values ('webhook', $1, $2, $3)
          on conflict (channel, owner) do nothing",
     )
     .bind(id)
     .bind(rate)
-    .bind(call.customer())
+    .bind(context.customer())
     .execute(transaction)
     .await
     .map(drop)

@@ -1,38 +1,38 @@
 //! The settings of an endpoint that a customer's token may choose. A value that the endpoint already has always passes, because
 //! a portal sends back what it has read.
 
-use super::problem::Refusal;
+use super::problem::ApiError;
 use crate::channels::webhook::{Endpoint, EndpointSettings};
 
-/// Operators' lists show these texts, and the host's transactions read and copy them. In characters.
-const LONGEST_DESCRIPTION: usize = 1000;
-const LONGEST_URL: usize = 2048;
-const LONGEST_EVENT_TYPE: usize = 255;
+/// Operators' lists show these texts, and the host's transactions read and copy them.
+const MAX_DESCRIPTION_CHARS: usize = 1000;
+const MAX_URL_CHARS: usize = 2048;
+const MAX_EVENT_TYPE_CHARS: usize = 255;
 
 /// Checks the settings for the endpoint `current`, or for a new one, and takes out those that only operators write. Returns
 /// the rate that the customer wants, if it is another.
-pub(super) fn restrict(
+pub(super) fn apply_restrictions(
     current: Option<&Endpoint>,
     url: Option<&str>,
     settings: &mut EndpointSettings,
-) -> Result<Option<u32>, Refusal> {
-    check_length("url", url, current.map(|current| current.url.as_str()), LONGEST_URL)?;
+) -> Result<Option<u32>, ApiError> {
+    check_length("url", url, current.map(|current| current.url.as_str()), MAX_URL_CHARS)?;
     let description = current.map(|current| current.description.as_str());
-    check_length("description", settings.description.as_deref(), description, LONGEST_DESCRIPTION)?;
+    check_length("description", settings.description.as_deref(), description, MAX_DESCRIPTION_CHARS)?;
 
     let is_ordered = current.is_some_and(|current| current.is_ordered);
     if settings.is_ordered.take().is_some_and(|wanted| wanted != is_ordered) {
-        return Err(Refusal::forbidden(
+        return Err(ApiError::forbidden(
             "a customer's token may not change is_ordered, because order makes the sender's transactions wait for each \
              other; ask an operator",
         ));
     }
     let types = current.map(|current| current.event_types.as_slice()).unwrap_or_default();
     for added in settings.event_types.iter().flatten().filter(|wanted| !types.contains(wanted)) {
-        check_length("an event type", Some(added), None, LONGEST_EVENT_TYPE)?;
+        check_length("an event type", Some(added), None, MAX_EVENT_TYPE_CHARS)?;
         // Each further type would make more of the host's transactions lock the key.
-        if is_ordered && !types.iter().any(|known| covers(known, added)) {
-            return Err(Refusal::forbidden(
+        if is_ordered && !types.iter().any(|known| event_pattern_covers(known, added)) {
+            return Err(ApiError::forbidden(
                 "a customer's token may not add event types to an ordered endpoint; add another endpoint, or ask an operator",
             ));
         }
@@ -45,14 +45,14 @@ pub(super) fn restrict(
     Ok(settings.per_second.take().filter(|wanted| *wanted != rate))
 }
 
-fn check_length(field: &str, text: Option<&str>, current: Option<&str>, longest: usize) -> Result<(), Refusal> {
-    if text != current && text.is_some_and(|text| text.chars().count() > longest) {
-        return Err(Refusal::invalid(format!("{field} has more than {longest} characters; shorten it")));
+fn check_length(field: &str, text: Option<&str>, current: Option<&str>, max_chars: usize) -> Result<(), ApiError> {
+    if text != current && text.is_some_and(|text| text.chars().count() > max_chars) {
+        return Err(ApiError::invalid(format!("{field} has more than {max_chars} characters; shorten it")));
     }
     Ok(())
 }
 
 /// Whether `known` wants every event that `added` wants.
-fn covers(known: &str, added: &str) -> bool {
+fn event_pattern_covers(known: &str, added: &str) -> bool {
     known.strip_suffix('*').is_some_and(|prefix| added.starts_with(prefix))
 }

@@ -13,36 +13,36 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 use uuid::Uuid;
 
-use super::call::Call;
+use super::context::ApiContext;
 use super::inputs::whole_number;
-use super::openapi::Route;
+use super::openapi::RouteBuilder;
 use super::paging::{Page, Paging};
-use super::problem::Refusal;
+use super::problem::ApiError;
 use super::tokens::{self, Permission, Scope, Token, TokenError};
 
-const USUAL_SECONDS: u32 = 3600;
-const SECONDS: RangeInclusive<u32> = 1..=366 * 86_400;
+const DEFAULT_LIFETIME_SECONDS: u32 = 3600;
+const LIFETIME_SECONDS_RANGE: RangeInclusive<u32> = 1..=366 * 86_400;
 /// With the end of the id, it fits into a token's name.
-const LONGEST_LABEL: usize = 80;
+const MAX_LABEL_CHARS: usize = 80;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
-        Route::new(Post, "/tokens", "add_token", "Add a customer's token that expires")
-            .described("Only this answer has the token's text. A repeat adds another token.")
-            .needs(Permission::Tokens)
+        RouteBuilder::new(Post, "/tokens", "add_token", "Add a customer's token that expires")
+            .description("Only this answer has the token's text. A repeat adds another token.")
+            .requires(Permission::Tokens)
             .body::<NewToken>()
-            .answers::<AddedToken>(201)
-            .to(add),
-        Route::new(Get, "/tokens", "list_tokens", "List the customers' tokens that have not expired, by id")
-            .needs(Permission::Tokens)
-            .query::<OfCustomer>()
-            .answers_page_of::<CustomerToken>()
-            .to(list),
-        Route::new(Delete, "/tokens/{id}", "revoke_token", "Revoke a customer's token")
-            .described("Every replica refuses the next request with it.")
-            .needs(Permission::Tokens)
-            .answers_nothing()
-            .to(revoke),
+            .response::<AddedToken>(201)
+            .handler(add),
+        RouteBuilder::new(Get, "/tokens", "list_tokens", "List the customers' tokens that have not expired, by id")
+            .requires(Permission::Tokens)
+            .query::<CustomerFilter>()
+            .paged_response::<CustomerToken>()
+            .handler(list),
+        RouteBuilder::new(Delete, "/tokens/{id}", "revoke_token", "Revoke a customer's token")
+            .description("Every replica refuses the next request with it.")
+            .requires(Permission::Tokens)
+            .no_content()
+            .handler(revoke),
     ]
 }
 
@@ -93,18 +93,19 @@ struct AddedToken {
     token: String,
 }
 
-async fn add(call: Call, Json(new): Json<NewToken>) -> Result<(StatusCode, Json<AddedToken>), Refusal> {
-    let seconds = new.expires_in_seconds.unwrap_or(USUAL_SECONDS);
-    if !SECONDS.contains(&seconds) {
-        return Err(Refusal::invalid(format!(
+async fn add(context: ApiContext, Json(new): Json<NewToken>) -> Result<(StatusCode, Json<AddedToken>), ApiError> {
+    let seconds = new.expires_in_seconds.unwrap_or(DEFAULT_LIFETIME_SECONDS);
+    if !LIFETIME_SECONDS_RANGE.contains(&seconds) {
+        return Err(ApiError::invalid(format!(
             "expires_in_seconds must be from 1 to {}, which is 366 days",
-            SECONDS.end()
+            LIFETIME_SECONDS_RANGE.end()
         )));
     }
-    let of_customer = || new.customer.chars().filter(|one| !one.is_control()).take(LONGEST_LABEL).collect();
+    let of_customer =
+        || new.customer.chars().filter(|character| !character.is_control()).take(MAX_LABEL_CHARS).collect();
     let label: String = new.label.unwrap_or_else(of_customer);
-    if label.chars().count() > LONGEST_LABEL {
-        return Err(Refusal::invalid(format!("label has more than {LONGEST_LABEL} characters; shorten it")));
+    if label.chars().count() > MAX_LABEL_CHARS {
+        return Err(ApiError::invalid(format!("label has more than {MAX_LABEL_CHARS} characters; shorten it")));
     }
     // The id ends in random digits, so a portal can use one label for all of a user's sessions.
     let id = Uuid::now_v7();
@@ -115,43 +116,45 @@ async fn add(call: Call, Json(new): Json<NewToken>) -> Result<(StatusCode, Json<
         expires_in: Some(Duration::from_secs(seconds.into())),
         ..Scope::default()
     };
-    let mut transaction = call.begin().await?;
-    let issued = tokens::issue(&mut transaction, id, &name, &scope, call.token.expires_at, &call.by()).await;
-    let (details, token) = issued.map_err(refused)?;
+    let mut transaction = context.begin().await?;
+    let issued =
+        tokens::issue(&mut transaction, id, &name, &scope, context.token.expires_at, &context.operator()).await;
+    let (details, token) = issued.map_err(to_api_error)?;
     transaction.commit().await?;
     Ok((StatusCode::CREATED, Json(AddedToken { details: details.into(), token })))
 }
 
-fn refused(error: TokenError) -> Refusal {
+fn to_api_error(error: TokenError) -> ApiError {
     match error {
         TokenError::Database(error) => error.into(),
-        TokenError::Random | TokenError::Taken => Refusal::internal(&error),
-        TokenError::Name => Refusal::invalid("label has a control character; pass one line of text"),
-        error => Refusal::invalid(error),
+        TokenError::Random | TokenError::Taken => ApiError::internal(&error),
+        TokenError::Name => ApiError::invalid("label has a control character; pass one line of text"),
+        error => ApiError::invalid(error),
     }
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-struct OfCustomer {
+struct CustomerFilter {
     /// Only the tokens of this customer.
     customer: Option<String>,
 }
 
 async fn list(
-    call: Call,
-    Query(OfCustomer { customer }): Query<OfCustomer>,
+    context: ApiContext,
+    Query(CustomerFilter { customer }): Query<CustomerFilter>,
     Query(paging): Query<Paging>,
-) -> Result<Json<Page<CustomerToken>>, Refusal> {
-    let (after, limit) = (paging.after()?, paging.limit()?);
-    let found = tokens::of_customers(&mut *call.connect().await?, customer.as_deref(), after, limit + 1).await?;
+) -> Result<Json<Page<CustomerToken>>, ApiError> {
+    let (after, limit) = (paging.decode_cursor()?, paging.limit()?);
+    let found =
+        tokens::list_customer_tokens(&mut *context.connect().await?, customer.as_deref(), after, limit + 1).await?;
     Ok(Json(Page::new(found, limit, |token| token.id, CustomerToken::from)))
 }
 
-async fn revoke(call: Call, Path(id): Path<String>) -> Result<StatusCode, Refusal> {
-    let mut transaction = call.begin().await?;
-    if !tokens::revoke_of_customer(&mut transaction, id.parse().unwrap_or_default(), &call.by()).await? {
-        return Err(Refusal::missing("token of a customer"));
+async fn revoke(context: ApiContext, Path(id): Path<String>) -> Result<StatusCode, ApiError> {
+    let mut transaction = context.begin().await?;
+    if !tokens::revoke_customer_token(&mut transaction, id.parse().unwrap_or_default(), &context.operator()).await? {
+        return Err(ApiError::not_found("token of a customer"));
     }
     transaction.commit().await?;
     Ok(StatusCode::NO_CONTENT)

@@ -13,15 +13,15 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 use uuid::Uuid;
 
-use super::call::Call;
+use super::context::ApiContext;
 use super::customer;
 use super::enums::AttemptOutcome;
 use super::holds::{HeldChannel, held_channels};
-use super::inputs::{period, why_empty};
-use super::openapi::Route;
-use super::paging::{Paging, cursor};
-use super::problem::Refusal;
-use super::receivers::about_state;
+use super::inputs::{empty_period_warning, resolve_period};
+use super::openapi::RouteBuilder;
+use super::paging::{Paging, encode_cursor};
+use super::problem::ApiError;
+use super::receivers::refusal_to_conflict;
 use crate::channels;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
@@ -29,33 +29,33 @@ use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{self, DeliveryRow, Filter};
 use crate::status::search::{Criteria, Criterion};
 
-pub(super) const ORDER: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
+pub(super) const ORDER_DESCRIPTION: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
                                 A page can be short or empty although more follow: then it has `searched_back_to`.";
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
-        Route::new(Get, "/deliveries", "list_deliveries", "Search deliveries")
-            .described(ORDER)
-            .query::<Among>()
-            .query::<Filters>()
+        RouteBuilder::new(Get, "/deliveries", "list_deliveries", "Search deliveries")
+            .description(ORDER_DESCRIPTION)
+            .query::<ScopeFilters>()
+            .query::<DeliveryFilters>()
             .query::<Paging>()
-            .answers::<DeliveryPage>(200)
-            .to(list),
-        Route::new(Get, "/deliveries/{id}", "get_delivery", "Read a delivery with its payload")
-            .answers::<DeliveryWithPayload>(200)
-            .to(get),
-        Route::new(Post, "/deliveries/{id}/retry", "retry_delivery", "Attempt a delivery again now")
-            .described("It must have failed, wait for a retry, or be cancelled and unordered. A customer's token cannot undo a cancel.")
-            .answers::<RetriedDelivery>(200)
-            .to(retry),
-        Route::new(Post, "/deliveries/{id}/cancel", "cancel_delivery", "Cancel a pending or failed delivery")
-            .answers::<Delivery>(200)
-            .to(cancel),
-        Route::new(Post, "/deliveries/{id}/send-again", "send_delivery_again", "Send a copy of an accepted webhook")
-            .described("The copy has a new id, and goes to the endpoint's current URL. Ordered messages are refused.")
-            .repeatable()
-            .answers::<Delivery>(201)
-            .to(send_again),
+            .response::<DeliveryPage>(200)
+            .handler(list),
+        RouteBuilder::new(Get, "/deliveries/{id}", "get_delivery", "Read a delivery with its payload")
+            .response::<DeliveryWithPayload>(200)
+            .handler(get),
+        RouteBuilder::new(Post, "/deliveries/{id}/retry", "retry_delivery", "Attempt a delivery again now")
+            .description("It must have failed, wait for a retry, or be cancelled and unordered. A customer's token cannot undo a cancel.")
+            .response::<RetriedDelivery>(200)
+            .handler(retry),
+        RouteBuilder::new(Post, "/deliveries/{id}/cancel", "cancel_delivery", "Cancel a pending or failed delivery")
+            .response::<Delivery>(200)
+            .handler(cancel),
+        RouteBuilder::new(Post, "/deliveries/{id}/send-again", "send_delivery_again", "Send a copy of an accepted webhook")
+            .description("The copy has a new id, and goes to the endpoint's current URL. Ordered messages are refused.")
+            .idempotent()
+            .response::<Delivery>(201)
+            .handler(send_again),
     ]
 }
 
@@ -144,15 +144,15 @@ struct DeliveryWithPayload {
     reason: Option<Diagnosis>,
 }
 
-async fn show(
-    call: &Call,
+async fn to_responses(
+    context: &ApiContext,
     connection: &mut PgConnection,
     rows: Vec<DeliveryRow>,
 ) -> Result<Vec<Delivery>, sqlx::Error> {
     let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
     let mut topics = channels::topics(connection, &ids).await?;
     let mut attempts = queue::attempt_logs(connection, &ids).await?;
-    let held = held_channels(call, connection).await?;
+    let held = held_channels(context, connection).await?;
     let show = |row: DeliveryRow| Delivery {
         id: row.id,
         event_type: topics.remove(&row.id).and_then(|topic| topic.event_type),
@@ -164,7 +164,7 @@ async fn show(
         status: row.status,
         status_since: row.status_since,
         created_at: row.created_at,
-        destination: call.shown_url(row.destination),
+        destination: context.redact_url(row.destination),
         next_attempt_at: row.due_at,
         last_error: row.last_error,
         attempts: attempts.remove(&row.id).into_iter().flatten().map(Attempt::from).collect(),
@@ -173,23 +173,23 @@ async fn show(
 }
 
 /// The delivery with this id, if the token may see it.
-async fn known(call: &Call, connection: &mut PgConnection, id: &str) -> Result<DeliveryRow, Refusal> {
-    let Ok(id) = id.parse() else { return Err(Refusal::missing("delivery")) };
+async fn find_visible(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<DeliveryRow, ApiError> {
+    let Ok(id) = id.parse() else { return Err(ApiError::not_found("delivery")) };
     match queue::get(connection, DeliveryId::from_uuid(id)).await? {
-        Some(row) if customer::sees(call, connection, &row).await? => Ok(row),
-        _ => Err(Refusal::missing("delivery")),
+        Some(row) if customer::can_see_delivery(context, connection, &row).await? => Ok(row),
+        _ => Err(ApiError::not_found("delivery")),
     }
 }
 
-async fn shown(call: &Call, connection: &mut PgConnection, id: &str) -> Result<Delivery, Refusal> {
-    let row = known(call, connection, id).await?;
-    show(call, connection, vec![row]).await?.pop().ok_or_else(|| Refusal::missing("delivery"))
+async fn load_response(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<Delivery, ApiError> {
+    let row = find_visible(context, connection, id).await?;
+    to_responses(context, connection, vec![row]).await?.pop().ok_or_else(|| ApiError::not_found("delivery"))
 }
 
 /// The filters of every list of deliveries.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Filters {
+pub(super) struct DeliveryFilters {
     /// Only those with this status.
     status: Option<DeliveryStatus>,
     /// Only those that entered their status at this time or later. Also takes a date, a time without an offset (UTC), or a
@@ -208,25 +208,25 @@ pub(super) struct Filters {
     error: Option<String>,
 }
 
-impl Filters {
-    async fn criteria(
+impl DeliveryFilters {
+    async fn into_criteria(
         self,
         connection: &mut PgConnection,
         channel: Option<ChannelName>,
         owner: Option<String>,
-    ) -> Result<Criteria, Refusal> {
+    ) -> Result<Criteria, ApiError> {
         let error = self.error.as_deref().map(Reason::stored).transpose();
         let error =
-            error.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("error is not valid: {error}")))?;
+            error.map_err(|error| ApiError::new(StatusCode::BAD_REQUEST, format!("error is not valid: {error}")))?;
         let filter = Filter { channel, owner, status: self.status.map(Status::from), error, ..Filter::default() };
-        let criteria = Criteria::new(filter, period(connection, self.since, self.until).await?);
+        let criteria = Criteria::new(filter, resolve_period(connection, self.since, self.until).await?);
         Ok(criteria.with([(Criterion::EventType, self.event_type), (Criterion::Reference, self.reference)]))
     }
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Among {
+pub(super) struct ScopeFilters {
     /// Only those of this channel.
     channel: Option<String>,
     /// Only those of this customer's endpoints. Letter case matters. A customer's token implies it.
@@ -267,81 +267,81 @@ pub(super) struct DeliveryPage {
 /// The content of a cursor: the id that the next page begins behind.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Place {
+enum CursorPosition {
     Id(Uuid),
-    OfEarlierRelease(serde::de::IgnoredAny, Uuid),
+    Legacy(serde::de::IgnoredAny, Uuid),
 }
 
 async fn list(
-    call: Call,
-    Query(among): Query<Among>,
-    Query(filters): Query<Filters>,
+    context: ApiContext,
+    Query(scope): Query<ScopeFilters>,
+    Query(filters): Query<DeliveryFilters>,
     Query(paging): Query<Paging>,
-) -> Result<Json<DeliveryPage>, Refusal> {
-    let connection = &mut *call.connect().await?;
-    let criteria = matching(&call, connection, among, filters).await?;
-    page(&call, connection, &criteria, &paging).await
+) -> Result<Json<DeliveryPage>, ApiError> {
+    let connection = &mut *context.connect().await?;
+    let criteria = build_criteria(&context, connection, scope, filters).await?;
+    load_page(&context, connection, &criteria, &paging).await
 }
 
 /// The criteria of a search among all deliveries.
-pub(super) async fn matching(
-    call: &Call,
+pub(super) async fn build_criteria(
+    context: &ApiContext,
     connection: &mut PgConnection,
-    among: Among,
-    filters: Filters,
-) -> Result<Criteria, Refusal> {
-    let channel = among.channel.as_deref().map(str::parse::<ChannelName>).transpose();
-    let channel = channel.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
-    Ok(filters.criteria(connection, channel, None).await?.with([
-        (Criterion::Customer, call.customer_meant(among.customer)?),
-        (Criterion::Receiver, among.receiver),
-        (Criterion::To, among.to),
-        (Criterion::MessageId, among.message_id),
-        (Criterion::Announcement, among.announcement.map(|id| id.to_string())),
+    scope: ScopeFilters,
+    filters: DeliveryFilters,
+) -> Result<Criteria, ApiError> {
+    let channel = scope.channel.as_deref().map(str::parse::<ChannelName>).transpose();
+    let channel = channel.map_err(|error| ApiError::new(StatusCode::BAD_REQUEST, error))?;
+    Ok(filters.into_criteria(connection, channel, None).await?.with([
+        (Criterion::Customer, context.resolve_customer(scope.customer)?),
+        (Criterion::Receiver, scope.receiver),
+        (Criterion::To, scope.to),
+        (Criterion::MessageId, scope.message_id),
+        (Criterion::Announcement, scope.announcement.map(|id| id.to_string())),
     ]))
 }
 
 /// A page of the deliveries of one receiver. The caller has checked that the token may see them.
-pub(super) async fn log(
-    call: &Call,
+pub(super) async fn list_for_receiver(
+    context: &ApiContext,
     connection: &mut PgConnection,
     receiver: crate::receivers::Receiver,
-    filters: Filters,
+    filters: DeliveryFilters,
     paging: &Paging,
-) -> Result<Json<DeliveryPage>, Refusal> {
-    let criteria = filters.criteria(connection, Some(receiver.channel), Some(receiver.id)).await?;
-    page(call, connection, &criteria, paging).await
+) -> Result<Json<DeliveryPage>, ApiError> {
+    let criteria = filters.into_criteria(connection, Some(receiver.channel), Some(receiver.id)).await?;
+    load_page(context, connection, &criteria, paging).await
 }
 
-async fn page(
-    call: &Call,
+async fn load_page(
+    context: &ApiContext,
     connection: &mut PgConnection,
     criteria: &Criteria,
     paging: &Paging,
-) -> Result<Json<DeliveryPage>, Refusal> {
-    let after = paging.after()?.map(|(Place::Id(id) | Place::OfEarlierRelease(_, id))| id);
-    let search = customer::search(call, connection, criteria).await?;
+) -> Result<Json<DeliveryPage>, ApiError> {
+    let after = paging.decode_cursor()?.map(|(CursorPosition::Id(id) | CursorPosition::Legacy(_, id))| id);
+    let search = customer::scoped_search(context, connection, criteria).await?;
     let page = search.page(connection, after, paging.limit()?).await?;
-    let items = show(call, connection, page.rows).await?;
-    let held_channels = held_channels(call, connection).await?;
-    let warning = why_empty(connection, criteria.period).await?;
+    let items = to_responses(context, connection, page.rows).await?;
+    let held_channels = held_channels(context, connection).await?;
+    let warning = empty_period_warning(connection, criteria.period).await?;
     Ok(Json(DeliveryPage {
         items,
         held_channels,
         warning,
-        not_searched: criteria.not_searched(connection).await?.map(str::to_owned),
-        next: page.next.and_then(cursor),
+        not_searched: criteria.partial_search_warning(connection).await?.map(str::to_owned),
+        next: page.next.and_then(encode_cursor),
         searched_back_to: page.back_to,
     }))
 }
 
-async fn get(call: Call, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, Refusal> {
-    let mut connection = call.connect().await?;
-    let delivery = shown(&call, &mut connection, &id).await?;
+async fn get(context: ApiContext, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, ApiError> {
+    let mut connection = context.connect().await?;
+    let delivery = load_response(&context, &mut connection, &id).await?;
     let about = channels::about(&mut connection, DeliveryId::from_uuid(delivery.id)).await?;
-    let about = about.ok_or_else(|| Refusal::missing("delivery"))?;
-    let payload = RawValue::from_string(about.payload_text).map_err(|error| Refusal::internal(&error))?;
-    let reason = match call.refuse_customer("read the reason") {
+    let about = about.ok_or_else(|| ApiError::not_found("delivery"))?;
+    let payload = RawValue::from_string(about.payload_text).map_err(|error| ApiError::internal(&error))?;
+    let reason = match context.deny_customer_token("read the reason") {
         Ok(()) => diagnose(&mut connection, &[delivery.id]).await?.into_values().next(),
         Err(_) => None,
     };
@@ -357,9 +357,9 @@ struct RetriedDelivery {
     url_note: Option<&'static str>,
 }
 
-async fn retry(call: Call, Path(id): Path<String>) -> Result<Json<RetriedDelivery>, Refusal> {
-    let mut transaction = call.begin().await?;
-    let delivery = DeliveryId::from_uuid(known(&call, &mut transaction, &id).await?.id);
+async fn retry(context: ApiContext, Path(id): Path<String>) -> Result<Json<RetriedDelivery>, ApiError> {
+    let mut transaction = context.begin().await?;
+    let delivery = DeliveryId::from_uuid(find_visible(&context, &mut transaction, &id).await?.id);
     // An operator must not cancel it between this check and the retry.
     let lock = sqlx::query_as(
         "select d.status, d.last_error is not null from postrider.deliveries d where d.id = $1 for update",
@@ -367,43 +367,45 @@ async fn retry(call: Call, Path(id): Path<String>) -> Result<Json<RetriedDeliver
     let state: Option<(String, bool)> = lock.bind(delivery.as_uuid()).fetch_optional(&mut *transaction).await?;
     match state.map(|(status, has_error)| (status.parse().ok(), has_error)) {
         Some((Some(Status::Pending), true)) => {
-            queue::send_now(&mut transaction, delivery, &call.by()).await?;
+            queue::send_now(&mut transaction, delivery, &context.operator()).await?;
         }
         state => {
             if matches!(state, Some((Some(Status::Cancelled), _))) {
-                call.refuse_customer("retry a cancelled delivery")?;
+                context.deny_customer_token("retry a cancelled delivery")?;
             }
-            queue::retry(&mut transaction, delivery, &call.by()).await?;
+            queue::retry(&mut transaction, delivery, &context.operator()).await?;
         }
     }
     let url_note = channels::old_url_note(&mut transaction, delivery).await?;
-    let retried = RetriedDelivery { delivery: shown(&call, &mut transaction, &id).await?, url_note };
+    let retried = RetriedDelivery { delivery: load_response(&context, &mut transaction, &id).await?, url_note };
     transaction.commit().await?;
     Ok(Json(retried))
 }
 
-async fn cancel(call: Call, Path(id): Path<String>) -> Result<Json<Delivery>, Refusal> {
-    let mut transaction = call.begin().await?;
-    let row = known(&call, &mut transaction, &id).await?;
-    queue::cancel(&mut transaction, DeliveryId::from_uuid(row.id), &call.by()).await?;
-    let cancelled = shown(&call, &mut transaction, &id).await?;
+async fn cancel(context: ApiContext, Path(id): Path<String>) -> Result<Json<Delivery>, ApiError> {
+    let mut transaction = context.begin().await?;
+    let row = find_visible(&context, &mut transaction, &id).await?;
+    queue::cancel(&mut transaction, DeliveryId::from_uuid(row.id), &context.operator()).await?;
+    let cancelled = load_response(&context, &mut transaction, &id).await?;
     transaction.commit().await?;
     Ok(Json(cancelled))
 }
 
-async fn send_again(call: Call, Path(id): Path<String>) -> Result<(StatusCode, Json<Delivery>), Refusal> {
-    let mut transaction = call.begin().await?;
-    let original = DeliveryId::from_uuid(known(&call, &mut transaction, &id).await?.id);
-    let copy = match call.once.begin(&mut transaction).await? {
+async fn send_again(context: ApiContext, Path(id): Path<String>) -> Result<(StatusCode, Json<Delivery>), ApiError> {
+    let mut transaction = context.begin().await?;
+    let original = DeliveryId::from_uuid(find_visible(&context, &mut transaction, &id).await?.id);
+    let copy = match context.idempotency.reserve(&mut transaction).await? {
         Some(copy) => copy,
         None => {
-            let copy = channels::send_again(&mut transaction, original, &call.by()).await.map_err(about_state)?;
-            call.count_message()?;
-            call.once.finish(&mut transaction, &copy.to_string()).await?;
+            let copy = channels::send_again(&mut transaction, original, &context.operator())
+                .await
+                .map_err(refusal_to_conflict)?;
+            context.check_message_rate()?;
+            context.idempotency.store_result(&mut transaction, &copy.to_string()).await?;
             copy.to_string()
         }
     };
-    let copy = shown(&call, &mut transaction, &copy).await?;
+    let copy = load_response(&context, &mut transaction, &copy).await?;
     transaction.commit().await?;
     Ok((StatusCode::CREATED, Json(copy)))
 }

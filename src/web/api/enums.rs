@@ -9,7 +9,7 @@ use crate::channels::ssf;
 use crate::identity::directory::signals::event_types;
 use crate::keys::signing::SigningAlgorithm;
 
-macro_rules! enums {
+macro_rules! string_enum_schemas {
     ($(#[doc = $meaning:literal] $name:ident = $words:expr;)+) => {$(
         #[doc = $meaning]
         pub(super) enum $name {}
@@ -25,7 +25,7 @@ macro_rules! enums {
     )+};
 }
 
-enums! {
+string_enum_schemas! {
     /// The algorithm that signs tokens.
     Algorithm = SigningAlgorithm::ALL;
     /// The type of a security event.

@@ -9,26 +9,26 @@ use utoipa::ToSchema;
 use utoipa::openapi::HttpMethod::Post;
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::call::Call;
-use super::openapi::Route;
-use super::problem::Refusal;
+use super::context::ApiContext;
+use super::openapi::RouteBuilder;
+use super::problem::ApiError;
 use crate::channels::holds;
 use crate::model::names::WEBHOOK;
 use crate::queue;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
-        Route::new(Post, "/mail/hold", "hold_all_mail", "Stop all mail")
-            .described(
+        RouteBuilder::new(Post, "/mail/hold", "hold_all_mail", "Stop all mail")
+            .description(
                 "Holds the channels `email` and `announcement` together. Mail that is being sent may still arrive. Not for a \
                  customer's token.",
             )
-            .answers::<ChangedHolds>(200)
-            .to(hold),
-        Route::new(Post, "/mail/release", "release_all_mail", "Send all mail again")
-            .described("Releases both channels. Holds of single recipients stay. Not for a customer's token.")
-            .answers::<ChangedHolds>(200)
-            .to(release),
+            .response::<ChangedHolds>(200)
+            .handler(hold_mail),
+        RouteBuilder::new(Post, "/mail/release", "release_all_mail", "Send all mail again")
+            .description("Releases both channels. Holds of single recipients stay. Not for a customer's token.")
+            .response::<ChangedHolds>(200)
+            .handler(release_mail),
     ]
 }
 
@@ -43,9 +43,13 @@ pub(super) struct HeldChannel {
 }
 
 /// The held channels that the token may know of.
-pub(super) async fn held_channels(call: &Call, connection: &mut PgConnection) -> Result<Vec<HeldChannel>, sqlx::Error> {
-    let is_operator = call.customer().is_none();
-    let held = queue::held_channels(connection).await?.into_iter().filter(|one| is_operator || one.channel == WEBHOOK);
+pub(super) async fn held_channels(
+    context: &ApiContext,
+    connection: &mut PgConnection,
+) -> Result<Vec<HeldChannel>, sqlx::Error> {
+    let is_operator = context.customer().is_none();
+    let held =
+        queue::held_channels(connection).await?.into_iter().filter(|hold| is_operator || hold.channel == WEBHOOK);
     let shown = |queue::HeldChannel { channel, held_since, held_by }| HeldChannel {
         channel,
         held_since,
@@ -62,29 +66,29 @@ struct ChangedHolds {
     held_channels: Vec<HeldChannel>,
 }
 
-async fn hold(call: Call) -> Result<Json<ChangedHolds>, Refusal> {
-    call.refuse_customer("hold all mail")?;
-    let mut transaction = call.begin().await?;
-    let changed = holds::hold_all_mail(&mut transaction, &call.by()).await?;
-    let result = result(&call, &mut transaction, &changed).await?;
+async fn hold_mail(context: ApiContext) -> Result<Json<ChangedHolds>, ApiError> {
+    context.deny_customer_token("hold all mail")?;
+    let mut transaction = context.begin().await?;
+    let changed = holds::hold_all_mail(&mut transaction, &context.operator()).await?;
+    let result = build_response(&context, &mut transaction, &changed).await?;
     transaction.commit().await?;
     Ok(result)
 }
 
-async fn release(call: Call) -> Result<Json<ChangedHolds>, Refusal> {
-    call.refuse_customer("release all mail")?;
-    let mut transaction = call.begin().await?;
-    let changed = holds::release_all_mail(&mut transaction, &call.by()).await?;
-    let result = result(&call, &mut transaction, &changed).await?;
+async fn release_mail(context: ApiContext) -> Result<Json<ChangedHolds>, ApiError> {
+    context.deny_customer_token("release all mail")?;
+    let mut transaction = context.begin().await?;
+    let changed = holds::release_all_mail(&mut transaction, &context.operator()).await?;
+    let result = build_response(&context, &mut transaction, &changed).await?;
     transaction.commit().await?;
     Ok(result)
 }
 
-async fn result(
-    call: &Call,
+async fn build_response(
+    context: &ApiContext,
     connection: &mut PgConnection,
     changed: &[ChannelName],
 ) -> Result<Json<ChangedHolds>, sqlx::Error> {
     let changed = changed.iter().map(ToString::to_string).collect();
-    Ok(Json(ChangedHolds { changed, held_channels: held_channels(call, connection).await? }))
+    Ok(Json(ChangedHolds { changed, held_channels: held_channels(context, connection).await? }))
 }

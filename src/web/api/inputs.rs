@@ -16,28 +16,28 @@ use sqlx::PgConnection;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Operation, ParameterIn};
 
-use super::call::Call;
-use super::limits::LARGEST_BODY;
-use super::problem::Refusal;
+use super::context::ApiContext;
+use super::limits::MAX_BODY_BYTES;
+use super::problem::ApiError;
 use super::tokens::Permission;
 use crate::model::time::Moment;
 use crate::queue::{self, Period};
 
-/// The most characters of an unknown name that a refusal repeats.
-const LONGEST_NAME: usize = 40;
+/// An error repeats at most this many characters of an unknown name.
+const MAX_ECHOED_NAME_CHARS: usize = 40;
 
 /// The inputs of a route. The default has none.
 #[derive(Default)]
-pub(super) struct Inputs {
+pub(super) struct AllowedInputs {
     parameters: Vec<String>,
     /// The body's own type refuses unknown fields.
     has_body: bool,
     permission: Option<Permission>,
 }
 
-impl Inputs {
+impl AllowedInputs {
     /// Reads them from the OpenAPI document, so that the two cannot differ.
-    pub(super) fn of(operation: &Operation, permission: Option<Permission>) -> Self {
+    pub(super) fn from_operation(operation: &Operation, permission: Option<Permission>) -> Self {
         let parameters = operation.parameters.iter().flatten().filter_map(|parameter| match parameter {
             RefOr::T(parameter) if parameter.parameter_in == ParameterIn::Query => Some(parameter.name.clone()),
             _ => None,
@@ -46,30 +46,34 @@ impl Inputs {
     }
 
     /// Checks each request before `route` gets it.
-    pub(super) fn before(self, route: MethodRouter) -> MethodRouter {
-        route.route_layer(from_fn_with_state(Arc::new(self), check))
+    pub(super) fn enforce_on(self, route: MethodRouter) -> MethodRouter {
+        route.route_layer(from_fn_with_state(Arc::new(self), check_request))
     }
 
-    fn check_query(&self, query: &str) -> Result<(), Refusal> {
+    fn check_query(&self, query: &str) -> Result<(), ApiError> {
         let mut names = url::form_urlencoded::parse(query.as_bytes()).map(|(name, _)| name);
         let Some(unknown) = names.find(|name| !self.parameters.iter().any(|known| known == name)) else {
             return Ok(());
         };
-        let unknown: String = unknown.chars().take(LONGEST_NAME).collect();
+        let unknown: String = unknown.chars().take(MAX_ECHOED_NAME_CHARS).collect();
         let next = match self.parameters.as_slice() {
             [] => "this route takes none, so leave it out".to_owned(),
             known => format!("use one of: {}", known.join(", ")),
         };
-        Err(Refusal::new(StatusCode::BAD_REQUEST, format!("the query parameter `{unknown}` is unknown; {next}")))
+        Err(ApiError::new(StatusCode::BAD_REQUEST, format!("the query parameter `{unknown}` is unknown; {next}")))
     }
 }
 
-async fn check(State(inputs): State<Arc<Inputs>>, request: Request, next: Next) -> Result<Response, Refusal> {
+async fn check_request(
+    State(inputs): State<Arc<AllowedInputs>>,
+    request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
     if let Some(permission) = inputs.permission {
         request
             .extensions()
-            .get::<Call>()
-            .ok_or_else(|| Refusal::no_token("the token is missing"))?
+            .get::<ApiContext>()
+            .ok_or_else(|| ApiError::no_token("the token is missing"))?
             .require(permission)?;
     }
     inputs.check_query(request.uri().query().unwrap_or_default())?;
@@ -77,27 +81,30 @@ async fn check(State(inputs): State<Arc<Inputs>>, request: Request, next: Next) 
         return Ok(next.run(request).await);
     }
     let (head, body) = request.into_parts();
-    if !to_bytes(body, LARGEST_BODY).await.is_ok_and(|body| says_nothing(&body)) {
-        return Err(Refusal::invalid("this route takes no fields; send it without a body"));
+    if !to_bytes(body, MAX_BODY_BYTES).await.is_ok_and(|body| is_empty_body(&body)) {
+        return Err(ApiError::invalid("this route takes no fields; send it without a body"));
     }
     Ok(next.run(Request::from_parts(head, Body::empty())).await)
 }
 
 /// The period from `since` to `until`, by the database's clock.
-pub(super) async fn period(
+pub(super) async fn resolve_period(
     connection: &mut PgConnection,
     since: Option<Moment>,
     until: Option<Moment>,
-) -> Result<Period, Refusal> {
+) -> Result<Period, ApiError> {
     if since.is_none() && until.is_none() {
         return Ok(Period::default());
     }
     let period = Period::between(since, until, queue::database_now(connection).await?);
-    period.map_err(|empty| Refusal::new(StatusCode::BAD_REQUEST, empty))
+    period.map_err(|empty| ApiError::new(StatusCode::BAD_REQUEST, empty))
 }
 
 /// The reason why nothing can be in `period`, in words.
-pub(super) async fn why_empty(connection: &mut PgConnection, period: Period) -> Result<Option<String>, sqlx::Error> {
+pub(super) async fn empty_period_warning(
+    connection: &mut PgConnection,
+    period: Period,
+) -> Result<Option<String>, sqlx::Error> {
     if period.since.is_none() {
         return Ok(None);
     }
@@ -112,7 +119,7 @@ pub(super) fn whole_number<'de, D: Deserializer<'de>>(from: D) -> Result<Option<
 }
 
 /// Many clients send `{}` or `null` with a POST that has no body.
-fn says_nothing(body: &[u8]) -> bool {
+fn is_empty_body(body: &[u8]) -> bool {
     match serde_json::from_slice(body) {
         Ok(Value::Object(fields)) => fields.is_empty(),
         Ok(Value::String(text)) => text.is_empty(),

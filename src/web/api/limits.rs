@@ -12,102 +12,105 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::problem::Refusal;
+use super::problem::ApiError;
 use super::tokens::Token;
 use crate::model::mutex::IgnorePoison;
 
 /// The size of the API's own pool.
-pub(super) const CONNECTIONS: u32 = 4;
+pub(super) const MAX_CONNECTIONS: u32 = 4;
 /// For one statement, and for the wait for a connection.
 pub(super) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// In bytes. An event or a mail may have more.
-pub(super) const LARGEST_BODY: usize = 64 * 1024;
+/// An event or a mail may have more.
+pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 /// A body above this size takes memory several times over, and a connection for long. So only two are handled at a time.
-const LARGE_BODY: usize = 1024 * 1024;
-const LARGE_BODIES: usize = 2;
-/// Each request under way takes a file descriptor, which the senders and the probes need too.
-const UNDER_WAY: usize = 256;
+const LARGE_BODY_BYTES: usize = 1024 * 1024;
+const MAX_CONCURRENT_LARGE_BODIES: usize = 2;
+/// Each request in flight takes a file descriptor, which the senders and the probes need too.
+const MAX_IN_FLIGHT: usize = 256;
 /// One customer must not take all of those.
-pub(super) const UNDER_WAY_OF_CUSTOMER: usize = 8;
+pub(super) const MAX_IN_FLIGHT_PER_CUSTOMER: usize = 8;
 /// Portals add tokens all the time, so the rates of idle ones are dropped this often.
-const FORGET_EVERY: Duration = Duration::from_secs(60);
+const RATE_LIMITER_PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(super) struct Limits {
+pub(super) struct RequestLimiter {
     per_second: NonZeroU32,
     /// By token. All requests without one share the nil id.
     rates: DefaultKeyedRateLimiter<Uuid>,
-    forgotten_at: Mutex<Instant>,
+    pruned_at: Mutex<Instant>,
     /// Test messages and copies, by customer.
     messages: DefaultKeyedRateLimiter<String>,
-    under_way: Semaphore,
+    in_flight: Semaphore,
     large_bodies: Semaphore,
     /// Each request of a customer holds a strong reference.
-    of_customers: Mutex<HashMap<String, Weak<()>>>,
+    in_flight_by_customer: Mutex<HashMap<String, Weak<()>>>,
 }
 
-impl Limits {
+impl RequestLimiter {
     pub(super) fn new(per_second: NonZeroU32) -> Self {
         let rates = RateLimiter::keyed(Quota::per_second(per_second));
         let messages = RateLimiter::keyed(Quota::per_minute(per_second));
         Self {
             per_second,
             rates,
-            forgotten_at: Mutex::new(Instant::now()),
+            pruned_at: Mutex::new(Instant::now()),
             messages,
-            under_way: Semaphore::new(UNDER_WAY),
-            large_bodies: Semaphore::new(LARGE_BODIES),
-            of_customers: Mutex::default(),
+            in_flight: Semaphore::new(MAX_IN_FLIGHT),
+            large_bodies: Semaphore::new(MAX_CONCURRENT_LARGE_BODIES),
+            in_flight_by_customer: Mutex::default(),
         }
     }
 
-    /// Counts a request as under way until the permit is dropped.
-    pub(super) fn enter(&self) -> Result<SemaphorePermit<'_>, Refusal> {
-        self.under_way.try_acquire().map_err(|_| Refusal::unavailable("too many requests are under way"))
+    /// Counts a request as in flight until the permit is dropped.
+    pub(super) fn try_acquire(&self) -> Result<SemaphorePermit<'_>, ApiError> {
+        self.in_flight.try_acquire().map_err(|_| ApiError::unavailable("too many requests are under way"))
     }
 
     /// Waits until a body of this many bytes may be read. It counts until the result is dropped.
-    pub(super) async fn make_room(&self, bytes: usize) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
-        if bytes <= LARGE_BODY {
+    pub(super) async fn acquire_body_permit(&self, bytes: usize) -> Result<Option<SemaphorePermit<'_>>, ApiError> {
+        if bytes <= LARGE_BODY_BYTES {
             return Ok(None);
         }
         let permit = timeout(BODY_TIMEOUT, self.large_bodies.acquire()).await.ok().and_then(Result::ok);
-        permit.map(Some).ok_or_else(|| Refusal::unavailable("too many large requests are under way"))
+        permit.map(Some).ok_or_else(|| ApiError::unavailable("too many large requests are under way"))
     }
 
-    pub(super) fn check_rate(&self, token: Option<&Token>) -> Result<(), Refusal> {
-        if let Ok(mut forgotten_at) = self.forgotten_at.try_lock()
-            && forgotten_at.elapsed() > FORGET_EVERY
+    pub(super) fn check_rate(&self, token: Option<&Token>) -> Result<(), ApiError> {
+        if let Ok(mut pruned_at) = self.pruned_at.try_lock()
+            && pruned_at.elapsed() > RATE_LIMITER_PRUNE_INTERVAL
         {
-            *forgotten_at = Instant::now();
+            *pruned_at = Instant::now();
             self.rates.retain_recent();
         }
         self.rates.check_key(&token.map_or(Uuid::nil(), |token| token.id)).map_err(|refused| {
             let why = format!("a token may make {} requests in a second; wait and try again", self.per_second);
-            Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(refused.wait_time_from(self.rates.clock().now()))
+            ApiError::new(StatusCode::TOO_MANY_REQUESTS, why)
+                .with_retry_after(refused.wait_time_from(self.rates.clock().now()))
         })
     }
 
-    pub(super) fn check_messages(&self, customer: &str) -> Result<(), Refusal> {
+    pub(super) fn check_message_rate(&self, customer: &str) -> Result<(), ApiError> {
         self.messages.check_key(&customer.to_owned()).map_err(|refused| {
-            let most = self.per_second;
-            let why = format!("a customer may send {most} test messages and copies in a minute; wait and try again");
-            Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(refused.wait_time_from(self.messages.clock().now()))
+            let max = self.per_second;
+            let why = format!("a customer may send {max} test messages and copies in a minute; wait and try again");
+            ApiError::new(StatusCode::TOO_MANY_REQUESTS, why)
+                .with_retry_after(refused.wait_time_from(self.messages.clock().now()))
         })
     }
 
-    /// Counts a customer's request as under way until the result is dropped.
-    pub(super) fn enter_as(&self, customer: &str) -> Result<Arc<()>, Refusal> {
-        let mut all = self.of_customers.locked();
+    /// Counts a customer's request as in flight until the result is dropped.
+    pub(super) fn try_acquire_for_customer(&self, customer: &str) -> Result<Arc<()>, ApiError> {
+        let mut all = self.in_flight_by_customer.locked();
         all.retain(|_, requests| requests.strong_count() > 0);
-        let place = all.get(customer).and_then(Weak::upgrade).unwrap_or_default();
-        if Arc::strong_count(&place) > UNDER_WAY_OF_CUSTOMER {
-            let why = format!("a customer may have {UNDER_WAY_OF_CUSTOMER} requests under way; wait and try again");
-            return Err(Refusal::new(StatusCode::TOO_MANY_REQUESTS, why).after(Duration::ZERO));
+        let permit = all.get(customer).and_then(Weak::upgrade).unwrap_or_default();
+        if Arc::strong_count(&permit) > MAX_IN_FLIGHT_PER_CUSTOMER {
+            let why =
+                format!("a customer may have {MAX_IN_FLIGHT_PER_CUSTOMER} requests under way; wait and try again");
+            return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, why).with_retry_after(Duration::ZERO));
         }
-        all.insert(customer.to_owned(), Arc::downgrade(&place));
-        Ok(place)
+        all.insert(customer.to_owned(), Arc::downgrade(&permit));
+        Ok(permit)
     }
 }

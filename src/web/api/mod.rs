@@ -16,8 +16,8 @@
 //! # }
 //! ```
 
-mod call;
 mod connections;
+mod context;
 mod customer;
 mod customer_rate;
 mod customer_settings;
@@ -26,10 +26,10 @@ mod deliveries;
 mod enums;
 mod guard;
 mod holds;
+mod idempotency;
 mod inputs;
 mod kinds;
 mod limits;
-mod once;
 mod openapi;
 mod paging;
 mod plans;
@@ -49,8 +49,8 @@ use axum::middleware::from_fn_with_state;
 use sqlx::postgres::PgConnectOptions;
 use utoipa_axum::router::OpenApiRouter;
 
-use self::connections::Connections;
-use self::limits::Limits;
+use self::connections::ApiPool;
+use self::limits::RequestLimiter;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
@@ -61,16 +61,16 @@ use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
 
 /// The only path that needs no token.
-const DOCUMENT: &str = "/openapi.json";
+const OPENAPI_PATH: &str = "/openapi.json";
 
 /// The settings of the API.
 #[derive(Debug)]
 pub struct Api {
-    connections: Connections,
+    connections: ApiPool,
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
     seal_key: Option<SealKey>,
-    limits: Limits,
+    limits: RequestLimiter,
     endpoints_per_customer: NonZeroU32,
     owner_per_second: Option<NonZeroU32>,
 }
@@ -90,11 +90,11 @@ impl Api {
     /// Like [`Api::new`], with a pool that follows `primary`.
     pub fn following(primary: &Primary) -> Self {
         Self {
-            connections: Connections::new(primary),
+            connections: ApiPool::new(primary),
             policy: AddressPolicy::default(),
             webhook_key: None,
             seal_key: None,
-            limits: Limits::new(Self::PER_SECOND),
+            limits: RequestLimiter::new(Self::PER_SECOND),
             endpoints_per_customer: Self::ENDPOINTS_PER_CUSTOMER,
             owner_per_second: None,
         }
@@ -118,7 +118,7 @@ impl Api {
     /// Sets how many requests this process takes from one token in a second. A customer may record as many test messages
     /// and copies in a minute.
     pub fn with_rate(self, per_second: NonZeroU32) -> Self {
-        Self { limits: Limits::new(per_second), ..self }
+        Self { limits: RequestLimiter::new(per_second), ..self }
     }
 
     /// Sets the number of endpoints at which a customer's token can add no more. Each endpoint multiplies the deliveries that
@@ -127,7 +127,7 @@ impl Api {
         Self { endpoints_per_customer, ..self }
     }
 
-    /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a customer's
+    /// Names the webhook channel's [`owner_per_second`](crate::RequestLimiter::owner_per_second), so that the API refuses a customer's
     /// higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
     pub fn with_owner_per_second(self, per_second: NonZeroU32) -> Self {
         Self { owner_per_second: Some(per_second), ..self }
@@ -149,10 +149,11 @@ pub fn router(api: Api) -> Router {
         record::routes(),
         customer_tokens::routes(),
     ];
-    let routes = routes.into_iter().flatten().fold(OpenApiRouter::with_openapi(openapi::head()), OpenApiRouter::routes);
+    let routes =
+        routes.into_iter().flatten().fold(OpenApiRouter::with_openapi(openapi::base_document()), OpenApiRouter::routes);
     let (router, document) = routes.split_for_parts();
     router
-        .route(DOCUMENT, openapi::serve(document))
+        .route(OPENAPI_PATH, openapi::serve(document))
         .fallback(problem::no_such_path)
         // The guard has the limit for each route.
         .layer(DefaultBodyLimit::disable())

@@ -7,10 +7,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
-use super::problem::Refusal;
+use super::problem::ApiError;
 
-const USUAL: u32 = 50;
-const MOST: u32 = 100;
+const DEFAULT_PAGE_SIZE: u32 = 50;
+const MAX_PAGE_SIZE: u32 = 100;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -23,15 +23,15 @@ pub(super) struct Paging {
 }
 
 impl Paging {
-    pub(super) fn limit(&self) -> Result<u32, Refusal> {
-        let limit = Some(self.limit.unwrap_or(USUAL)).filter(|limit| (1..=MOST).contains(limit));
-        limit.ok_or_else(|| Refusal::new(StatusCode::BAD_REQUEST, format!("limit must be from 1 to {MOST}")))
+    pub(super) fn limit(&self) -> Result<u32, ApiError> {
+        let limit = Some(self.limit.unwrap_or(DEFAULT_PAGE_SIZE)).filter(|limit| (1..=MAX_PAGE_SIZE).contains(limit));
+        limit.ok_or_else(|| ApiError::new(StatusCode::BAD_REQUEST, format!("limit must be from 1 to {MAX_PAGE_SIZE}")))
     }
 
-    /// The place that the previous page ended at.
-    pub(super) fn after<P: DeserializeOwned>(&self) -> Result<Option<P>, Refusal> {
+    /// The position that the previous page ended at.
+    pub(super) fn decode_cursor<P: DeserializeOwned>(&self) -> Result<Option<P>, ApiError> {
         let read = |cursor: &String| serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(cursor).ok()?).ok();
-        let wrong = || Refusal::new(StatusCode::BAD_REQUEST, "the cursor is not valid; pass the `next` of a page");
+        let wrong = || ApiError::new(StatusCode::BAD_REQUEST, "the cursor is not valid; pass the `next` of a page");
         self.cursor.as_ref().map(|cursor| read(cursor).ok_or_else(wrong)).transpose()
     }
 }
@@ -43,21 +43,21 @@ pub(super) struct Page<T> {
 }
 
 impl<T> Page<T> {
-    /// `found` has more than `limit` items if another page follows. That one begins behind the `place` of this one's last.
+    /// `found` has more than `limit` items if another page follows. That one begins behind the `position` of this one's last.
     pub(super) fn new<F, P: Serialize>(
         mut found: Vec<F>,
         limit: u32,
-        place: fn(&F) -> P,
-        show: impl Fn(F) -> T,
+        position: fn(&F) -> P,
+        to_item: impl Fn(F) -> T,
     ) -> Self {
         let has_more = found.len() > limit as usize;
         found.truncate(limit as usize);
-        let next = found.last().filter(|_| has_more).map(place).and_then(cursor);
-        Self { items: found.into_iter().map(show).collect(), next }
+        let next = found.last().filter(|_| has_more).map(position).and_then(encode_cursor);
+        Self { items: found.into_iter().map(to_item).collect(), next }
     }
 }
 
-/// The cursor of the page that begins behind `place`.
-pub(super) fn cursor(place: impl Serialize) -> Option<String> {
-    serde_json::to_vec(&place).ok().map(|place| BASE64_URL_SAFE_NO_PAD.encode(place))
+/// The cursor of the page that begins behind `position`.
+pub(super) fn encode_cursor(position: impl Serialize) -> Option<String> {
+    serde_json::to_vec(&position).ok().map(|position| BASE64_URL_SAFE_NO_PAD.encode(position))
 }

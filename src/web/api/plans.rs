@@ -12,40 +12,40 @@ use utoipa::openapi::HttpMethod::{Get, Post};
 use utoipa_axum::router::UtoipaMethodRouter;
 use uuid::Uuid;
 
-use super::call::Call;
-use super::deliveries::{Among, DeliveryStatus, Filters, matching};
-use super::inputs::why_empty;
-use super::openapi::Route;
-use super::problem::Refusal;
+use super::context::ApiContext;
+use super::deliveries::{DeliveryFilters, DeliveryStatus, ScopeFilters, build_criteria};
+use super::inputs::empty_period_warning;
+use super::openapi::RouteBuilder;
+use super::problem::ApiError;
 use crate::queue::{self, BulkAction, PlanState, Remark, StoredPlan};
-use crate::status::search::{Doubtful, Planning};
+use crate::status::search::{PlanRequest, RetryRisk};
 
 /// The time that one request spends on a plan. It leaves room for a last statement within the limit of a request.
-const WORKING: Duration = Duration::from_secs(15);
+const REQUEST_TIME_BUDGET: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
-        Route::new(Post, "/plans", "add_plan", "Plan to retry or cancel many deliveries")
-            .described(
+        RouteBuilder::new(Post, "/plans", "add_plan", "Plan to retry or cancel many deliveries")
+            .description(
                 "Changes no delivery. It takes the filters of a search, or ids. Without `status`, a retry takes failed \
                  deliveries, and a cancel pending and failed ones. The plan lasts an hour. Not for a customer's token.",
             )
-            .query::<Among>()
-            .query::<Filters>()
+            .query::<ScopeFilters>()
+            .query::<DeliveryFilters>()
             .body::<NewPlan>()
-            .answers::<Plan>(201)
-            .to(add),
-        Route::new(Post, "/plans/{id}/run", "run_plan", "Carry out a plan")
-            .described(
+            .response::<Plan>(201)
+            .handler(add),
+        RouteBuilder::new(Post, "/plans/{id}/run", "run_plan", "Carry out a plan")
+            .description(
                 "Changes only deliveries of the plan, and each only once. It answers after about 15 s at the latest, so \
                  repeat it while the state is `running`. Not for a customer's token.",
             )
-            .answers::<PlanResult>(200)
-            .to(run),
-        Route::new(Get, "/plans/{id}", "get_plan_result", "Read what a plan has changed")
-            .described("Not for a customer's token.")
-            .answers::<PlanResult>(200)
-            .to(get),
+            .response::<PlanResult>(200)
+            .handler(run),
+        RouteBuilder::new(Get, "/plans/{id}", "get_plan_result", "Read what a plan has changed")
+            .description("Not for a customer's token.")
+            .response::<PlanResult>(200)
+            .handler(get),
     ]
 }
 
@@ -151,46 +151,46 @@ impl From<StoredPlan> for PlanResult {
 }
 
 async fn add(
-    call: Call,
+    context: ApiContext,
     RawQuery(query): RawQuery,
-    Query(among): Query<Among>,
-    Query(filters): Query<Filters>,
+    Query(scope): Query<ScopeFilters>,
+    Query(filters): Query<DeliveryFilters>,
     Json(new): Json<NewPlan>,
-) -> Result<(StatusCode, Json<Plan>), Refusal> {
-    call.refuse_customer("use plans")?;
+) -> Result<(StatusCode, Json<Plan>), ApiError> {
+    context.deny_customer_token("use plans")?;
     let action = match new.action {
         PlanAction::Retry => BulkAction::Retry,
         PlanAction::Cancel => BulkAction::Cancel,
     };
     let doubtful = |kind| match kind {
-        DoubtfulDeliveries::Expired => Doubtful::Expired,
-        DoubtfulDeliveries::Bounced => Doubtful::Bounced,
+        DoubtfulDeliveries::Expired => RetryRisk::Expired,
+        DoubtfulDeliveries::Bounced => RetryRisk::Bounced,
     };
     let obsolete = |kind| match kind {
-        ObsoleteDeliveries::Replaced => Doubtful::Replaced,
-        ObsoleteDeliveries::Ended => Doubtful::Ended,
+        ObsoleteDeliveries::Replaced => RetryRisk::Replaced,
+        ObsoleteDeliveries::Ended => RetryRisk::Ended,
     };
-    let left_out: Vec<Doubtful> = new.leave_out.into_iter().flatten().map(obsolete).collect();
+    let left_out: Vec<RetryRisk> = new.leave_out.into_iter().flatten().map(obsolete).collect();
     // Clients of earlier releases retry these two kinds without naming them.
-    let include = [Doubtful::Replaced, Doubtful::Ended].into_iter().filter(|kind| !left_out.contains(kind));
-    let include: Vec<Doubtful> = include.chain(new.include.into_iter().flatten().map(doubtful)).collect();
-    let planning = Planning { action, include: &include, within: WORKING };
-    let mut connection = call.connect().await?;
+    let include = [RetryRisk::Replaced, RetryRisk::Ended].into_iter().filter(|kind| !left_out.contains(kind));
+    let include: Vec<RetryRisk> = include.chain(new.include.into_iter().flatten().map(doubtful)).collect();
+    let plan_request = PlanRequest { action, include: &include, time_budget: REQUEST_TIME_BUDGET };
+    let mut connection = context.connect().await?;
     let plan = match new.ids {
         Some(_) if query.is_some_and(|query| !query.is_empty()) => {
-            return Err(Refusal::invalid("both ids and filters were given; pass one of them"));
+            return Err(ApiError::invalid("both ids and filters were given; pass one of them"));
         }
         Some(ids) => {
             let ids: Vec<DeliveryId> = ids.into_iter().map(DeliveryId::from_uuid).collect();
-            planning.of_ids(&mut connection, &ids).await?
+            plan_request.plan_ids(&mut connection, &ids).await?
         }
         None => {
-            let criteria = matching(&call, &mut connection, among, filters).await?;
-            action.check(criteria.filter.status).map_err(Refusal::invalid)?;
-            if let Some(empty) = why_empty(&mut connection, criteria.period).await? {
-                return Err(Refusal::new(StatusCode::BAD_REQUEST, empty));
+            let criteria = build_criteria(&context, &mut connection, scope, filters).await?;
+            action.check(criteria.filter.status).map_err(ApiError::invalid)?;
+            if let Some(empty) = empty_period_warning(&mut connection, criteria.period).await? {
+                return Err(ApiError::new(StatusCode::BAD_REQUEST, empty));
             }
-            planning.of_matches(&mut connection, &criteria).await?
+            plan_request.plan_matches(&mut connection, &criteria).await?
         }
     };
     let part = |part: &queue::PlanPart| PlanPart {
@@ -198,7 +198,7 @@ async fn add(
         status: part.status.as_str(),
         deliveries: part.count,
     };
-    let shown = Plan {
+    let response = Plan {
         id: plan.store(&mut connection).await?,
         action: new.action,
         deliveries: plan.ids.len(),
@@ -207,32 +207,32 @@ async fn add(
         warnings: plan.warnings.iter().map(PlanRemark::from).collect(),
         left_out: plan.left_out.iter().map(PlanRemark::from).collect(),
     };
-    Ok((StatusCode::CREATED, Json(shown)))
+    Ok((StatusCode::CREATED, Json(response)))
 }
 
-fn admit(call: &Call, id: &str) -> Result<Uuid, Refusal> {
-    call.refuse_customer("use plans")?;
-    id.parse().map_err(|_| missing())
+fn authorize_and_parse_id(context: &ApiContext, id: &str) -> Result<Uuid, ApiError> {
+    context.deny_customer_token("use plans")?;
+    id.parse().map_err(|_| plan_not_found())
 }
 
-fn missing() -> Refusal {
-    Refusal::new(StatusCode::NOT_FOUND, "there is no such plan, or it has expired; make a new one")
+fn plan_not_found() -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, "there is no such plan, or it has expired; make a new one")
 }
 
-async fn run(call: Call, Path(id): Path<String>) -> Result<Json<PlanResult>, Refusal> {
-    let (id, by, began) = (admit(&call, &id)?, call.by(), Instant::now());
-    StoredPlan::confirm(&mut *call.connect().await?, id, &by).await?;
+async fn run(context: ApiContext, Path(id): Path<String>) -> Result<Json<PlanResult>, ApiError> {
+    let (id, by, began) = (authorize_and_parse_id(&context, &id)?, context.operator(), Instant::now());
+    StoredPlan::confirm(&mut *context.connect().await?, id, &by).await?;
     loop {
-        let mut transaction = call.begin().await?;
-        let plan = StoredPlan::run_next_batch(&mut transaction, id, &by).await?.ok_or_else(missing)?;
+        let mut transaction = context.begin().await?;
+        let plan = StoredPlan::run_next_batch(&mut transaction, id, &by).await?.ok_or_else(plan_not_found)?;
         transaction.commit().await?;
-        if plan.state != PlanState::Running || began.elapsed() >= WORKING {
+        if plan.state != PlanState::Running || began.elapsed() >= REQUEST_TIME_BUDGET {
             return Ok(Json(plan.into()));
         }
     }
 }
 
-async fn get(call: Call, Path(id): Path<String>) -> Result<Json<PlanResult>, Refusal> {
-    let id = admit(&call, &id)?;
-    Ok(Json(StoredPlan::find(&mut *call.connect().await?, id).await?.ok_or_else(missing)?.into()))
+async fn get(context: ApiContext, Path(id): Path<String>) -> Result<Json<PlanResult>, ApiError> {
+    let id = authorize_and_parse_id(&context, &id)?;
+    Ok(Json(StoredPlan::find(&mut *context.connect().await?, id).await?.ok_or_else(plan_not_found)?.into()))
 }

@@ -16,22 +16,22 @@ use crate::receivers::third_party::is_lock_or_idle_timeout;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 /// A longer text of a rejection repeats too much of the request.
-const LONGEST_REJECTION: usize = 4096;
+const MAX_REJECTION_BYTES: usize = 4096;
 
 /// A request was refused or failed.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct ApiError {
     status: StatusCode,
     detail: String,
     retry_after: Option<Duration>,
-    lock_timeout: Option<LockTimeout>,
+    lock_timeout: Option<LockTimeoutMarker>,
     /// The value of `WWW-Authenticate` (RFC 6750, 3).
     challenge: Option<&'static str>,
 }
 
-/// Marks the answer to a request that gave up its wait for a lock, and can start over.
+/// Marks the response to a request that gave up its wait for a lock, and can start over.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LockTimeout;
+pub(super) struct LockTimeoutMarker;
 
 /// An error (RFC 9457).
 #[derive(Serialize, ToSchema)]
@@ -47,7 +47,7 @@ pub(super) struct Problem {
     detail: String,
 }
 
-impl Refusal {
+impl ApiError {
     pub(super) fn new(status: StatusCode, detail: impl ToString) -> Self {
         Self { status, detail: detail.to_string(), retry_after: None, lock_timeout: None, challenge: None }
     }
@@ -69,7 +69,7 @@ impl Refusal {
     }
 
     /// Only another kind of token may do this.
-    pub(super) fn lacks_right(detail: impl ToString) -> Self {
+    pub(super) fn insufficient_scope(detail: impl ToString) -> Self {
         Self { challenge: Some(r#"Bearer error="insufficient_scope""#), ..Self::forbidden(detail) }
     }
 
@@ -77,20 +77,20 @@ impl Refusal {
         Self::new(StatusCode::CONFLICT, detail)
     }
 
-    /// Another customer's data gets the same answer, so that a token cannot find out which ids exist.
-    pub(super) fn missing(noun: &str) -> Self {
+    /// Another customer's data gets the same response, so that a token cannot find out which ids exist.
+    pub(super) fn not_found(noun: &str) -> Self {
         Self::new(StatusCode::NOT_FOUND, format!("there is no such {noun}"))
     }
 
     pub(super) fn unavailable(why: &str) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{why}; try again")).after(Duration::ZERO)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{why}; try again")).with_retry_after(Duration::ZERO)
     }
 
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
     }
 
-    pub(super) fn after(self, wait: Duration) -> Self {
+    pub(super) fn with_retry_after(self, wait: Duration) -> Self {
         Self { retry_after: Some(wait), ..self }
     }
 
@@ -100,7 +100,7 @@ impl Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let Self { status, detail, retry_after, lock_timeout, challenge } = self;
         let title = status.canonical_reason().unwrap_or_default().to_owned();
@@ -119,19 +119,19 @@ impl IntoResponse for Refusal {
     }
 }
 
-impl From<sqlx::Error> for Refusal {
+impl From<sqlx::Error> for ApiError {
     fn from(error: sqlx::Error) -> Self {
         if crate::receivers::refusal(&error).is_some() {
             return ReceiverError::from(error).into();
         }
         if is_lock_or_idle_timeout(&error) {
-            let refusal =
+            let unavailable =
                 Self::unavailable("another transaction has locked what the request needs, or this process stalled");
-            return Self { lock_timeout: Some(LockTimeout), ..refusal };
+            return Self { lock_timeout: Some(LockTimeoutMarker), ..unavailable };
         }
         let refused = error.as_database_error();
         let (code, message) =
-            (refused.and_then(|one| one.code()).unwrap_or_default(), refused.map(|one| one.message()));
+            (refused.and_then(|error| error.code()).unwrap_or_default(), refused.map(|error| error.message()));
         match (&error, code.get(..2)) {
             // Rust checks the content of a mail before it seals it.
             (sqlx::Error::InvalidArgument(why), _) => Self::invalid(why.strip_prefix("postrider: ").unwrap_or(why)),
@@ -156,7 +156,7 @@ impl From<sqlx::Error> for Refusal {
     }
 }
 
-impl From<ReceiverError> for Refusal {
+impl From<ReceiverError> for ApiError {
     fn from(error: ReceiverError) -> Self {
         match error {
             ReceiverError::Missing(field) => Self::invalid(format!("the field {field} is missing or empty")),
@@ -172,31 +172,31 @@ impl From<ReceiverError> for Refusal {
     }
 }
 
-impl From<OperateError> for Refusal {
+impl From<OperateError> for ApiError {
     fn from(error: OperateError) -> Self {
         match error {
-            OperateError::NotFound(_) => Self::missing("delivery"),
+            OperateError::NotFound(_) => Self::not_found("delivery"),
             OperateError::NotAllowed { .. } => Self::conflict(error),
             OperateError::Database(error) => error.into(),
         }
     }
 }
 
-pub(super) async fn no_such_path() -> Refusal {
-    Refusal::new(StatusCode::NOT_FOUND, "there is no such path; openapi.json lists all")
+pub(super) async fn no_such_path() -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, "there is no such path; openapi.json lists all")
 }
 
 /// Gives the router's and the extractors' own rejections the form of a problem.
-pub(super) async fn as_problem(response: Response) -> Response {
+pub(super) async fn rejection_to_problem(response: Response) -> Response {
     let status = response.status();
     if status.is_success() || response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == MEDIA_TYPE) {
         return response;
     }
-    let text = to_bytes(response.into_body(), LONGEST_REJECTION).await.unwrap_or_default();
+    let text = to_bytes(response.into_body(), MAX_REJECTION_BYTES).await.unwrap_or_default();
     let detail = match status {
         StatusCode::METHOD_NOT_ALLOWED => "this path does not take the method; Allow lists those that it takes".into(),
         _ if text.is_empty() => "the request is not valid; openapi.json describes it".into(),
         _ => String::from_utf8_lossy(&text),
     };
-    Refusal::new(status, detail).into_response()
+    ApiError::new(status, detail).into_response()
 }

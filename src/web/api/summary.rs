@@ -7,18 +7,27 @@ use utoipa::ToSchema;
 use utoipa::openapi::HttpMethod::Get;
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::call::Call;
+use super::context::ApiContext;
 use super::holds::{HeldChannel, held_channels};
-use super::openapi::Route;
-use super::problem::Refusal;
+use super::openapi::RouteBuilder;
+use super::problem::ApiError;
 use crate::channels::name_receivers;
 use crate::queue::{self, ChannelOverview, Problem, QueueSnapshot, ReplicaReport};
 use crate::status::Headline;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
-    let route =
-        Route::new(Get, "/summary", "get_summary", "Read the state of each channel and replica, and what is wrong now");
-    vec![route.described("Not for a customer's token. Counts stop at 10,000.").answers::<Summary>(200).to(summary)]
+    let route = RouteBuilder::new(
+        Get,
+        "/summary",
+        "get_summary",
+        "Read the state of each channel and replica, and what is wrong now",
+    );
+    vec![
+        route
+            .description("Not for a customer's token. Counts stop at 10,000.")
+            .response::<Summary>(200)
+            .handler(summary),
+    ]
 }
 
 #[derive(Serialize, ToSchema)]
@@ -63,14 +72,14 @@ impl From<ChannelOverview> for ChannelSummary {
     }
 }
 
-async fn summary(call: Call) -> Result<Json<Summary>, Refusal> {
-    call.refuse_customer("read the summary")?;
-    let mut connection = call.connect().await?;
+async fn summary(context: ApiContext) -> Result<Json<Summary>, ApiError> {
+    context.deny_customer_token("read the summary")?;
+    let mut connection = context.connect().await?;
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
-    let look = QueueSnapshot::take(&mut connection, None, None).await?;
-    let (headline, mut problems) = (Headline::of(&look), look.problems());
+    let snapshot = QueueSnapshot::take(&mut connection, None, None).await?;
+    let (headline, mut problems) = (Headline::from_snapshot(&snapshot), snapshot.problems());
     name_receivers(&mut connection, &mut problems).await?;
-    let held_channels = held_channels(&call, &mut connection).await?;
-    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: look.context.reports }))
+    let held_channels = held_channels(&context, &mut connection).await?;
+    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: snapshot.context.reports }))
 }

@@ -18,11 +18,11 @@ use crate::queue::{Operator, interval, log_action};
 /// Lets scanners for leaked secrets recognize a token.
 const PREFIX: &str = "postrider_";
 /// Follows the prefix of a token that expires.
-const EXPIRES: &str = "x_";
+const EXPIRING_MARKER: &str = "x_";
 /// Follows the prefix of a token that only sends. Replicas of 0.3.0 do not know this limit, and refuse a text of this form.
-const SENDS: &str = "s_";
+const SEND_ONLY_MARKER: &str = "s_";
 const RANDOM_BYTES: usize = 32;
-const LONGEST_NAME: usize = 100;
+const MAX_NAME_CHARS: usize = 100;
 
 /// A token without its text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
@@ -43,7 +43,7 @@ pub struct Token {
     /// When it expires, by the database's clock.
     #[sqlx(skip)]
     pub expires_at: Option<DateTime<Utc>>,
-    /// The rights that it has besides managing receivers and deliveries.
+    /// The privileges that it has besides managing receivers and deliveries.
     #[sqlx(skip)]
     pub permissions: Vec<Permission>,
     /// Whether it has only its permissions, and manages nothing.
@@ -51,7 +51,7 @@ pub struct Token {
     pub is_send_only: bool,
 }
 
-/// A right that a token has only if it was added with it. No customer's token and no read-only one can have any.
+/// A privilege that a token has only if it was added with it. No customer's token and no read-only one can have any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -81,12 +81,12 @@ impl FromStr for Permission {
     fn from_str(text: &str) -> Result<Self, TokenError> {
         [Self::Events, Self::Mail, Self::Tokens]
             .into_iter()
-            .find(|one| one.as_str() == text)
+            .find(|permission| permission.as_str() == text)
             .ok_or(TokenError::Permission)
     }
 }
 
-/// The rights of a new token. By default, it manages all receivers and deliveries until it is revoked.
+/// The privileges of a new token. By default, it manages all receivers and deliveries until it is revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Scope {
@@ -96,7 +96,7 @@ pub struct Scope {
     pub is_read_only: bool,
     /// It expires after this time.
     pub expires_in: Option<Duration>,
-    /// The rights that it has besides the default.
+    /// The privileges that it has besides the default.
     pub permissions: Vec<Permission>,
     /// It has only its `permissions`, which must be [`Permission::Events`], [`Permission::Mail`] or both.
     pub is_send_only: bool,
@@ -138,8 +138,8 @@ pub enum TokenError {
     SendOnly,
 }
 
-/// The columns of a [`Row`], from the tokens `t`.
-macro_rules! columns {
+/// The columns of a [`TokenRow`], from the tokens `t`.
+macro_rules! token_columns_sql {
     () => {
         "t.id, t.name, t.customer, t.is_read_only, t.created_at, t.created_by, t.expires_at, t.permissions, t.is_send_only,
          (t.expires_at <= pg_catalog.statement_timestamp()) is true as has_expired"
@@ -148,7 +148,7 @@ macro_rules! columns {
 
 /// Hosts can read a [`Token`] from statements that lack the newer columns, so those stand here.
 #[derive(sqlx::FromRow)]
-struct Row {
+struct TokenRow {
     #[sqlx(flatten)]
     token: Token,
     expires_at: Option<DateTime<Utc>>,
@@ -157,8 +157,8 @@ struct Row {
     has_expired: bool,
 }
 
-impl From<Row> for Token {
-    fn from(Row { token, expires_at, permissions, is_send_only, .. }: Row) -> Self {
+impl From<TokenRow> for Token {
+    fn from(TokenRow { token, expires_at, permissions, is_send_only, .. }: TokenRow) -> Self {
         // A newer release may know more permissions.
         let permissions = permissions.iter().filter_map(|word| word.parse().ok()).collect();
         Self { expires_at, permissions, is_send_only, ..token }
@@ -187,20 +187,20 @@ pub(super) async fn issue(
     latest: Option<DateTime<Utc>>,
     by: &Operator,
 ) -> Result<(Token, String), TokenError> {
-    check(name, scope)?;
+    check_name_and_scope(name, scope)?;
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
-    let mark = if scope.is_send_only { Some(SENDS) } else { scope.expires_in.map(|_| EXPIRES) };
+    let mark = if scope.is_send_only { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
     let text = [PREFIX, mark.unwrap_or_default(), &hex(&random)].concat();
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;
-    let added: Option<Row> = sqlx::query_as(concat!(
+    let added: Option<TokenRow> = sqlx::query_as(concat!(
         "insert into postrider.api_tokens as t
                 (id, name, digest, customer, is_read_only, created_by, permissions, expires_at, is_send_only)
          values ($1, $2, $3, $4, $5, $6, $7, least(pg_catalog.statement_timestamp() + $8, $9), $10)
              on conflict (name) do nothing
          returning ",
-        columns!()
+        token_columns_sql!()
     ))
     .bind(id)
     .bind(name)
@@ -225,11 +225,11 @@ pub(super) async fn issue(
     Ok((token, text))
 }
 
-fn check(name: &str, scope: &Scope) -> Result<(), TokenError> {
+fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
     let customer = scope.customer.as_deref();
     if customer.is_some_and(|customer| !(1..=MAX_KEY_BYTES).contains(&customer.len())) {
         Err(TokenError::Customer)
-    } else if Operator::new(name).is_none() || name.chars().count() > LONGEST_NAME {
+    } else if Operator::new(name).is_none() || name.chars().count() > MAX_NAME_CHARS {
         Err(TokenError::Name)
     } else if customer == Some(SYSTEM_CUSTOMER) {
         Err(TokenError::Reserved)
@@ -270,22 +270,22 @@ async fn delete_expired(connection: &mut PgConnection, name: &str) -> Result<(),
 pub async fn list(connection: &mut PgConnection) -> Result<Vec<Token>, sqlx::Error> {
     let all = concat!(
         "select ",
-        columns!(),
+        token_columns_sql!(),
         " from postrider.api_tokens t where (t.expires_at <= pg_catalog.statement_timestamp()) is not true order by t.name"
     );
-    Ok(sqlx::query_as::<_, Row>(all).fetch_all(connection).await?.into_iter().map(Token::from).collect())
+    Ok(sqlx::query_as::<_, TokenRow>(all).fetch_all(connection).await?.into_iter().map(Token::from).collect())
 }
 
 /// Lists up to `limit` customers' tokens that have not expired, by id.
-pub(super) async fn of_customers(
+pub(super) async fn list_customer_tokens(
     connection: &mut PgConnection,
     customer: Option<&str>,
     after: Option<Uuid>,
     limit: u32,
 ) -> Result<Vec<Token>, sqlx::Error> {
-    let page = sqlx::query_as::<_, Row>(concat!(
+    let page = sqlx::query_as::<_, TokenRow>(concat!(
         "select ",
-        columns!(),
+        token_columns_sql!(),
         " from postrider.api_tokens t
           where (t.expires_at <= pg_catalog.statement_timestamp()) is not true and t.customer is not null
             and ($1::text is null or t.customer = $1) and ($2::uuid is null or t.id > $2)
@@ -312,7 +312,7 @@ pub async fn revoke(connection: &mut PgConnection, name: &str, by: &Operator) ->
 }
 
 /// Revokes a customer's token by its id, in the caller's transaction. Returns false if there is none.
-pub(super) async fn revoke_of_customer(
+pub(super) async fn revoke_customer_token(
     transaction: &mut PgConnection,
     id: Uuid,
     by: &Operator,
@@ -325,23 +325,25 @@ pub(super) async fn revoke_of_customer(
 }
 
 /// The result of looking up a request's token.
-pub(super) enum Found {
+pub(super) enum TokenLookup {
     Valid(Token),
     Expired,
     Unknown,
 }
 
-pub(super) async fn find(pool: &PgPool, text: &str) -> Result<Found, sqlx::Error> {
-    let random =
-        text.strip_prefix(PREFIX).map(|rest| rest.strip_prefix(EXPIRES).or(rest.strip_prefix(SENDS)).unwrap_or(rest));
+pub(super) async fn find(pool: &PgPool, text: &str) -> Result<TokenLookup, sqlx::Error> {
+    let random = text
+        .strip_prefix(PREFIX)
+        .map(|rest| rest.strip_prefix(EXPIRING_MARKER).or(rest.strip_prefix(SEND_ONLY_MARKER)).unwrap_or(rest));
     if random.is_none_or(|random| random.len() != 2 * RANDOM_BYTES) {
-        return Ok(Found::Unknown);
+        return Ok(TokenLookup::Unknown);
     }
-    let find = sqlx::query_as(concat!("select ", columns!(), " from postrider.api_tokens t where t.digest = $1"));
+    let find =
+        sqlx::query_as(concat!("select ", token_columns_sql!(), " from postrider.api_tokens t where t.digest = $1"));
     Ok(match find.bind(TokenDigest::of_text(text).0).fetch_optional(pool).await? {
-        Some(Row { has_expired: true, .. }) => Found::Expired,
-        Some(row) => Found::Valid(row.into()),
-        None => Found::Unknown,
+        Some(TokenRow { has_expired: true, .. }) => TokenLookup::Expired,
+        Some(row) => TokenLookup::Valid(row.into()),
+        None => TokenLookup::Unknown,
     })
 }
 

@@ -8,11 +8,11 @@ use utoipa::ToSchema;
 use utoipa::openapi::HttpMethod::{Get, Post};
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::call::Call;
-use super::inputs::{period, why_empty};
-use super::openapi::Route;
-use super::problem::Refusal;
-use super::receivers::{about_state, known};
+use super::context::ApiContext;
+use super::inputs::{empty_period_warning, resolve_period};
+use super::openapi::RouteBuilder;
+use super::problem::ApiError;
+use super::receivers::{find_visible, refusal_to_conflict};
 use crate::channels::webhook::{self, EndpointId, Endpoints, WebhookKey, endpoint_secret, rotate_endpoint_secret};
 use crate::model::time::Moment;
 use crate::queue::replicas;
@@ -20,25 +20,25 @@ use crate::receivers::at_old_url;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     vec![
-        Route::new(Get, "/endpoints/{id}/secret", "get_endpoint_secret", "Read the secret that verifies messages")
-            .described("Not for a read-only token.")
-            .answers::<Secret>(200)
-            .to(secret),
-        Route::new(Post, "/endpoints/{id}/rotate", "rotate_endpoint_secret", "Give the endpoint a new secret")
-            .described("For a day, messages are signed with the old one too.")
-            .repeatable()
-            .answers::<Secret>(200)
-            .to(rotate),
-        Route::new(Post, "/endpoints/{id}/replay", "replay_endpoint", "Send the failed messages of a period again")
-            .described(
+        RouteBuilder::new(Get, "/endpoints/{id}/secret", "get_endpoint_secret", "Read the secret that verifies messages")
+            .description("Not for a read-only token.")
+            .response::<Secret>(200)
+            .handler(get_secret),
+        RouteBuilder::new(Post, "/endpoints/{id}/rotate", "rotate_endpoint_secret", "Give the endpoint a new secret")
+            .description("For a day, messages are signed with the old one too.")
+            .idempotent()
+            .response::<Secret>(200)
+            .handler(rotate_secret),
+        RouteBuilder::new(Post, "/endpoints/{id}/replay", "replay_endpoint", "Send the failed messages of a period again")
+            .description(
                 "They keep their ids and go to the endpoint's current URL. So do the pending messages of the period. Those \
                  that were recorded while the endpoint had another customer keep their URL, and a customer's token leaves \
                  them out.",
             )
-            .repeatable()
+            .idempotent()
             .body::<Replay>()
-            .answers::<Replayed>(200)
-            .to(replay),
+            .response::<Replayed>(200)
+            .handler(replay),
     ]
 }
 
@@ -48,43 +48,51 @@ struct Secret {
     secret: String,
 }
 
-async fn endpoint(call: &Call, connection: &mut PgConnection, id: &str) -> Result<EndpointId, Refusal> {
-    Ok(EndpointId(known::<Endpoints>(call, connection, id).await?.id.parse().unwrap_or_default()))
+async fn find_endpoint_id(
+    context: &ApiContext,
+    connection: &mut PgConnection,
+    id: &str,
+) -> Result<EndpointId, ApiError> {
+    Ok(EndpointId(find_visible::<Endpoints>(context, connection, id).await?.id.parse().unwrap_or_default()))
 }
 
 /// The key that messages are signed with. A secret from another key would verify nothing.
-async fn key<'a>(call: &'a Call, connection: &mut PgConnection) -> Result<&'a WebhookKey, Refusal> {
+async fn signing_key<'a>(context: &'a ApiContext, connection: &mut PgConnection) -> Result<&'a WebhookKey, ApiError> {
     let replicas = replicas(connection).await?;
-    let key = call.api.webhook_key.as_ref().filter(|key| key.is_used_by(&replicas) != Some(false));
+    let key = context.api.webhook_key.as_ref().filter(|key| key.is_used_by(&replicas) != Some(false));
     key.ok_or_else(|| {
-        Refusal::conflict("this replica lacks the key that signs webhooks; give every replica the same --webhook-key (Settings.webhook_key)")
+        ApiError::conflict("this replica lacks the key that signs webhooks; give every replica the same --webhook-key (Settings.webhook_key)")
     })
 }
 
-async fn current(connection: &mut PgConnection, key: &WebhookKey, id: EndpointId) -> Result<Json<Secret>, Refusal> {
-    let secret = endpoint_secret(connection, key, id).await.map_err(about_state)?;
-    Ok(Json(Secret { secret: secret.ok_or_else(|| Refusal::missing("endpoint"))?.to_text() }))
+async fn read_current_secret(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+    id: EndpointId,
+) -> Result<Json<Secret>, ApiError> {
+    let secret = endpoint_secret(connection, key, id).await.map_err(refusal_to_conflict)?;
+    Ok(Json(Secret { secret: secret.ok_or_else(|| ApiError::not_found("endpoint"))?.to_text() }))
 }
 
-async fn secret(call: Call, Path(id): Path<String>) -> Result<Json<Secret>, Refusal> {
-    if call.token.is_read_only {
-        return Err(Refusal::lacks_right("a read-only token sees no secret"));
+async fn get_secret(context: ApiContext, Path(id): Path<String>) -> Result<Json<Secret>, ApiError> {
+    if context.token.is_read_only {
+        return Err(ApiError::insufficient_scope("a read-only token sees no secret"));
     }
-    let mut connection = call.connect().await?;
-    let id = endpoint(&call, &mut connection, &id).await?;
-    let key = key(&call, &mut connection).await?;
-    current(&mut connection, key, id).await
+    let mut connection = context.connect().await?;
+    let id = find_endpoint_id(&context, &mut connection, &id).await?;
+    let key = signing_key(&context, &mut connection).await?;
+    read_current_secret(&mut connection, key, id).await
 }
 
-async fn rotate(call: Call, Path(id): Path<String>) -> Result<Json<Secret>, Refusal> {
-    let mut transaction = call.begin().await?;
-    let id = endpoint(&call, &mut transaction, &id).await?;
-    let key = key(&call, &mut transaction).await?;
-    if call.once.begin(&mut transaction).await?.is_none() {
-        rotate_endpoint_secret(&mut transaction, key, id, &call.by()).await.map_err(about_state)?;
-        call.once.finish(&mut transaction, &id.to_string()).await?;
+async fn rotate_secret(context: ApiContext, Path(id): Path<String>) -> Result<Json<Secret>, ApiError> {
+    let mut transaction = context.begin().await?;
+    let id = find_endpoint_id(&context, &mut transaction, &id).await?;
+    let key = signing_key(&context, &mut transaction).await?;
+    if context.idempotency.reserve(&mut transaction).await?.is_none() {
+        rotate_endpoint_secret(&mut transaction, key, id, &context.operator()).await.map_err(refusal_to_conflict)?;
+        context.idempotency.store_result(&mut transaction, &id.to_string()).await?;
     }
-    let secret = current(&mut transaction, key, id).await?;
+    let secret = read_current_secret(&mut transaction, key, id).await?;
     transaction.commit().await?;
     Ok(secret)
 }
@@ -118,26 +126,31 @@ struct Replayed {
     warning: Option<String>,
 }
 
-async fn replay(call: Call, Path(id): Path<String>, Json(asked): Json<Replay>) -> Result<Json<Replayed>, Refusal> {
-    let mut transaction = call.begin().await?;
-    let receiver = known::<Endpoints>(&call, &mut transaction, &id).await?;
+async fn replay(
+    context: ApiContext,
+    Path(id): Path<String>,
+    Json(body): Json<Replay>,
+) -> Result<Json<Replayed>, ApiError> {
+    let mut transaction = context.begin().await?;
+    let receiver = find_visible::<Endpoints>(&context, &mut transaction, &id).await?;
     let id = EndpointId(receiver.id.parse().unwrap_or_default());
-    let mut replay = webhook::Replay::of(period(&mut transaction, Some(asked.since), asked.until).await?);
-    (replay.accepted, replay.cancelled) = (asked.accepted.unwrap_or_default(), asked.cancelled.unwrap_or_default());
+    let mut replay = webhook::Replay::of(resolve_period(&mut transaction, Some(body.since), body.until).await?);
+    (replay.accepted, replay.cancelled) = (body.accepted.unwrap_or_default(), body.cancelled.unwrap_or_default());
     if replay.accepted || replay.cancelled {
         // The first reads every customer's messages while it blocks hosts, and the second would undo an operator's cancel.
-        call.refuse_customer("replay accepted or cancelled messages")?;
+        context.deny_customer_token("replay accepted or cancelled messages")?;
     }
-    let messages = match call.once.begin(&mut transaction).await? {
+    let messages = match context.idempotency.reserve(&mut transaction).await? {
         Some(messages) => messages.parse().unwrap_or_default(),
         None => {
-            let messages = replay.send_for_customer(&mut transaction, id, call.customer(), &call.by()).await?;
-            call.once.finish(&mut transaction, &messages.to_string()).await?;
+            let messages =
+                replay.send_for_customer(&mut transaction, id, context.customer(), &context.operator()).await?;
+            context.idempotency.store_result(&mut transaction, &messages.to_string()).await?;
             messages
         }
     };
     let at_old_url = at_old_url(&mut transaction, &receiver).await?;
-    let warning = why_empty(&mut transaction, replay.period).await?;
+    let warning = empty_period_warning(&mut transaction, replay.period).await?;
     transaction.commit().await?;
     Ok(Json(Replayed { messages, at_old_url, warning }))
 }

@@ -1,7 +1,7 @@
 //! The box finds a delivery by each value that is stored with it, and by any two of them.
 
 use postrider::channels::webhook::{EndpointId, remove_endpoint};
-use postrider::internal::search::{Criteria, Criterion, Reading, readings};
+use postrider::internal::search::{Criteria, Criterion, Interpretation, interpret};
 use postrider::queue::ShortId;
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
@@ -95,14 +95,14 @@ async fn stored(connection: &mut PgConnection, dice: &mut Dice) -> Vec<(Uuid, Ve
 
 async fn listed(connection: &mut PgConnection, filters: &[(Criterion, String)]) -> Vec<Uuid> {
     let criteria = Criteria::default().with(filters.iter().map(|(criterion, value)| (*criterion, Some(value))));
-    let page = criteria.search(connection).await.unwrap().page(connection, None, 100).await.unwrap();
+    let page = criteria.build_search(connection).await.unwrap().page(connection, None, 100).await.unwrap();
     page.rows.iter().map(|row| row.id).collect()
 }
 
 /// The readings of a text, and the deliveries of the first one.
 async fn typed(connection: &mut PgConnection, text: &str) -> (Vec<String>, Vec<Uuid>) {
-    let readings = readings(connection, text).await.unwrap();
-    (readings.iter().map(Reading::to_string).collect(), listed(connection, readings[0].filters()).await)
+    let readings = interpret(connection, text).await.unwrap();
+    (readings.iter().map(Interpretation::to_string).collect(), listed(connection, readings[0].filters()).await)
 }
 
 /// The small size types a sample. `POSTRIDER_SEARCH_SEED` chooses other values, forms and pairs.
@@ -187,7 +187,7 @@ async fn a_text_of_many_words_reads_the_endpoints_no_more_often_than_one_word() 
     let connection = &mut *connection.begin().await.unwrap();
     let mut scans = Vec::new();
     for text in ["a", "b", "c d e f"] {
-        readings(connection, text).await.unwrap();
+        interpret(connection, text).await.unwrap();
         let read = "select sum(pg_stat_get_xact_numscans(c.oid))::bigint from pg_class c where c.relname like 'webhook_endpoints%'";
         scans.push(sqlx::query_scalar::<_, i64>(read).fetch_one(&mut *connection).await.unwrap());
     }

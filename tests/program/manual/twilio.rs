@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use postrider::internal::diagnosis::{Severity, Status, status};
+use postrider::internal::diagnosis::{Severity, StatusReport, read_status};
 use postrider::local::https::{Answer, Receiver};
 use postrider::{Postrider, Settings};
 use sqlx::AssertSqlSafe;
@@ -67,8 +67,8 @@ impl SmsService {
         .await;
     }
 
-    async fn status(&self) -> Status {
-        status(&mut self.database.connect().await, None, None).await.unwrap()
+    async fn status(&self) -> StatusReport {
+        read_status(&mut self.database.connect().await, None, None).await.unwrap()
     }
 }
 
@@ -108,7 +108,7 @@ async fn five_tries_at_a_wrong_number_are_bounces() {
     }
     let status = service.status().await;
     assert_eq!(status.headline.severity, Severity::Notice);
-    assert_eq!(status.incidents[0].reasons[0].tally, "5 deliveries have bounced.");
+    assert_eq!(status.incidents[0].reasons[0].count_message, "5 deliveries have bounced.");
     service.post.shut_down().await;
 }
 

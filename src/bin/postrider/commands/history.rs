@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use chrono::SecondsFormat;
 use clap::Args;
-use postrider::internal::history::{self, ActFilter, ActTopic, Entry};
+use postrider::internal::history::{self, ActionFilter, ActionTopic, HistoryEntry};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};
@@ -25,7 +25,7 @@ const COLUMNS: [Column; 3] = [
 pub(crate) struct HistoryArguments {
     /// Only deliveries, holds, receivers, announcements, tokens, erasures or sign-ins. Default: all but a portal's sign-ins.
     #[arg(long, value_name = "TOPIC")]
-    topic: Option<ActTopic>,
+    topic: Option<ActionTopic>,
     /// Only the actions of authors whose name contains this text.
     #[arg(long, value_name = "TEXT")]
     author: Option<String>,
@@ -49,17 +49,18 @@ pub(crate) async fn run(global: &Global, arguments: &HistoryArguments) -> Result
     if arguments.json { to_json(&acts) } else { Ok(table(acts)) }
 }
 
-async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Result<Vec<Entry>, Failure> {
-    let mut filter = ActFilter::default();
+async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Result<Vec<HistoryEntry>, Failure> {
+    let mut filter = ActionFilter::default();
     (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection, Purpose::List).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
     filter.with_deliveries = arguments.json;
     let (limit, mut acts, mut after) = (arguments.limit.get(), Vec::new(), None);
     loop {
-        let page = history::page(connection, &filter, after, limit).await.map_err(failed("reading the history"))?;
-        acts.extend(page.acts);
+        let page =
+            history::read_page(connection, &filter, after, limit).await.map_err(failed("reading the history"))?;
+        acts.extend(page.actions);
         after = page.next;
-        if acts.len() > limit as usize || (after.is_some() && !page.is_cut) {
+        if acts.len() > limit as usize || (after.is_some() && !page.is_truncated) {
             acts.truncate(limit as usize);
             tell(format!("more than {limit} actions match; raise --limit to list older ones too"));
             return Ok(acts);
@@ -69,7 +70,7 @@ async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Re
     }
 }
 
-fn table(acts: Vec<Entry>) -> String {
+fn table(acts: Vec<HistoryEntry>) -> String {
     if acts.is_empty() {
         tell("no actions match");
         return String::new();

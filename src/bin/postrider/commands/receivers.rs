@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::channels::holds::similar_names;
-use postrider::internal::search::{Criteria, Planning};
+use postrider::internal::search::{Criteria, PlanRequest};
 use postrider::queue::{BulkAction, Filter, Period};
 use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind, Receivers};
 use sqlx::PgConnection;
@@ -246,8 +246,8 @@ async fn plan_removal<F: Flags>(connection: &mut PgConnection, id: &str) -> Resu
     let receiver = known::<F>(connection, id).await?;
     let filter =
         Filter { channel: Some(receiver.channel.clone()), owner: Some(receiver.id.clone()), ..Filter::default() };
-    let planning = Planning { action: BulkAction::Cancel, include: &[], within: BULK_TIMEOUT };
-    let plan = planning.of_matches(connection, &Criteria::new(filter, Period::default())).await;
+    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: BULK_TIMEOUT };
+    let plan = planning.plan_matches(connection, &Criteria::new(filter, Period::default())).await;
     let plan = plan.map_err(failed("counting its deliveries"))?;
     plan.parts.iter().for_each(tell);
     tell(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use postrider::channels::ssf::{StreamDetails, StreamSettings, StreamStatus, Streams, SubjectClaim, SubjectFormat};
 use postrider::identity::{self, ActError, StreamId};
-use postrider::internal::history::note_stream_status;
+use postrider::internal::history::store_stream_status_change;
 use postrider::keys::secrets::SecretRef;
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::queue::Operator;
@@ -140,7 +140,7 @@ async fn tell_receiver(
         Some((status, by)) => {
             match identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await {
                 Ok(changed) if changed.value => {
-                    let noted = note_stream_status(&mut transaction, stream.0, status, &by).await;
+                    let noted = store_stream_status_change(&mut transaction, stream.0, status, &by).await;
                     noted.map(|()| format!("stream {name} is now {status}")).map_err(ActError::Database)
                 }
                 unchanged => unchanged.map(|_| format!("stream {name} was already {status}")),

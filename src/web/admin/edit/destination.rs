@@ -1,31 +1,36 @@
 //! The form of a SCIM destination.
 
-use super::Editable;
-use super::form::{Input, Mistake, Typed};
+use super::EditableReceiver;
+use super::form::{Input, SubmittedForm, ValidationError};
 use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
 use crate::web::admin::Admin;
 
-impl Editable for Destinations {
-    fn inputs(url: Option<&str>, details: Option<&DestinationDetails>) -> Vec<Input> {
+impl EditableReceiver for Destinations {
+    fn form_inputs(url: Option<&str>, details: Option<&DestinationDetails>) -> Vec<Input> {
         let url_hint =
             details.map_or("", |_| "A new URL must lead to the same service, because the accounts' ids are kept.");
         vec![
-            Input::line("url", "Base URL of the SCIM API", url).required().hint(url_hint),
-            Input::line("name", "Name", details.map(|details| details.name.as_str())).required(),
-            Input::line("authorization", "Authorization", details.map(|details| details.authorization.as_str()))
+            Input::text("url", "Base URL of the SCIM API", url).required().hint(url_hint),
+            Input::text("name", "Name", details.map(|details| details.name.as_str())).required(),
+            Input::text("authorization", "Authorization", details.map(|details| details.authorization.as_str()))
                 .required()
                 .hint("The name of a secret, as `file:NAME` or `env:NAME`."),
-            Input::one_of("method", "Method", &["auto", "patch", "put"], details.map_or("auto", |one| one.method))
-                .hint("How accounts and groups are changed. `auto` asks the destination.")
-                .folded(),
+            Input::select(
+                "method",
+                "Method",
+                &["auto", "patch", "put"],
+                details.map_or("auto", |stored| stored.method),
+            )
+            .hint("How accounts and groups are changed. `auto` asks the destination.")
+            .advanced(),
         ]
     }
 
-    fn settings(typed: &Typed<'_>, _: &Admin) -> Result<DestinationSettings, Mistake> {
+    fn parse_settings(submitted: &SubmittedForm<'_>, _: &Admin) -> Result<DestinationSettings, ValidationError> {
         Ok(DestinationSettings {
-            name: typed.text("name"),
-            authorization: typed.parsed("authorization")?,
-            method: typed.parsed("method")?,
+            name: submitted.changed_text("name"),
+            authorization: submitted.parse_changed("authorization")?,
+            method: submitted.parse_changed("method")?,
         })
     }
 }

@@ -10,14 +10,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::model::diagnosis::to_sentence;
-use crate::web::admin::fields::Fields;
+use crate::web::admin::fields::FormFields;
 
-/// The value of a checked box.
-const CHECKED: &str = "yes";
+const CHECKED_VALUE: &str = "yes";
 
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Control {
+enum InputKind {
     Line,
     Lines,
     Check,
@@ -32,41 +31,44 @@ pub(super) struct Input {
     name: &'static str,
     label: &'static str,
     hint: &'static str,
-    control: Control,
+    control: InputKind,
     /// The words to choose from.
     options: Vec<String>,
     /// The stored value, or the default for a new receiver.
     value: String,
     is_required: bool,
-    is_folded: bool,
+    is_advanced: bool,
 }
 
 impl Input {
-    fn new(name: &'static str, label: &'static str, control: Control, value: &str) -> Self {
+    fn new(name: &'static str, label: &'static str, control: InputKind, value: &str) -> Self {
         // A browser drops line ends from an input, which would look like a change.
         let value = value.replace(char::is_control, " ");
-        Self { name, label, hint: "", control, options: Vec::new(), value, is_required: false, is_folded: false }
+        Self { name, label, hint: "", control, options: Vec::new(), value, is_required: false, is_advanced: false }
     }
 
-    pub(super) fn line(name: &'static str, label: &'static str, value: Option<&str>) -> Self {
-        Self::new(name, label, Control::Line, value.unwrap_or_default())
+    pub(super) fn text(name: &'static str, label: &'static str, value: Option<&str>) -> Self {
+        Self::new(name, label, InputKind::Line, value.unwrap_or_default())
     }
 
-    pub(super) fn lines(name: &'static str, label: &'static str) -> Self {
-        Self::new(name, label, Control::Lines, "")
+    pub(super) fn textarea(name: &'static str, label: &'static str) -> Self {
+        Self::new(name, label, InputKind::Lines, "")
     }
 
-    pub(super) fn check(name: &'static str, label: &'static str, is_checked: bool) -> Self {
-        Self::new(name, label, Control::Check, if is_checked { CHECKED } else { "" })
+    pub(super) fn checkbox(name: &'static str, label: &'static str, is_checked: bool) -> Self {
+        Self::new(name, label, InputKind::Check, if is_checked { CHECKED_VALUE } else { "" })
     }
 
-    pub(super) fn one_of(name: &'static str, label: &'static str, all: &[impl ToString], value: &str) -> Self {
-        Self { options: all.iter().map(ToString::to_string).collect(), ..Self::new(name, label, Control::OneOf, value) }
+    pub(super) fn select(name: &'static str, label: &'static str, all: &[impl ToString], value: &str) -> Self {
+        Self {
+            options: all.iter().map(ToString::to_string).collect(),
+            ..Self::new(name, label, InputKind::OneOf, value)
+        }
     }
 
-    pub(super) fn any_of(name: &'static str, label: &'static str, all: &[String], chosen: &[String]) -> Self {
+    pub(super) fn multi_select(name: &'static str, label: &'static str, all: &[String], chosen: &[String]) -> Self {
         let chosen: Vec<&str> = all.iter().filter(|word| chosen.contains(word)).map(String::as_str).collect();
-        Self { options: all.to_vec(), ..Self::new(name, label, Control::AnyOf, &chosen.join(" ")) }
+        Self { options: all.to_vec(), ..Self::new(name, label, InputKind::AnyOf, &chosen.join(" ")) }
     }
 
     pub(super) fn hint(self, hint: &'static str) -> Self {
@@ -78,17 +80,17 @@ impl Input {
     }
 
     /// Puts it under "More settings".
-    pub(super) fn folded(self) -> Self {
-        Self { is_folded: true, ..self }
+    pub(super) fn advanced(self) -> Self {
+        Self { is_advanced: true, ..self }
     }
 
-    pub(super) fn is_changed(&self, typed: &Typed<'_>) -> bool {
-        typed.text(self.name).is_some()
+    pub(super) fn is_changed(&self, submitted: &SubmittedForm<'_>) -> bool {
+        submitted.changed_text(self.name).is_some()
     }
 
-    fn shown(&self, typed: Option<&Typed<'_>>, mistake: Option<&Mistake>) -> Value {
-        let (value, stored) = match typed {
-            Some(typed) => (typed.value(self.name), typed.stored(self.name)),
+    fn to_view(&self, submitted: Option<&SubmittedForm<'_>>, error: Option<&ValidationError>) -> Value {
+        let (value, stored) = match submitted {
+            Some(submitted) => (submitted.value(self.name), submitted.stored_value(self.name)),
             None => (self.value.clone(), self.value.as_str()),
         };
         let option = |word: &String| json!({ "word": word, "chosen": value.split(' ').any(|chosen| chosen == word) });
@@ -101,19 +103,27 @@ impl Input {
             "value": value,
             "stored": stored,
             "required": self.is_required,
-            "wrong": mistake.filter(|mistake| mistake.input == Some(self.name)).map(|mistake| &mistake.words),
+            "wrong": error.filter(|error| error.input == Some(self.name)).map(|error| &error.message),
             "first": false,
         })
     }
 }
 
 /// The values for the template `edit`: the inputs with their stored values, or as they were typed.
-pub(super) fn shown(inputs: &[Input], typed: Option<&Typed<'_>>, mistake: Option<&Mistake>) -> Value {
-    let part = |is_folded| -> Vec<Value> {
-        inputs.iter().filter(|input| input.is_folded == is_folded).map(|input| input.shown(typed, mistake)).collect()
+pub(super) fn form_view(
+    inputs: &[Input],
+    submitted: Option<&SubmittedForm<'_>>,
+    error: Option<&ValidationError>,
+) -> Value {
+    let part = |is_advanced| -> Vec<Value> {
+        inputs
+            .iter()
+            .filter(|input| input.is_advanced == is_advanced)
+            .map(|input| input.to_view(submitted, error))
+            .collect()
     };
     let (mut plain, folded) = (part(false), part(true));
-    if let Some(first) = plain.first_mut().filter(|_| mistake.is_none()) {
+    if let Some(first) = plain.first_mut().filter(|_| error.is_none()) {
         first["first"] = true.into();
     }
     let is_marked = plain.iter().chain(&folded).any(|input| !input["wrong"].is_null());
@@ -121,71 +131,79 @@ pub(super) fn shown(inputs: &[Input], typed: Option<&Typed<'_>>, mistake: Option
         "unfolded": folded.iter().any(|input| !input["wrong"].is_null() || input["value"] != input["stored"]),
         "plain": plain,
         "folded": folded,
-        "wrong": mistake.map(|mistake| if is_marked { "Correct the marked field." } else { &mistake.words }),
+        "wrong": error.map(|error| if is_marked { "Correct the marked field." } else { &error.message }),
     })
 }
 
 /// The reason that a form was not saved, and the input to correct if it is known.
 #[derive(Debug)]
-pub(super) struct Mistake {
+pub(super) struct ValidationError {
     input: Option<&'static str>,
-    words: String,
+    message: String,
 }
 
-impl Mistake {
-    pub(super) fn at(input: &'static str, why: impl Display) -> Self {
+impl ValidationError {
+    pub(super) fn for_input(input: &'static str, why: impl Display) -> Self {
         Self { input: Some(input), ..Self::new(why) }
     }
 
     pub(super) fn new(why: impl Display) -> Self {
-        Self { input: None, words: to_sentence(why.to_string().trim_end_matches('.')) }
+        Self { input: None, message: to_sentence(why.to_string().trim_end_matches('.')) }
     }
 
     pub(super) fn missing(input: &'static str) -> Self {
-        Self::at(input, "this must not be empty")
+        Self::for_input(input, "this must not be empty")
     }
 }
 
 /// A form as an operator sent it.
-pub(super) struct Typed<'a> {
-    pub(super) form: &'a Fields,
+pub(super) struct SubmittedForm<'a> {
+    pub(super) form: &'a FormFields,
     pub(super) is_new: bool,
 }
 
-impl Typed<'_> {
+impl SubmittedForm<'_> {
     fn value(&self, name: &str) -> String {
-        self.form.all(name).collect::<Vec<_>>().join(" ")
+        self.form.get_all(name).collect::<Vec<_>>().join(" ")
     }
 
-    fn stored(&self, name: &str) -> &str {
+    fn stored_value(&self, name: &str) -> &str {
         self.form.get(&format!("stored_{name}")).unwrap_or_default()
     }
 
     /// The value of an input, if the operator changed it. It is empty if they cleared it.
-    pub(super) fn text(&self, name: &str) -> Option<String> {
+    pub(super) fn changed_text(&self, name: &str) -> Option<String> {
         let value = self.value(name);
-        (value != if self.is_new { "" } else { self.stored(name) }).then_some(value)
+        (value != if self.is_new { "" } else { self.stored_value(name) }).then_some(value)
     }
 
-    pub(super) fn check(&self, name: &str) -> Option<bool> {
-        self.text(name).map(|value| value == CHECKED)
+    pub(super) fn changed_checkbox(&self, name: &str) -> Option<bool> {
+        self.changed_text(name).map(|value| value == CHECKED_VALUE)
     }
 
     /// The words of an input that the operator changed. Spaces or commas separate them.
-    pub(super) fn words(&self, name: &str) -> Option<Vec<String>> {
+    pub(super) fn changed_list(&self, name: &str) -> Option<Vec<String>> {
         let words = |text: String| text.split([' ', ',']).filter(|word| !word.is_empty()).map(str::to_owned).collect();
-        self.text(name).map(words)
+        self.changed_text(name).map(words)
     }
 
-    pub(super) fn parsed<T: FromStr<Err: Display>>(&self, name: &'static str) -> Result<Option<T>, Mistake> {
-        self.text(name).map(|text| text.parse()).transpose().map_err(|error| Mistake::at(name, error))
+    pub(super) fn parse_changed<T: FromStr<Err: Display>>(
+        &self,
+        name: &'static str,
+    ) -> Result<Option<T>, ValidationError> {
+        self.changed_text(name)
+            .map(|text| text.parse())
+            .transpose()
+            .map_err(|error| ValidationError::for_input(name, error))
     }
 
     /// Refuses a required input that is empty. An empty value that was stored so may stay.
-    pub(super) fn check_required(&self, inputs: &[Input]) -> Result<(), Mistake> {
+    pub(super) fn check_required(&self, inputs: &[Input]) -> Result<(), ValidationError> {
         let is_missing = |input: &&Input| {
-            input.is_required && self.value(input.name).is_empty() && (self.is_new || self.text(input.name).is_some())
+            input.is_required
+                && self.value(input.name).is_empty()
+                && (self.is_new || self.changed_text(input.name).is_some())
         };
-        inputs.iter().find(is_missing).map_or(Ok(()), |input| Err(Mistake::missing(input.name)))
+        inputs.iter().find(is_missing).map_or(Ok(()), |input| Err(ValidationError::missing(input.name)))
     }
 }

@@ -1,9 +1,9 @@
-//! The clients that are told of logouts.
+//! The clients that are notified of logouts.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Call, Common, Refusal, Resource, parsed};
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::logout::{ClientSettings, Clients};
 use crate::identity::ListedClient;
 use crate::web::api::enums::Algorithm;
@@ -38,7 +38,7 @@ pub(in crate::web::api) struct Given {
 #[derive(Serialize, ToSchema)]
 pub(in crate::web::api) struct Client {
     #[serde(flatten)]
-    common: Common,
+    common: ReceiverFields,
     name: String,
     #[schema(value_type = Algorithm)]
     algorithm: String,
@@ -47,18 +47,18 @@ pub(in crate::web::api) struct Client {
     retry_400: bool,
 }
 
-impl Resource for Clients {
+impl ReceiverResource for Clients {
     const REQUIRED: &'static [&'static str] = &["id"];
-    type Given = Given;
-    type Shown = Client;
+    type RequestBody = Given;
+    type ResponseBody = Client;
 
-    fn settings(_: &Call, given: Given) -> Result<(Option<String>, ClientSettings), Refusal> {
-        let Given { id, name, url, remove_url, algorithm, jti_per_attempt, omit_typ, retry_400 } = given;
-        let (algorithm, remove_url) = (parsed("algorithm", algorithm)?, remove_url.unwrap_or_default());
+    fn parse_settings(_: &ApiContext, body: Given) -> Result<(Option<String>, ClientSettings), ApiError> {
+        let Given { id, name, url, remove_url, algorithm, jti_per_attempt, omit_typ, retry_400 } = body;
+        let (algorithm, remove_url) = (parse_field("algorithm", algorithm)?, remove_url.unwrap_or_default());
         Ok((url, ClientSettings { id, name, algorithm, remove_url, jti_per_attempt, omit_typ, retry_400 }))
     }
 
-    fn show(common: Common, client: ListedClient) -> Client {
+    fn to_response(common: ReceiverFields, client: ListedClient) -> Client {
         let ListedClient { name, algorithm, jti_per_attempt, omit_typ, retry_400, .. } = client;
         Client { common, name, algorithm, jti_per_attempt, omit_typ, retry_400 }
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Call, Common, Refusal, Resource, parsed};
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
 use crate::web::api::enums::ScimMethod;
 
@@ -30,27 +30,30 @@ pub(in crate::web::api) struct Given {
 #[derive(Serialize, ToSchema)]
 pub(in crate::web::api) struct Destination {
     #[serde(flatten)]
-    common: Common,
+    common: ReceiverFields,
     name: String,
     authorization: String,
     #[schema(value_type = ScimMethod)]
     method: String,
 }
 
-impl Resource for Destinations {
+impl ReceiverResource for Destinations {
     const REQUIRED: &'static [&'static str] = &["name", "url", "authorization"];
-    type Given = Given;
-    type Shown = Destination;
+    type RequestBody = Given;
+    type ResponseBody = Destination;
 
-    fn settings(
-        _: &Call,
+    fn parse_settings(
+        _: &ApiContext,
         Given { name, url, authorization, method }: Given,
-    ) -> Result<(Option<String>, DestinationSettings), Refusal> {
-        let method = parsed("method", method)?;
-        Ok((url, DestinationSettings { name, authorization: parsed("authorization", authorization)?, method }))
+    ) -> Result<(Option<String>, DestinationSettings), ApiError> {
+        let method = parse_field("method", method)?;
+        Ok((url, DestinationSettings { name, authorization: parse_field("authorization", authorization)?, method }))
     }
 
-    fn show(common: Common, DestinationDetails { name, authorization, method, .. }: DestinationDetails) -> Destination {
+    fn to_response(
+        common: ReceiverFields,
+        DestinationDetails { name, authorization, method, .. }: DestinationDetails,
+    ) -> Destination {
         Destination { common, name, authorization, method: method.to_owned() }
     }
 }

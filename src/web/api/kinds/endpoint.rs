@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use utoipa::ToSchema;
 
-use super::{Call, Common, Refusal, Resource, Wanted};
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverQuery, ReceiverResource};
 use crate::channels::Webhook;
 use crate::channels::webhook::{
     EndpointDetails, EndpointId, EndpointSettings, Endpoints, HeaderChanges, endpoint, endpoint_page,
@@ -71,7 +71,7 @@ struct BasicLogin {
 #[derive(Serialize, ToSchema)]
 pub(in crate::web::api) struct Endpoint {
     #[serde(flatten)]
-    common: Common,
+    common: ReceiverFields,
     customer: String,
     event_types: Vec<String>,
     description: String,
@@ -108,45 +108,45 @@ impl Given {
 }
 
 #[async_trait]
-impl Resource for Endpoints {
+impl ReceiverResource for Endpoints {
     const REQUIRED: &'static [&'static str] = &["url"];
     const HAS_CUSTOMERS: bool = true;
-    type Given = Given;
-    type Shown = Endpoint;
+    type RequestBody = Given;
+    type ResponseBody = Endpoint;
 
-    fn settings(call: &Call, given: Given) -> Result<(Option<String>, EndpointSettings), Refusal> {
+    fn parse_settings(context: &ApiContext, body: Given) -> Result<(Option<String>, EndpointSettings), ApiError> {
         let settings = EndpointSettings {
-            headers: given.header_changes()?,
-            customer: call.customer_meant(given.customer)?,
-            event_types: given.event_types,
-            description: given.description,
-            is_ordered: given.is_ordered,
-            per_second: given.per_second,
-            secret: given.secret.map(|secret| secret.parse()).transpose()?,
-            key: call.api.webhook_key.clone(),
-            pins_headers: call.customer().is_some(),
+            headers: body.header_changes()?,
+            customer: context.resolve_customer(body.customer)?,
+            event_types: body.event_types,
+            description: body.description,
+            is_ordered: body.is_ordered,
+            per_second: body.per_second,
+            secret: body.secret.map(|secret| secret.parse()).transpose()?,
+            key: context.api.webhook_key.clone(),
+            pins_headers: context.customer().is_some(),
         };
-        Ok((given.url, settings))
+        Ok((body.url, settings))
     }
 
-    async fn restrict(
-        call: &Call,
+    async fn apply_customer_restrictions(
+        context: &ApiContext,
         connection: &mut PgConnection,
         id: Option<&str>,
         url: Option<&str>,
         settings: &mut EndpointSettings,
-    ) -> Result<Option<u32>, Refusal> {
-        if call.customer().is_none() {
+    ) -> Result<Option<u32>, ApiError> {
+        if context.customer().is_none() {
             return Ok(None);
         }
         let current = match id {
             Some(id) => endpoint(connection, EndpointId(id.parse().unwrap_or_default())).await?,
             None => None,
         };
-        customer_settings::restrict(current.as_ref(), url, settings)
+        customer_settings::apply_restrictions(current.as_ref(), url, settings)
     }
 
-    fn show(common: Common, EndpointDetails { endpoint, header_names }: EndpointDetails) -> Endpoint {
+    fn to_response(common: ReceiverFields, EndpointDetails { endpoint, header_names }: EndpointDetails) -> Endpoint {
         Endpoint {
             common,
             customer: endpoint.owner,
@@ -163,7 +163,7 @@ impl Resource for Endpoints {
     /// There can be very many endpoints, so the database selects them.
     async fn read(
         connection: &mut PgConnection,
-        wanted: &Wanted<'_>,
+        query: &ReceiverQuery<'_>,
     ) -> Result<Vec<Listed<EndpointDetails>>, sqlx::Error> {
         let listed = |details: EndpointDetails| {
             let endpoint = details.endpoint.clone();
@@ -171,7 +171,7 @@ impl Resource for Endpoints {
             let receiver = Receiver { id, name: endpoint.owner, url, channel: Webhook::channel_name() };
             (receiver, details)
         };
-        let page = endpoint_page(connection, wanted.name, wanted.id, wanted.after, wanted.limit).await?;
+        let page = endpoint_page(connection, query.name, query.id, query.after, query.limit).await?;
         with_holds(connection, page.into_iter().map(listed).collect()).await
     }
 }

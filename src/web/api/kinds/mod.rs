@@ -15,15 +15,15 @@ use serde::de::DeserializeOwned;
 use sqlx::PgConnection;
 use utoipa::ToSchema;
 
-use super::call::Call;
-use super::problem::Refusal;
+use super::context::ApiContext;
+use super::problem::ApiError;
 use crate::queue::HoldKind;
 use crate::receivers::{self, Listed, ReceiverKind};
 
 /// The fields of every receiver.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Receiver)]
-pub(super) struct Common {
+pub(super) struct ReceiverFields {
     pub(super) id: String,
     /// The URL for new deliveries. A read-only token does not see its query.
     #[schema(required)]
@@ -51,7 +51,7 @@ pub(super) struct Common {
 }
 
 /// The receivers to read. All conditions that are set apply.
-pub(super) struct Wanted<'a> {
+pub(super) struct ReceiverQuery<'a> {
     pub(super) id: Option<&'a str>,
     pub(super) name: Option<&'a str>,
     /// Only those with a greater id.
@@ -61,50 +61,53 @@ pub(super) struct Wanted<'a> {
 
 /// A kind of receiver in the API. The route is the plural of the kind's noun.
 #[async_trait]
-pub(super) trait Resource: ReceiverKind<Settings: Send> + Default + 'static {
+pub(super) trait ReceiverResource: ReceiverKind<Settings: Send> + Default + 'static {
     /// The fields that a new receiver needs.
     const REQUIRED: &'static [&'static str];
     /// Whether customers' tokens may use this kind.
     const HAS_CUSTOMERS: bool = false;
 
     /// The body that adds or changes one.
-    type Given: DeserializeOwned + ToSchema + Send + 'static;
-    type Shown: Serialize + ToSchema + Send + 'static;
+    type RequestBody: DeserializeOwned + ToSchema + Send + 'static;
+    type ResponseBody: Serialize + ToSchema + Send + 'static;
 
     /// Returns the URL and the other settings.
-    fn settings(call: &Call, given: Self::Given) -> Result<(Option<String>, Self::Settings), Refusal>;
+    fn parse_settings(
+        context: &ApiContext,
+        body: Self::RequestBody,
+    ) -> Result<(Option<String>, Self::Settings), ApiError>;
 
     /// Applies the rules for a customer's token to the settings of the receiver `id`, or of a new one. Returns the rate that
     /// the customer wants, which the settings then lack.
-    async fn restrict(
-        _: &Call,
+    async fn apply_customer_restrictions(
+        _: &ApiContext,
         _: &mut PgConnection,
         _id: Option<&str>,
         _url: Option<&str>,
         _: &mut Self::Settings,
-    ) -> Result<Option<u32>, Refusal> {
+    ) -> Result<Option<u32>, ApiError> {
         Ok(None)
     }
 
-    fn show(common: Common, details: Self::Details) -> Self::Shown;
+    fn to_response(common: ReceiverFields, details: Self::Details) -> Self::ResponseBody;
 
     /// Reads receivers in the order of their ids. This reads all first, which suits a kind that has few.
     async fn read(
         connection: &mut PgConnection,
-        wanted: &Wanted<'_>,
+        query: &ReceiverQuery<'_>,
     ) -> Result<Vec<Listed<Self::Details>>, sqlx::Error> {
-        let mut all = receivers::list(&Self::default(), connection, wanted.name).await?;
-        all.retain(|one| {
-            let id = one.receiver.id.as_str();
-            wanted.id.is_none_or(|wanted| id == wanted) && wanted.after.is_none_or(|after| id > after)
+        let mut all = receivers::list(&Self::default(), connection, query.name).await?;
+        all.retain(|listed| {
+            let id = listed.receiver.id.as_str();
+            query.id.is_none_or(|query| id == query) && query.after.is_none_or(|after| id > after)
         });
-        all.sort_by(|one, other| one.receiver.id.cmp(&other.receiver.id));
-        all.truncate(wanted.limit as usize);
+        all.sort_by(|listed, other| listed.receiver.id.cmp(&other.receiver.id));
+        all.truncate(query.limit as usize);
         Ok(all)
     }
 }
 
 /// Parses the value of a field, if it is given.
-fn parsed<T: FromStr<Err: Display>>(field: &str, text: Option<String>) -> Result<Option<T>, Refusal> {
-    text.map(|text| text.parse()).transpose().map_err(|error| Refusal::invalid(format!("{field}: {error}")))
+fn parse_field<T: FromStr<Err: Display>>(field: &str, text: Option<String>) -> Result<Option<T>, ApiError> {
+    text.map(|text| text.parse()).transpose().map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Call, Common, Refusal, Resource, parsed};
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::ssf::{StreamDetails, StreamSettings, Streams};
 use crate::web::api::enums::{Algorithm, SecurityEvent, StreamStatus, SubjectClaim, SubjectFormat};
 
@@ -43,7 +43,7 @@ pub(in crate::web::api) struct Given {
 #[derive(Serialize, ToSchema)]
 pub(in crate::web::api) struct Stream {
     #[serde(flatten)]
-    common: Common,
+    common: ReceiverFields,
     name: String,
     audience: String,
     poll: bool,
@@ -61,26 +61,26 @@ pub(in crate::web::api) struct Stream {
     status: String,
 }
 
-impl Resource for Streams {
+impl ReceiverResource for Streams {
     const REQUIRED: &'static [&'static str] = &["name", "audience"];
-    type Given = Given;
-    type Shown = Stream;
+    type RequestBody = Given;
+    type ResponseBody = Stream;
 
-    fn settings(_: &Call, given: Given) -> Result<(Option<String>, StreamSettings), Refusal> {
+    fn parse_settings(_: &ApiContext, body: Given) -> Result<(Option<String>, StreamSettings), ApiError> {
         let settings = StreamSettings {
-            name: given.name,
-            audience: given.audience,
-            poll: given.poll.unwrap_or_default(),
-            authorization: parsed("authorization", given.authorization)?,
-            events: given.events,
-            subject_format: parsed("subject_format", given.subject_format)?,
-            subject_claim: parsed("subject_claim", given.subject_claim)?,
-            algorithm: parsed("algorithm", given.algorithm)?,
+            name: body.name,
+            audience: body.audience,
+            poll: body.poll.unwrap_or_default(),
+            authorization: parse_field("authorization", body.authorization)?,
+            events: body.events,
+            subject_format: parse_field("subject_format", body.subject_format)?,
+            subject_claim: parse_field("subject_claim", body.subject_claim)?,
+            algorithm: parse_field("algorithm", body.algorithm)?,
         };
-        Ok((given.url, settings))
+        Ok((body.url, settings))
     }
 
-    fn show(common: Common, StreamDetails { stream, subject_claim, .. }: StreamDetails) -> Stream {
+    fn to_response(common: ReceiverFields, StreamDetails { stream, subject_claim, .. }: StreamDetails) -> Stream {
         Stream {
             common,
             name: stream.receiver,

@@ -7,13 +7,13 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::{Accepted, Call, Recording, seconds, traceparent};
+use super::{AcceptedResponse, ApiContext, RecordTransaction, seconds, traceparent};
 use crate::queue::interval;
 use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/events";
 /// Twice the largest message, for white space and escapes. The function checks the exact size.
-pub(super) const LARGEST_BODY: usize = 512 * 1024;
+pub(super) const MAX_BODY_BYTES: usize = 512 * 1024;
 
 /// An event for each of a customer's endpoints that wants its type.
 #[derive(Deserialize, ToSchema)]
@@ -41,10 +41,14 @@ pub(super) struct RecordedEvent {
     deliveries: Vec<Uuid>,
 }
 
-pub(super) async fn record(call: Call, headers: HeaderMap, Json(event): Json<NewEvent>) -> Accepted<RecordedEvent> {
-    let mut recording = Recording::begin(&call).await?;
-    if let Some(answer) = recording.earlier().await? {
-        return Ok(answer);
+pub(super) async fn record(
+    context: ApiContext,
+    headers: HeaderMap,
+    Json(event): Json<NewEvent>,
+) -> AcceptedResponse<RecordedEvent> {
+    let mut recording = RecordTransaction::begin(&context).await?;
+    if let Some(response) = recording.stored_response().await? {
+        return Ok(response);
     }
     // `WebhookEvent` takes a parsed value, which would round large numbers.
     sqlx::query(

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::bounded::AtMost;
-use super::{Accepted, Call, Recording, Refusal, seconds, traceparent};
+use super::bounded::Bounded;
+use super::{AcceptedResponse, ApiContext, ApiError, RecordTransaction, seconds, traceparent};
 use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::{self, Mail};
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
@@ -20,8 +20,8 @@ use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/mail";
 /// The largest content as a MIME message in base64, and room for the other fields. The function checks the exact size.
-pub(super) const LARGEST_BODY: usize = 23 * 1024 * 1024;
-const LARGEST_CONTENT: usize = 16 * 1024 * 1024;
+pub(super) const MAX_BODY_BYTES: usize = 23 * 1024 * 1024;
+const MAX_CONTENT_BYTES: usize = 16 * 1024 * 1024;
 
 // It has no `Debug`, because any field may be secret.
 /// A mail. It has exactly one kind of content: a subject with text or HTML, a template, or a MIME message.
@@ -30,7 +30,7 @@ const LARGEST_CONTENT: usize = 16 * 1024 * 1024;
 pub(super) struct NewMail {
     /// Addresses, with or without a name. Each gets a delivery of its own.
     #[schema(value_type = Vec<String>, examples(json!(["Ada <ada@example.com>"])))]
-    recipients: AtMost<100, Vec<String>>,
+    recipients: Bounded<100, Vec<String>>,
     #[schema(examples("Your invoice"))]
     subject: Option<String>,
     #[schema(examples("Thank you for your order."))]
@@ -46,7 +46,7 @@ pub(super) struct NewMail {
     mime: Option<String>,
     /// Beside a subject or a template.
     #[schema(value_type = Option<Vec<Attachment>>)]
-    attachments: Option<AtMost<100, Vec<Attachment>>>,
+    attachments: Option<Bounded<100, Vec<Attachment>>>,
     /// The operator must allow its domain. Default: the server's sender.
     sender: Option<String>,
     reply_to: Option<String>,
@@ -80,7 +80,7 @@ struct TemplateFields(FieldValues);
 /// Further headers by name, such as `X-Tenant`.
 #[derive(Deserialize, ToSchema)]
 #[schema(value_type = BTreeMap<String, String>)]
-struct MailHeaders(AtMost<30, BTreeMap<String, String>>);
+struct MailHeaders(Bounded<30, BTreeMap<String, String>>);
 
 /// A file in a mail.
 #[derive(Deserialize, ToSchema)]
@@ -105,38 +105,38 @@ pub(super) struct RecordedMail {
 
 impl TemplateFields {
     /// The database would build the tree of the fields before it judges their size.
-    fn check_size(&self, is_sealed: bool) -> Result<(), Refusal> {
+    fn check_size(&self, is_sealed: bool) -> Result<(), ApiError> {
         // In clear, the space that PostgreSQL writes after these signs counts too.
         let written = |token: &str| token.len() + usize::from(!is_sealed && matches!(token.as_bytes(), b"," | b":"));
         match self.0.tokens().map(written).sum() {
-            0..=LARGEST_CONTENT => Ok(()),
-            bytes => Err(Refusal::invalid(format!(
-                "the fields have {bytes} bytes; use at most {LARGEST_CONTENT}, and send a link to the rest"
+            0..=MAX_CONTENT_BYTES => Ok(()),
+            bytes => Err(ApiError::invalid(format!(
+                "the fields have {bytes} bytes; use at most {MAX_CONTENT_BYTES}, and send a link to the rest"
             ))),
         }
     }
 }
 
 impl NewMail {
-    fn content(&mut self) -> Result<Mail<'static>, Refusal> {
+    fn take_content(&mut self) -> Result<Mail<'static>, ApiError> {
         let has_text = self.subject.is_some() || self.text.is_some();
         match (self.template.take(), self.mime.take()) {
             (Some(name), None) if !has_text => {
                 Ok(Mail::from_template_fields(name, self.fields.take().map(|fields| fields.0).unwrap_or_default()))
             }
-            (None, Some(mime)) if !has_text && self.fields.is_none() => Ok(Mail::mime(decoded("mime", &mime)?)),
+            (None, Some(mime)) if !has_text && self.fields.is_none() => Ok(Mail::mime(decode_base64("mime", &mime)?)),
             (None, None) if self.subject.is_some() && self.fields.is_none() => {
                 Ok(Mail::new(self.subject.take().unwrap_or_default(), self.text.take().unwrap_or_default()))
             }
-            _ => Err(Refusal::invalid(
+            _ => Err(ApiError::invalid(
                 "a mail needs exactly one kind of content; pass a subject with text or html, or a template with its fields, \
                  or mime",
             )),
         }
     }
 
-    fn into_mail(mut self) -> Result<Mail<'static>, Refusal> {
-        let mut mail = self.content()?;
+    fn into_mail(mut self) -> Result<Mail<'static>, ApiError> {
+        let mut mail = self.take_content()?;
         mail = self.recipients.0.into_iter().fold(mail, Mail::to);
         mail = self.html.into_iter().fold(mail, Mail::with_html);
         mail = self.language.into_iter().fold(mail, Mail::in_language);
@@ -152,7 +152,7 @@ impl NewMail {
         mail = self.max_age_seconds.map(seconds).into_iter().fold(mail, Mail::with_max_age);
         mail = self.delay_seconds.map(seconds).into_iter().fold(mail, Mail::after);
         for file in self.attachments.into_iter().flat_map(|files| files.0) {
-            mail = mail.with_attachment(file.read()?);
+            mail = mail.with_attachment(file.decode()?);
         }
         if self.bulk == Some(true) {
             mail = mail.bulk();
@@ -160,15 +160,15 @@ impl NewMail {
         match (self.dedup_key, self.replace.unwrap_or_default()) {
             (Some(key), true) => Ok(mail.replacing(key)),
             (Some(key), false) => Ok(mail.deduplicated_by(key)),
-            (None, true) => Err(Refusal::invalid("replace needs a dedup_key; pass that of the mail to replace")),
+            (None, true) => Err(ApiError::invalid("replace needs a dedup_key; pass that of the mail to replace")),
             (None, false) => Ok(mail),
         }
     }
 }
 
 impl Attachment {
-    fn read(self) -> Result<mail::Attachment, Refusal> {
-        let content = decoded("an attachment's content", &self.content)?;
+    fn decode(self) -> Result<mail::Attachment, ApiError> {
+        let content = decode_base64("an attachment's content", &self.content)?;
         let content_type = self.content_type.unwrap_or_else(|| "application/octet-stream".to_owned());
         let file = mail::Attachment::new(self.filename, content_type, content);
         Ok(self.content_id.into_iter().fold(file, mail::Attachment::inline))
@@ -176,15 +176,19 @@ impl Attachment {
 }
 
 /// Takes line breaks, as SQL does. The decoder's own error would quote the content.
-fn decoded(field: &str, base64: &str) -> Result<Vec<u8>, Refusal> {
-    let wrong = |_| Refusal::invalid(format!("{field} is not base64; use the standard alphabet, with padding"));
+fn decode_base64(field: &str, base64: &str) -> Result<Vec<u8>, ApiError> {
+    let wrong = |_| ApiError::invalid(format!("{field} is not base64; use the standard alphabet, with padding"));
     BASE64_STANDARD.decode(base64.split_ascii_whitespace().collect::<String>()).map_err(wrong)
 }
 
-pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMail>) -> Accepted<RecordedMail> {
-    let key = call.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
+pub(super) async fn record(
+    context: ApiContext,
+    headers: HeaderMap,
+    Json(new): Json<NewMail>,
+) -> AcceptedResponse<RecordedMail> {
+    let key = context.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
     let lacks_key = new.seal == Some(true) && key.is_none();
-    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier answer, whatever this replica finds.
+    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier response, whatever this replica finds.
     let own_key = key.cloned();
     let bytes = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let encode = move || {
@@ -193,12 +197,12 @@ pub(super) async fn record(call: Call, headers: HeaderMap, Json(new): Json<NewMa
             .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(own_key.as_ref()))
     };
     let mail = if bytes.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
-    let mut recording = Recording::begin(&call).await?;
-    if let Some(answer) = recording.earlier().await? {
-        return Ok(answer);
+    let mut recording = RecordTransaction::begin(&context).await?;
+    if let Some(response) = recording.stored_response().await? {
+        return Ok(response);
     }
     if lacks_key {
-        return Err(Refusal::conflict(
+        return Err(ApiError::conflict(
             "this replica has no key to seal the mail with; give every replica a --seal-key (Settings.seal_keys)",
         ));
     }

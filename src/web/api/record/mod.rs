@@ -16,13 +16,13 @@ use sqlx::{Postgres, Transaction};
 use utoipa::openapi::HttpMethod::Post;
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::call::Call;
-use super::connections::Borrowed;
-use super::openapi::Route;
-use super::problem::Refusal;
+use super::connections::ConnectionWithPermit;
+use super::context::ApiContext;
+use super::openapi::RouteBuilder;
+use super::problem::ApiError;
 use super::tokens::Permission;
 
-const OUTSIDE: &str = "This happens outside your own transaction, so a rollback of yours does not undo it. Call it after your \
+const OUTSIDE_TRANSACTION_DESCRIPTION: &str = "This happens outside your own transaction, so a rollback of yours does not undo it. Call it after your \
                        commit, and repeat it with the same Idempotency-Key until you get an answer.";
 
 /// The paths of these routes.
@@ -30,56 +30,59 @@ pub(super) const PATHS: [&str; 2] = [event::PATH, mail::PATH];
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route = |path, id, summary, permission| {
-        Route::new(Post, path, id, summary).described(OUTSIDE).needs(permission).repeatable()
+        RouteBuilder::new(Post, path, id, summary)
+            .description(OUTSIDE_TRANSACTION_DESCRIPTION)
+            .requires(permission)
+            .idempotent()
     };
     vec![
         route(event::PATH, "send_event", "Record an event for a customer's endpoints", Permission::Events)
             .body::<event::NewEvent>()
-            .answers::<event::RecordedEvent>(202)
-            .to(event::record),
+            .response::<event::RecordedEvent>(202)
+            .handler(event::record),
         route(mail::PATH, "send_mail", "Record a mail", Permission::Mail)
             .body::<mail::NewMail>()
-            .answers::<mail::RecordedMail>(202)
-            .to(mail::record),
+            .response::<mail::RecordedMail>(202)
+            .handler(mail::record),
     ]
 }
 
-/// The most bytes of a body, if the token may record at this path.
-pub(super) fn largest_body(path: &str, permissions: &[Permission]) -> Option<usize> {
+/// The maximum size of a body, if the token may record at this path.
+pub(super) fn max_body_bytes(path: &str, permissions: &[Permission]) -> Option<usize> {
     match path {
-        event::PATH if permissions.contains(&Permission::Events) => Some(event::LARGEST_BODY),
-        mail::PATH if permissions.contains(&Permission::Mail) => Some(mail::LARGEST_BODY),
+        event::PATH if permissions.contains(&Permission::Events) => Some(event::MAX_BODY_BYTES),
+        mail::PATH if permissions.contains(&Permission::Mail) => Some(mail::MAX_BODY_BYTES),
         _ => None,
     }
 }
 
-type Accepted<T> = Result<(StatusCode, Json<T>), Refusal>;
+type AcceptedResponse<T> = Result<(StatusCode, Json<T>), ApiError>;
 
-/// The transaction of one recording. It gives way, because it can lock ordering keys and dedup keys that the host's
+/// The transaction of one recording. Its lock timeout is short, because it can lock ordering keys and dedup keys that the host's
 /// transactions need too.
-struct Recording<'a> {
-    call: &'a Call,
-    transaction: Borrowed<Transaction<'static, Postgres>>,
+struct RecordTransaction<'a> {
+    context: &'a ApiContext,
+    transaction: ConnectionWithPermit<Transaction<'static, Postgres>>,
 }
 
-impl<'a> Recording<'a> {
-    async fn begin(call: &'a Call) -> Result<Self, Refusal> {
-        Ok(Self { call, transaction: call.begin_giving_way().await? })
+impl<'a> RecordTransaction<'a> {
+    async fn begin(context: &'a ApiContext) -> Result<Self, ApiError> {
+        Ok(Self { context, transaction: context.begin_with_short_lock_timeout().await? })
     }
 
-    /// The answer to an earlier request with the same key.
-    async fn earlier<T: DeserializeOwned>(&mut self) -> Result<Option<(StatusCode, Json<T>)>, Refusal> {
-        let Some(stored) = self.call.once.begin(&mut self.transaction).await? else { return Ok(None) };
-        let answer = serde_json::from_str(&stored).map_err(|error| Refusal::internal(&error))?;
-        Ok(Some((StatusCode::ACCEPTED, Json(answer))))
+    /// The response to an earlier request with the same key.
+    async fn stored_response<T: DeserializeOwned>(&mut self) -> Result<Option<(StatusCode, Json<T>)>, ApiError> {
+        let Some(stored) = self.context.idempotency.reserve(&mut self.transaction).await? else { return Ok(None) };
+        let response = serde_json::from_str(&stored).map_err(|error| ApiError::internal(&error))?;
+        Ok(Some((StatusCode::ACCEPTED, Json(response))))
     }
 
-    /// Stores the answer for repeats, so it must hold nothing secret.
-    async fn commit<T: Serialize>(mut self, answer: T) -> Accepted<T> {
-        let stored = serde_json::to_string(&answer).map_err(|error| Refusal::internal(&error))?;
-        self.call.once.finish(&mut self.transaction, &stored).await?;
+    /// Stores the response for repeats, so it must hold nothing secret.
+    async fn commit<T: Serialize>(mut self, response: T) -> AcceptedResponse<T> {
+        let stored = serde_json::to_string(&response).map_err(|error| ApiError::internal(&error))?;
+        self.context.idempotency.store_result(&mut self.transaction, &stored).await?;
         self.transaction.commit().await?;
-        Ok((StatusCode::ACCEPTED, Json(answer)))
+        Ok((StatusCode::ACCEPTED, Json(response)))
     }
 }
 

@@ -7,7 +7,7 @@ mod scorecard;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
-use postrider::internal::diagnosis::{Headline, Severity, status};
+use postrider::internal::diagnosis::{Headline, Severity, read_status};
 use postrider::queue::PgQueue;
 use postrider::queue::audit::audit;
 use postrider_actors::{AuditPolicy, FindingKind, Queue, laws};
@@ -116,7 +116,7 @@ impl Stage {
     }
 
     async fn headline(&self) -> Headline {
-        status(&mut self.database.pool().acquire().await.unwrap(), None, None).await.unwrap().headline
+        read_status(&mut self.database.pool().acquire().await.unwrap(), None, None).await.unwrap().headline
     }
 
     /// The gauges after a count by new actors.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use postrider::internal::diagnosis::{diagnose, status};
+use postrider::internal::diagnosis::{diagnose, read_status};
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -176,7 +176,7 @@ async fn check(seed: u64) {
     let diagnoses = diagnose(&mut connection, &rows.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await.unwrap();
     let troubled =
         || rows.iter().map(|(id, channel)| (id, channel, &diagnoses[id])).filter(|(.., one)| one.is_problem());
-    let status = status(&mut connection, None, None).await.unwrap();
+    let status = read_status(&mut connection, None, None).await.unwrap();
     let reasons = || status.incidents.iter().chain(&status.old).flat_map(|incident| &incident.reasons);
     assert_eq!(
         sum(troubled().map(|(_, channel, one)| ((channel, &one.sentence), 1))),
@@ -191,7 +191,8 @@ async fn check(seed: u64) {
     let (overview, summary) =
         (plain(serve.get("/admin").await.2), plain(site.run(&["deliveries", "summary"]).await.ok()));
     for view in [&overview, &summary] {
-        let texts = reasons().flat_map(|one| [&one.diagnosis.sentence, &one.tally]).chain([&status.headline.text]);
+        let texts =
+            reasons().flat_map(|one| [&one.diagnosis.sentence, &one.count_message]).chain([&status.headline.text]);
         assert_eq!(texts.into_iter().find(|text| !view.contains(*text)), None, "seed {seed}: {view}");
     }
     assert_eq!(answered["headline"]["text"], status.headline.text);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 
-use postrider::internal::search::{Criteria, Doubtful, Planning};
+use postrider::internal::search::{Criteria, PlanRequest, RetryRisk};
 use postrider::queue::BulkAction;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
@@ -409,12 +409,12 @@ async fn a_plan_that_runs_out_of_time_has_no_code_that_it_has_not_checked() {
     }
     let connection = &mut site.database.connect().await;
     for (within, replaced, more) in [(PATIENCE, 700, false), (Duration::ZERO, 500, true)] {
-        let planning = Planning { action: BulkAction::Retry, include: &[], within };
-        let plan = planning.of_matches(connection, &Criteria::default()).await.unwrap();
+        let planning = PlanRequest { action: BulkAction::Retry, include: &[], time_budget: within };
+        let plan = planning.plan_matches(connection, &Criteria::default()).await.unwrap();
         assert_eq!((plan.ids.len(), plan.left_out[0].count, plan.more), (0, replaced, more));
 
-        let planning = Planning { include: &Doubtful::ALL, ..planning };
-        let plan = planning.of_matches(connection, &Criteria::default()).await.unwrap();
+        let planning = PlanRequest { include: &RetryRisk::ALL, ..planning };
+        let plan = planning.plan_matches(connection, &Criteria::default()).await.unwrap();
         assert_eq!((plan.ids.len(), plan.warnings[0].count, plan.more), (700, replaced, false), "only a warning");
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use clap::Args;
-use postrider::internal::search::{Criteria, Doubtful, Planning};
+use postrider::internal::search::{Criteria, PlanRequest, RetryRisk};
 use postrider::queue::{self, BulkAction, OperateError, Operator, Plan, PlanResult};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
@@ -44,11 +44,11 @@ pub(crate) struct DoubtfulArguments {
     /// (past their own max_age), bounced (mail that was refused permanently). By default, a retry that asks for
     /// confirmation leaves them out.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
-    include: Vec<Doubtful>,
+    include: Vec<RetryRisk>,
     /// Do not retry these kinds of deliveries (see --include). By default, a retry with --yes or --dry-run includes
     /// them.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
-    leave_out: Vec<Doubtful>,
+    leave_out: Vec<RetryRisk>,
 }
 
 impl DoubtfulArguments {
@@ -57,18 +57,18 @@ impl DoubtfulArguments {
     }
 
     /// Scripts of earlier releases retry all kinds, so only a person who is asked gets the cautious default.
-    fn included(&self, is_asked: bool) -> Vec<Doubtful> {
+    fn included(&self, is_asked: bool) -> Vec<RetryRisk> {
         let named = |kind| match (self.leave_out.contains(&kind), self.include.contains(&kind)) {
             (false, false) => None,
             (is_left_out, _) => Some(!is_left_out),
         };
         // In released commands, a flag that names one of these two kinds does the opposite with the other.
         let implied = |kind| match kind {
-            Doubtful::Expired => named(Doubtful::Bounced).map(|is_included| !is_included),
-            Doubtful::Bounced => named(Doubtful::Expired).map(|is_included| !is_included),
-            Doubtful::Replaced | Doubtful::Ended => None,
+            RetryRisk::Expired => named(RetryRisk::Bounced).map(|is_included| !is_included),
+            RetryRisk::Bounced => named(RetryRisk::Expired).map(|is_included| !is_included),
+            RetryRisk::Replaced | RetryRisk::Ended => None,
         };
-        Doubtful::ALL.into_iter().filter(|kind| named(*kind).or(implied(*kind)).unwrap_or(!is_asked)).collect()
+        RetryRisk::ALL.into_iter().filter(|kind| named(*kind).or(implied(*kind)).unwrap_or(!is_asked)).collect()
     }
 }
 
@@ -105,7 +105,7 @@ pub(super) async fn run(
     }
     let is_asked = arguments.is_asked();
     let include = doubtful.included(is_asked);
-    let planning = Planning { action: act, include: &include, within: BULK_TIMEOUT };
+    let planning = PlanRequest { action: act, include: &include, time_budget: BULK_TIMEOUT };
     change_for(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let plan = unless_interrupted(signals, plan(connection, planning, arguments)).await?;
         describe(&plan, is_asked || arguments.dry_run);
@@ -132,15 +132,15 @@ pub(super) async fn run(
 
 async fn plan(
     connection: &mut PgConnection,
-    planning: Planning<'_>,
+    planning: PlanRequest<'_>,
     arguments: &BulkArguments,
 ) -> Result<Plan, Failure> {
     let plan = if arguments.ids.is_empty() {
         let criteria = known_criteria(connection, &arguments.filter).await?;
-        planning.of_matches(connection, &criteria).await
+        planning.plan_matches(connection, &criteria).await
     } else {
         check_ids(connection, planning.action, &arguments.ids).await?;
-        planning.of_ids(connection, &arguments.ids).await
+        planning.plan_ids(connection, &arguments.ids).await
     };
     plan.map_err(failed("selecting deliveries"))
 }
@@ -153,7 +153,7 @@ fn describe(plan: &Plan, with_parts: bool) {
     {
         for remark in remarks {
             let name = remark.rule.name;
-            let choice = name.parse::<Doubtful>().map(|_| format!(" To change that, pass {flag} {name}."));
+            let choice = name.parse::<RetryRisk>().map(|_| format!(" To change that, pass {flag} {name}."));
             tell(format!("{label}: {remark}{}", choice.unwrap_or_default()));
         }
     }

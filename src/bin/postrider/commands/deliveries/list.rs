@@ -6,7 +6,7 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::receiver_names;
 use postrider::identity::owner_of_mail;
-use postrider::internal::search::{Criteria, readings};
+use postrider::internal::search::{Criteria, interpret};
 use postrider::queue::{Counted, DeliverySearch, messages};
 use sqlx::PgConnection;
 
@@ -83,7 +83,7 @@ pub(super) async fn list(
 
 /// Warns if the search cannot see all recipients, and returns whether it has warned.
 pub(super) async fn tell_if_partial(connection: &mut PgConnection, criteria: &Criteria) -> Result<bool, Failure> {
-    let note = criteria.not_searched(connection).await.map_err(failed("looking for the recipient"))?;
+    let note = criteria.partial_search_warning(connection).await.map_err(failed("looking for the recipient"))?;
     if let Some(note) = note {
         tell(format!("warning: {note}"));
     }
@@ -137,7 +137,7 @@ fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
 
 /// Adds the most likely meaning of a text to the filters, and names the others.
 async fn with_text(connection: &mut PgConnection, criteria: Criteria, text: &str) -> Result<Criteria, sqlx::Error> {
-    let readings = readings(connection, text).await?;
+    let readings = interpret(connection, text).await?;
     let Some((chosen, others)) = readings.split_first() else { return Ok(criteria) };
     let others: String = others.iter().map(|other| format!("; it may also mean {other}")).collect();
     tell(visible(&format!("searching by {chosen}{others}")));
@@ -145,14 +145,14 @@ async fn with_text(connection: &mut PgConnection, criteria: Criteria, text: &str
 }
 
 async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) -> Result<Vec<Listed>, sqlx::Error> {
-    let search = criteria.search(connection).await?;
+    let search = criteria.build_search(connection).await?;
     let mut page = search.clone().for_up_to(PATIENCE).first(connection, limit).await?;
     let mut searches = vec![search];
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
         for owner in known::other_owners(connection, criteria.filter.channel.as_ref(), name).await? {
             let mut theirs = criteria.clone();
             theirs.filter.owner = Some(owner);
-            let search = theirs.search(connection).await?;
+            let search = theirs.build_search(connection).await?;
             let theirs = search.first(connection, limit).await?;
             searches.push(search);
             page.rows.extend(theirs.rows);

@@ -5,7 +5,8 @@ use std::fmt::Write;
 use chrono::{SecondsFormat, TimeDelta};
 use postrider::channels::name_receivers;
 use postrider::internal::diagnosis::{
-    Incident, Reason, Remedy, SentAnnouncement, Severity, Status, announcements_in_progress, remedy_of, status,
+    Incident, IncidentReason, Remedy, SentAnnouncement, Severity, StatusReport, announcements_in_progress, read_status,
+    remedy_of,
 };
 use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
 use serde::Serialize;
@@ -39,7 +40,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     if json {
         return as_json(connection).await;
     }
-    let status = status(connection, None, None).await.map_err(failed("looking for problems"))?;
+    let status = read_status(connection, None, None).await.map_err(failed("looking for problems"))?;
     let announcements = announcements_in_progress(connection).await.map_err(failed("reading the announcements"))?;
     if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
         tell(&status.headline.text);
@@ -104,10 +105,10 @@ fn replica_lines(sentence: Option<&str>, trouble: &ReplicaTrouble) -> String {
     format!("{}:\n{problems}  next: {}\n", visible(&trouble.name), trouble.next_step)
 }
 
-async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Status) -> String {
+async fn lines(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
     let (now, recent) = (status.now, status.recent.to_rfc3339_opts(SecondsFormat::Secs, true));
-    let has_old = status.incidents.iter().chain(&status.old).flat_map(|one| &one.reasons).any(Reason::is_old);
-    let Incident { channel, owner, whom, role, .. } = incident;
+    let has_old = status.incidents.iter().chain(&status.old).flat_map(|one| &one.reasons).any(IncidentReason::is_old);
+    let Incident { channel, owner, affected: whom, role, .. } = incident;
     let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", visible(whom)));
     let urgency = match incident.severity {
         Severity::Critical => " (DOWN)",
@@ -121,11 +122,11 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
     };
     let mut text = format!("{channel}: {whom}{urgency}\n");
     for reason in &incident.reasons {
-        let (diagnosis, (event, when)) = (&reason.diagnosis, reason.when());
+        let (diagnosis, (event, when)) = (&reason.diagnosis, reason.labelled_time());
         let next = reason.problem.next_attempt.filter(|next| *next > now);
         let next = next.map(|next| format!(" The next attempt is {}.", ago(next, now))).unwrap_or_default();
         text += &wrapped("", &visible(&diagnosis.sentence));
-        text += &wrapped("", &format!("{} {event} {}.{next}", reason.tally, ago(when, now)));
+        text += &wrapped("", &format!("{} {event} {}.{next}", reason.count_message, ago(when, now)));
         text.extend(diagnosis.next_step.iter().map(|step| wrapped("next: ", step)));
         if let Some(remedy) = diagnosis.advised_remedy() {
             let command = command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());

@@ -21,7 +21,7 @@ const ROWS: &str = "
 const EACH: usize = 33;
 
 async fn found(connection: &mut PgConnection, criterion: Criterion, value: &str) -> Vec<Uuid> {
-    let search = Criteria::default().with([(criterion, Some(value))]).search(connection).await.unwrap();
+    let search = Criteria::default().with([(criterion, Some(value))]).build_search(connection).await.unwrap();
     let (mut ids, mut after) = (Vec::new(), None);
     loop {
         let page = search.page(connection, after, 5).await.unwrap();

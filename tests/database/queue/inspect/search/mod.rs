@@ -118,7 +118,7 @@ async fn pages_neither_skip_nor_repeat_a_delivery_while_statuses_change() {
     // Every fourth round still has each filter and each size of page.
     for round in (0..45).step_by(sized(4, 1)) {
         let (criteria, condition, can_change) = some_search(dice, round, now);
-        let search = criteria.search(&mut connection).await.unwrap();
+        let search = criteria.build_search(&mut connection).await.unwrap();
         let at_first = matching(&database, &condition).await;
         let limit = u32::try_from(at_first.len()).unwrap() / [4, 1, 3, 6, 2][round / 9] + 1;
         let (mut listed, mut changed, mut after) = (Vec::new(), BTreeSet::new(), None);
@@ -170,18 +170,19 @@ async fn indexes_find_deliveries_of_any_age_and_other_searches_say_where_they_st
         (by(Criterion::Error, "timeout"), "last_error = 'timeout'", 3_000),
     ] {
         let before = entries_read(connection).await;
-        let page = criteria.search(connection).await.unwrap().page(connection, None, 200).await.unwrap();
+        let page = criteria.build_search(connection).await.unwrap().page(connection, None, 200).await.unwrap();
         let read = entries_read(connection).await - before;
         assert_eq!(BTreeSet::from_iter(page.rows.iter().map(|row| row.id)), matching(&database, condition).await);
         assert!(!page.rows.is_empty() && page.next.is_none() && read < most, "{condition}: {read} entries");
     }
 
     for (criterion, value) in [(Criterion::MessageId, "13350@a.example"), (Criterion::To, "13350@a.example")] {
-        let page = by(criterion, value).search(connection).await.unwrap().page(connection, None, 9).await.unwrap();
+        let page =
+            by(criterion, value).build_search(connection).await.unwrap().page(connection, None, 9).await.unwrap();
         assert_eq!(Vec::from_iter(page.rows.iter().map(|row| row.status.as_str())), ["pending"]);
     }
 
-    let search = by(Criterion::EventType, "user.deleted").search(connection).await.unwrap();
+    let search = by(Criterion::EventType, "user.deleted").build_search(connection).await.unwrap();
     let page = search.page(connection, None, 50).await.unwrap();
     let searched = format!("payload ->> 'type' = 'user.deleted' and created_at >= '{}'", page.back_to.unwrap());
     assert_eq!((page.rows.len(), matching(&database, &searched).await.len()), (7, 7));
@@ -189,7 +190,7 @@ async fn indexes_find_deliveries_of_any_age_and_other_searches_say_where_they_st
     let patient = search.for_up_to(Duration::from_secs(600)).page(connection, None, 50).await.unwrap();
     assert_eq!((patient.rows.len(), patient.back_to, patient.next), (9, None, None));
 
-    let failed = by(Criterion::Reference, "other").search(connection).await.unwrap();
+    let failed = by(Criterion::Reference, "other").build_search(connection).await.unwrap();
     let selected = failed.select(connection, &[Status::Failed], 1000).await.unwrap().ids;
     let expected = matching(&database, "metadata ->> 'reference' = 'other' and status = 'failed'").await;
     assert_eq!(BTreeSet::from_iter(selected.iter().map(|id| id.as_uuid())), expected);

@@ -3,7 +3,7 @@
 use mail_parser::{MessageParser, MimeHeaders};
 use postrider::channels::mail::{Attachment, Mail};
 use postrider::channels::{Withheld, about};
-use postrider::internal::search::{Criteria, Criterion, Planning};
+use postrider::internal::search::{Criteria, Criterion, PlanRequest};
 use postrider::queue::{self, BulkAction, Operator, PgQueue};
 use postrider_actors::{Queue, Retention};
 use serde_json::json;
@@ -172,11 +172,11 @@ async fn cancelling_a_newsletter_leaves_out_the_large_mail_of_an_earlier_release
     Mail::new("News", "Text").to("eve@rcpt.example").bulk().send(connection).await.unwrap();
 
     let all = Criteria::default().with([(Criterion::Channel, Some("announcement"))]);
-    let planning = Planning { action: BulkAction::Cancel, include: &[], within: PATIENCE };
-    let plan = planning.of_matches(connection, &all).await.unwrap();
+    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: PATIENCE };
+    let plan = planning.plan_matches(connection, &all).await.unwrap();
     assert!(plan.ids.len() == 2 && plan.ids.iter().all(|id| id.to_string() != invoice), "{plan:?}");
     assert!(plan.left_out[0].to_string().starts_with("Large mails: 1."));
-    let plan = planning.of_matches(connection, &all.with([(Criterion::Reference, Some("invoice 7"))])).await.unwrap();
+    let plan = planning.plan_matches(connection, &all.with([(Criterion::Reference, Some("invoice 7"))])).await.unwrap();
     assert_eq!((plan.ids[0].to_string(), plan.left_out), (invoice, Vec::new()));
 }
 

@@ -1,4 +1,4 @@
-//! Applies the same headers and time limit to every answer.
+//! Applies the same headers and time limit to every response.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ use super::Admin;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Allows only files of this page. Forbids inline code and frames.
-const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+const CSP_VALUE: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const HEADERS: [(HeaderName, HeaderValue); 6] = [
-    (CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
+const SECURITY_HEADERS: [(HeaderName, HeaderValue); 6] = [
+    (CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP_VALUE)),
     (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
     (X_FRAME_OPTIONS, HeaderValue::from_static("DENY")),
     (REFERRER_POLICY, HeaderValue::from_static("same-origin")),
@@ -28,16 +28,16 @@ const HEADERS: [(HeaderName, HeaderValue); 6] = [
     (HeaderName::from_static("x-robots-tag"), HeaderValue::from_static("noindex")),
 ];
 
-pub(super) async fn headers(request: Request, next: Next) -> Response {
+pub(super) async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    response.headers_mut().extend(HEADERS);
+    response.headers_mut().extend(SECURITY_HEADERS);
     response
 }
 
-pub(super) async fn in_time(State(admin): State<Admin>, request: Request, next: Next) -> Response {
+pub(super) async fn enforce_timeout(State(admin): State<Admin>, request: Request, next: Next) -> Response {
     let base = request.extensions().get::<NestedPath>().map(|path| path.as_str().to_owned()).unwrap_or_default();
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
-        Err(_) => super::problem::no_answer(&admin, &base),
+        Err(_) => super::problem::timeout_page(&admin, &base),
     }
 }

@@ -13,75 +13,83 @@ use sqlx::Postgres;
 use sqlx::pool::PoolConnection;
 use uuid::Uuid;
 
-use super::fields::Fields;
-use super::mask::masked;
-use super::problem::Problem;
+use super::fields::FormFields;
+use super::mask::mask_sensitive;
+use super::problem::PageError;
 use super::{Admin, Role, Visitor};
 use crate::model::boxed::BoxFuture;
 use crate::queue::{HeldChannel, Operator, channels_with_rows, held_channels};
 
 /// The cookie with the token that every form must repeat.
-const TOKEN_COOKIE: &str = "postrider_admin_token";
-const SHOW_ADDRESSES: [(&str, &str); 1] = [("addresses", "shown")];
+const CSRF_COOKIE: &str = "postrider_admin_token";
+const SHOW_ADDRESSES_PARAMS: [(&str, &str); 1] = [("addresses", "shown")];
 
 /// A request with its visitor and the path that the page is mounted at.
-pub(super) struct Visit {
+pub(super) struct RequestContext {
     pub(super) admin: Admin,
     pub(super) visitor: Visitor,
     /// The start of every path on the page.
     pub(super) base: String,
-    pub(super) query: Fields,
-    pub(super) token: String,
-    new_token: bool,
+    pub(super) query: FormFields,
+    pub(super) csrf_token: String,
+    is_new_token: bool,
     /// For the frame of the page. The first connection of the request reads them.
     pub(super) held_channels: OnceLock<Vec<HeldChannel>>,
 }
 
 /// A form that came from the page itself, sent by a visitor who can change things.
-pub(super) struct Acting {
-    pub(super) visit: Visit,
-    pub(super) form: Fields,
+pub(super) struct ActionRequest {
+    pub(super) context: RequestContext,
+    pub(super) form: FormFields,
 }
 
-impl FromRequestParts<Admin> for Visit {
+impl FromRequestParts<Admin> for RequestContext {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, admin: &Admin) -> Result<Self, Response> {
         let nested: Result<NestedPath, _> = NestedPath::from_request_parts(parts, admin).await;
         let base = nested.map(|path| path.as_str().trim_end_matches('/').to_owned()).unwrap_or_default();
-        let Some(visitor) = admin.0.visitor(parts) else {
-            return Err(super::problem::stranger(admin, &base));
+        let Some(visitor) = admin.0.authenticate(parts) else {
+            return Err(super::problem::unauthenticated_page(admin, &base));
         };
-        let known = cookie(&parts.headers, TOKEN_COOKIE).filter(|token| token.len() == 32);
-        let new_token = known.is_none();
-        let token = known.map_or_else(|| Uuid::new_v4().simple().to_string(), str::to_owned);
-        let query = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
-        Ok(Self { admin: admin.clone(), visitor, base, query, token, new_token, held_channels: OnceLock::new() })
+        let known = cookie(&parts.headers, CSRF_COOKIE).filter(|token| token.len() == 32);
+        let is_new_token = known.is_none();
+        let csrf_token = known.map_or_else(|| Uuid::new_v4().simple().to_string(), str::to_owned);
+        let query = FormFields::parse(parts.uri.query().unwrap_or_default().as_bytes());
+        Ok(Self {
+            admin: admin.clone(),
+            visitor,
+            base,
+            query,
+            csrf_token,
+            is_new_token,
+            held_channels: OnceLock::new(),
+        })
     }
 }
 
-impl FromRequest<Admin> for Acting {
+impl FromRequest<Admin> for ActionRequest {
     type Rejection = Response;
 
     async fn from_request(request: Request, admin: &Admin) -> Result<Self, Response> {
         let (mut parts, body) = request.into_parts();
-        let visit = Visit::from_request_parts(&mut parts, admin).await?;
-        if !visit.acts() {
-            return Err(visit.problem(&Problem::OnlyLooks));
+        let context = RequestContext::from_request_parts(&mut parts, admin).await?;
+        if !context.can_write() {
+            return Err(context.error_page(&PageError::ViewerRole));
         }
-        let from_here = is_from_here(&parts.headers);
+        let same_origin = is_same_origin(&parts.headers);
         let form = RawForm::from_request(Request::from_parts(parts, body), admin).await;
-        let form = form.map(|RawForm(body)| Fields::parse(&body)).map_err(IntoResponse::into_response)?;
-        if visit.new_token || !from_here || form.get("token") != Some(&visit.token) {
-            return Err(visit.problem(&Problem::NotFromHere));
+        let form = form.map(|RawForm(body)| FormFields::parse(&body)).map_err(IntoResponse::into_response)?;
+        if context.is_new_token || !same_origin || form.get("token") != Some(&context.csrf_token) {
+            return Err(context.error_page(&PageError::CsrfCheckFailed));
         }
-        Ok(Self { visit, form })
+        Ok(Self { context, form })
     }
 }
 
-impl Acting {
-    pub(super) fn by(&self) -> &Operator {
-        &self.visit.visitor.operator
+impl ActionRequest {
+    pub(super) fn operator(&self) -> &Operator {
+        &self.context.visitor.operator
     }
 }
 
@@ -92,7 +100,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 
 /// Checks the headers that browsers use to name the origin of a request. A request without them passes, so
 /// callers also require a form token, a password or the session cookie.
-pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
+pub(super) fn is_same_origin(headers: &HeaderMap) -> bool {
     if let Some(site) = headers.get("sec-fetch-site") {
         return site == "same-origin" || site == "none";
     }
@@ -102,8 +110,8 @@ pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
     from.is_some() && from == host
 }
 
-impl Visit {
-    pub(super) fn connection(&self) -> BoxFuture<'_, Result<PoolConnection<Postgres>, Problem>> {
+impl RequestContext {
+    pub(super) fn connection(&self) -> BoxFuture<'_, Result<PoolConnection<Postgres>, PageError>> {
         Box::pin(async {
             let mut connection = self.admin.0.pool.acquire().await?;
             if self.held_channels.get().is_none() {
@@ -115,31 +123,31 @@ impl Visit {
     }
 
     /// Returns whether the visitor may change things.
-    pub(super) fn acts(&self) -> bool {
+    pub(super) fn can_write(&self) -> bool {
         self.visitor.role == Role::Operator
     }
 
     /// Returns whether addresses are shown. Only operators can ask for them.
     pub(super) fn shows_addresses(&self) -> bool {
-        self.acts() && self.query.get("addresses") == Some("shown")
+        self.can_write() && self.query.get("addresses") == Some("shown")
     }
 
     /// The part of a query that keeps addresses as they are shown now.
-    pub(super) fn addresses(&self) -> &'static [(&'static str, &'static str)] {
-        if self.shows_addresses() { &SHOW_ADDRESSES } else { &[] }
+    pub(super) fn masking_params(&self) -> &'static [(&'static str, &'static str)] {
+        if self.shows_addresses() { &SHOW_ADDRESSES_PARAMS } else { &[] }
     }
 
     /// The part of a query that shows addresses if they are masked now, and masks them otherwise.
-    pub(super) fn toggled_addresses(&self) -> &'static [(&'static str, &'static str)] {
-        if self.shows_addresses() { &[] } else { &SHOW_ADDRESSES }
+    pub(super) fn toggled_masking_params(&self) -> &'static [(&'static str, &'static str)] {
+        if self.shows_addresses() { &[] } else { &SHOW_ADDRESSES_PARAMS }
     }
 
-    pub(super) fn shown(&self, text: &str) -> String {
-        if self.shows_addresses() { text.to_owned() } else { masked(text) }
+    pub(super) fn mask(&self, text: &str) -> String {
+        if self.shows_addresses() { text.to_owned() } else { mask_sensitive(text) }
     }
 
     /// Returns every channel that has deliveries or a policy.
-    pub(super) async fn channels(&self, connection: &mut sqlx::PgConnection) -> Result<Vec<String>, Problem> {
+    pub(super) async fn channels(&self, connection: &mut sqlx::PgConnection) -> Result<Vec<String>, PageError> {
         let mut channels = channels_with_rows(connection).await?;
         channels.extend(self.admin.0.policies().iter().map(|policy| policy.name.to_string()));
         channels.sort_unstable();
@@ -148,35 +156,36 @@ impl Visit {
     }
 
     /// Refuses a channel that does not exist, because its name is probably mistyped.
-    pub(super) async fn known_channel(
+    pub(super) async fn require_channel(
         &self,
         connection: &mut sqlx::PgConnection,
         name: Option<ChannelName>,
-    ) -> Result<ChannelName, Problem> {
+    ) -> Result<ChannelName, PageError> {
         let known = self.channels(connection).await?;
-        name.filter(|name| known.iter().any(|one| one == name.as_str())).ok_or(Problem::Unreadable("channel"))
+        name.filter(|name| known.iter().any(|channel| channel == name.as_str()))
+            .ok_or(PageError::MalformedField("channel"))
     }
 
     /// Returns the rendered page, or the page of the problem that prevented it.
-    pub(super) fn answer(&self, template: &str, title: &str, page: Result<Value, Problem>) -> Response {
+    pub(super) fn respond(&self, template: &str, title: &str, page: Result<Value, PageError>) -> Response {
         match page {
-            Ok(page) => self.with_token(self.render(StatusCode::OK, template, title, &page)),
-            Err(problem) => self.problem(&problem),
+            Ok(page) => self.with_csrf_cookie(self.render(StatusCode::OK, template, title, &page)),
+            Err(error) => self.error_page(&error),
         }
     }
 
     /// Redirects the browser with a GET to another path of the page, or shows the problem.
-    pub(super) fn redirect(&self, to: Result<String, Problem>) -> Response {
+    pub(super) fn redirect(&self, to: Result<String, PageError>) -> Response {
         match to {
             Ok(path) => Redirect::to(&format!("{}{path}", self.base)).into_response(),
-            Err(problem) => self.problem(&problem),
+            Err(error) => self.error_page(&error),
         }
     }
 
-    fn with_token(&self, mut response: Response) -> Response {
-        if self.new_token {
+    fn with_csrf_cookie(&self, mut response: Response) -> Response {
+        if self.is_new_token {
             let path = if self.base.is_empty() { "/" } else { &self.base };
-            let cookie = format!("{TOKEN_COOKIE}={}; Path={path}; SameSite=Strict; HttpOnly", self.token);
+            let cookie = format!("{CSRF_COOKIE}={}; Path={path}; SameSite=Strict; HttpOnly", self.csrf_token);
             if let Ok(cookie) = HeaderValue::try_from(cookie) {
                 response.headers_mut().append(SET_COOKIE, cookie);
             }

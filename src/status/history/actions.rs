@@ -1,4 +1,4 @@
-//! Reads the history of acts a page at a time, the latest first.
+//! Reads the history of actions a page at a time, the latest first.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,11 +9,12 @@ use uuid::Uuid;
 
 use crate::queue::{IS_OPERATOR_ACTION_SQL, OperatorAct, Period, merge_action_batches};
 
-/// The most rows that one page reads. Each batch of an act is one. Only the time has an index, so another filter could read all of them.
-const READ: i64 = 10_000;
+/// The limit for one page. Each batch of an action is a row.
+/// Only the time has an index, so another filter could read all of them.
+const MAX_SCANNED_ROWS: i64 = 10_000;
 
 /// Whether the row `e` matches the filter.
-const MATCHES: &str = "
+const MATCHES_FILTER_SQL: &str = "
     ($1::text is null or e.kind ~ $1 or ($12 and e.payload ? 'announcement'))
     and (not $2 or pg_catalog.starts_with(e.payload ->> 'by', 'token '))
     and ($3::text is null or pg_catalog.strpos(pg_catalog.lower(e.payload ->> 'by'), pg_catalog.lower($3)) > 0)
@@ -21,17 +22,17 @@ const MATCHES: &str = "
          or e.payload #>> '{filter,owner}' = any ($5::text[])
          or pg_catalog.strpos(pg_catalog.lower((e.payload - 'by')::text), pg_catalog.lower($4)) > 0)";
 
-/// A group of acts.
+/// A group of actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum ActTopic {
-    /// Retries, cancels and other acts on deliveries.
+pub enum ActionTopic {
+    /// Retries, cancels and other actions on deliveries.
     Deliveries,
     /// Holds and releases.
     Holds,
-    /// Acts on endpoints, clients, streams and destinations.
+    /// Actions on endpoints, clients, streams and destinations.
     Receivers,
-    /// Announcements, their withdrawals, and other acts whose filter names one.
+    /// Announcements, their withdrawals, and other actions whose filter names one.
     Announcements,
     /// Tokens that operators added and revoked.
     Tokens,
@@ -41,7 +42,7 @@ pub enum ActTopic {
     SignIns,
 }
 
-impl ActTopic {
+impl ActionTopic {
     /// All of them.
     pub const ALL: &[Self] = &[
         Self::Deliveries,
@@ -55,11 +56,11 @@ impl ActTopic {
 
     /// The word for it in links and on the command line.
     pub const fn as_str(self) -> &'static str {
-        self.word_and_kinds().0
+        self.name_and_kind_pattern().0
     }
 
     /// The kinds are a regular expression.
-    const fn word_and_kinds(self) -> (&'static str, &'static str) {
+    const fn name_and_kind_pattern(self) -> (&'static str, &'static str) {
         match self {
             Self::Deliveries => ("deliveries", "^(deliver|key_|receiver_replayed)"),
             Self::Holds => ("holds", "_(held|released)$"),
@@ -72,50 +73,50 @@ impl ActTopic {
     }
 }
 
-impl FromStr for ActTopic {
+impl FromStr for ActionTopic {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let words = || Self::ALL.iter().map(|topic| topic.as_str()).collect::<Vec<_>>().join(", ");
+        let names = || Self::ALL.iter().map(|topic| topic.as_str()).collect::<Vec<_>>().join(", ");
         Self::ALL
             .iter()
             .copied()
             .find(|topic| topic.as_str() == text)
-            .ok_or_else(|| format!("expected one of {}", words()))
+            .ok_or_else(|| format!("expected one of {}", names()))
     }
 }
 
-/// The acts to list. The default has all but the sign-ins.
+/// The actions to list. The default has all but the sign-ins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ActFilter {
-    /// Only the acts of this group.
-    pub topic: Option<ActTopic>,
+pub struct ActionFilter {
+    /// Only the actions of this group.
+    pub topic: Option<ActionTopic>,
     /// A part of the author's name, in any case.
     pub author: Option<String>,
-    /// A part of anything that the act has recorded, in any case, or the name of its receiver.
+    /// A part of anything that the action has recorded, in any case, or the name of its receiver.
     pub about: Option<String>,
-    /// Only the acts of this time.
+    /// Only the actions of this time.
     pub period: Period,
-    /// Also reads the ids of all deliveries that an act has changed in batches.
+    /// Also reads the ids of all deliveries that an action has changed in batches.
     pub with_deliveries: bool,
 }
 
-/// The place in the history at which a page ends.
+/// The position in the history at which a page ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ActCursor {
-    /// The time of the last act that was read.
+pub struct ActionCursor {
+    /// The time of the last action that was read.
     pub at: DateTime<Utc>,
     id: Uuid,
 }
 
-impl fmt::Display for ActCursor {
+impl fmt::Display for ActionCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}_{}", self.at.to_rfc3339_opts(SecondsFormat::Micros, true), self.id)
     }
 }
 
-impl FromStr for ActCursor {
+impl FromStr for ActionCursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -127,33 +128,33 @@ impl FromStr for ActCursor {
 /// A page of the history.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct ActPage<T> {
-    /// The acts that match.
-    pub acts: Vec<T>,
+pub struct ActionPage<T> {
+    /// The actions that match.
+    pub actions: Vec<T>,
     /// The start of the next page. `None` if the history ends here.
-    pub next: Option<ActCursor>,
-    /// The page ended because it has read its most acts, so the next one may have no match.
-    pub is_cut: bool,
+    pub next: Option<ActionCursor>,
+    /// The page ended at the scan limit, so the next one may have no match.
+    pub is_truncated: bool,
 }
 
 #[derive(sqlx::FromRow)]
-struct Row {
+struct ActionRow {
     id: Uuid,
     #[sqlx(flatten)]
-    act: OperatorAct,
+    action: OperatorAct,
     matches: bool,
     nth: i64,
 }
 
-/// Reads up to `limit` acts behind `after`. `owners` are the receivers that `filter.about` names.
-pub(super) async fn act_page(
+/// Reads up to `limit` actions behind `after`. `owners` are the receivers that `filter.about` names.
+pub(super) async fn read_action_page(
     connection: &mut PgConnection,
-    filter: &ActFilter,
+    filter: &ActionFilter,
     owners: &[String],
-    after: Option<ActCursor>,
+    after: Option<ActionCursor>,
     limit: u32,
-) -> Result<ActPage<(Uuid, OperatorAct)>, sqlx::Error> {
-    let is_of_sign_ins = filter.topic == Some(ActTopic::SignIns);
+) -> Result<ActionPage<(Uuid, OperatorAct)>, sqlx::Error> {
+    let is_of_sign_ins = filter.topic == Some(ActionTopic::SignIns);
     let of_index = match is_of_sign_ins {
         true => format!("({IS_OPERATOR_ACTION_SQL})"),
         // The condition of events_without_sign_ins.
@@ -167,14 +168,14 @@ pub(super) async fn act_page(
         "select e.id, e.recorded_at, e.kind, e.payload, e.nth, e.matches
            from (select e.id, e.recorded_at, e.kind, e.payload,
                         pg_catalog.row_number() over (order by e.recorded_at desc, e.id desc rows unbounded preceding) as nth,
-                        case when {MATCHES}
+                        case when {MATCHES_FILTER_SQL}
                              then (select true
                                      from (select b.kind, b.payload from postrider.events b
                                             where b.id >= (e.payload ->> 'act')::uuid and b.id < e.id
                                               and b.recorded_at >= coalesce($6, '-infinity'::timestamptz)
                                             -- Planner hint: `offset 0` keeps the filter outside, so that the events are read by id.
                                             order by b.id desc offset 0) e
-                                    where {MATCHES}
+                                    where {MATCHES_FILTER_SQL}
                                     limit 1) is null
                              else false end as matches
                    from postrider.events e
@@ -188,7 +189,7 @@ pub(super) async fn act_page(
           limit $11"
     );
     let rows = sqlx::query_as(AssertSqlSafe(statement))
-        .bind(filter.topic.map(|topic| topic.word_and_kinds().1))
+        .bind(filter.topic.map(|topic| topic.name_and_kind_pattern().1))
         .bind(is_of_sign_ins)
         .bind(&filter.author)
         .bind(&filter.about)
@@ -197,18 +198,18 @@ pub(super) async fn act_page(
         .bind(filter.period.until)
         .bind(after.map(|after| after.at))
         .bind(after.map_or(Uuid::max(), |after| after.id))
-        .bind(READ)
+        .bind(MAX_SCANNED_ROWS)
         .bind(i64::from(limit) + 1)
-        .bind(filter.topic == Some(ActTopic::Announcements))
+        .bind(filter.topic == Some(ActionTopic::Announcements))
         .persistent(false);
-    let mut rows: Vec<Row> = rows.fetch_all(&mut *connection).await?;
-    let place = |row: &Row| ActCursor { at: row.act.recorded_at, id: row.id };
-    let cut = rows.last().filter(|row| row.nth == READ).map(place);
+    let mut rows: Vec<ActionRow> = rows.fetch_all(&mut *connection).await?;
+    let cursor = |row: &ActionRow| ActionCursor { at: row.action.recorded_at, id: row.id };
+    let cut = rows.last().filter(|row| row.nth == MAX_SCANNED_ROWS).map(cursor);
     rows.retain(|row| row.matches);
     let has_more = rows.len() > limit as usize;
     rows.truncate(limit as usize);
-    let next = if has_more { rows.last().map(place) } else { cut };
-    merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.act), filter.with_deliveries).await?;
-    let acts = rows.into_iter().map(|row| (row.id, row.act)).collect();
-    Ok(ActPage { acts, next, is_cut: !has_more && next.is_some() })
+    let next = if has_more { rows.last().map(cursor) } else { cut };
+    merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.action), filter.with_deliveries).await?;
+    let actions = rows.into_iter().map(|row| (row.id, row.action)).collect();
+    Ok(ActionPage { actions, next, is_truncated: !has_more && next.is_some() })
 }

@@ -1,4 +1,4 @@
-//! A request that has passed the guard, and the rights of its token.
+//! A request that has passed the guard, and the privileges of its token.
 
 use std::sync::Arc;
 
@@ -9,26 +9,26 @@ use sqlx::pool::PoolConnection;
 use sqlx::{Postgres, Transaction};
 
 use super::Api;
-use super::connections::Borrowed;
-use super::once::Once;
-use super::problem::Refusal;
+use super::connections::ConnectionWithPermit;
+use super::idempotency::IdempotencyKey;
+use super::problem::ApiError;
 use super::tokens::{Permission, Token};
 use crate::outbound::AddressPolicy;
 use crate::queue::Operator;
 
 /// Checking and sealing a larger body, and sending it to the server, can take longer than a transaction may usually pause.
-const LARGE_BODY: usize = 512 * 1024;
-const WAIT_FOR_LARGE_BODY: &str = "set local idle_in_transaction_session_timeout = '5s'";
+const LARGE_BODY_BYTES: usize = 512 * 1024;
+const EXTEND_IDLE_TIMEOUT_SQL: &str = "set local idle_in_transaction_session_timeout = '5s'";
 
 #[derive(Clone)]
-pub(super) struct Call {
+pub(super) struct ApiContext {
     pub(super) api: Arc<Api>,
     pub(super) token: Token,
-    pub(super) once: Once,
+    pub(super) idempotency: IdempotencyKey,
     pub(super) body_bytes: usize,
 }
 
-impl<S: Sync> FromRequestParts<S> for Call {
+impl<S: Sync> FromRequestParts<S> for ApiContext {
     type Rejection = StatusCode;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, StatusCode> {
@@ -36,28 +36,30 @@ impl<S: Sync> FromRequestParts<S> for Call {
     }
 }
 
-impl Call {
+impl ApiContext {
     /// A connection for reading. Drop it before you ask for another, because a customer gets one at a time.
-    pub(super) async fn connect(&self) -> Result<Borrowed<PoolConnection<Postgres>>, sqlx::Error> {
+    pub(super) async fn connect(&self) -> Result<ConnectionWithPermit<PoolConnection<Postgres>>, sqlx::Error> {
         self.api.connections.connect(self.customer()).await
     }
 
-    /// Begins the transaction of an act. After a lock timeout in it, the guard runs the handler again.
-    pub(super) async fn begin(&self) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
+    /// Begins the transaction of an action. After a lock timeout in it, the guard runs the handler again.
+    pub(super) async fn begin(&self) -> Result<ConnectionWithPermit<Transaction<'static, Postgres>>, sqlx::Error> {
         self.api.connections.begin(self.customer(), self.customer().is_some()).await
     }
 
     /// Like [`begin`](Self::begin), but any token waits only briefly for a lock, as a customer's does.
-    pub(super) async fn begin_giving_way(&self) -> Result<Borrowed<Transaction<'static, Postgres>>, sqlx::Error> {
+    pub(super) async fn begin_with_short_lock_timeout(
+        &self,
+    ) -> Result<ConnectionWithPermit<Transaction<'static, Postgres>>, sqlx::Error> {
         let mut transaction = self.api.connections.begin(self.customer(), true).await?;
-        if self.body_bytes > LARGE_BODY {
-            sqlx::raw_sql(WAIT_FOR_LARGE_BODY).execute(&mut *transaction).await?;
+        if self.body_bytes > LARGE_BODY_BYTES {
+            sqlx::raw_sql(EXTEND_IDLE_TIMEOUT_SQL).execute(&mut *transaction).await?;
         }
         Ok(transaction)
     }
 
-    /// The author that acts are recorded with.
-    pub(super) fn by(&self) -> Operator {
+    /// The author that actions are stored with.
+    pub(super) fn operator(&self) -> Operator {
         Operator::new(format!("token {}", self.token.name)).unwrap_or_else(|| Operator::from_static("token"))
     }
 
@@ -66,36 +68,37 @@ impl Call {
         self.token.customer.as_deref()
     }
 
-    /// Refuses a customer's token. `act` completes "a customer's token may not".
-    pub(super) fn refuse_customer(&self, act: &str) -> Result<(), Refusal> {
-        self.customer().map_or(Ok(()), |_| Err(Refusal::lacks_right(format!("a customer's token may not {act}"))))
+    /// Refuses a customer's token. `action` completes "a customer's token may not".
+    pub(super) fn deny_customer_token(&self, action: &str) -> Result<(), ApiError> {
+        self.customer()
+            .map_or(Ok(()), |_| Err(ApiError::insufficient_scope(format!("a customer's token may not {action}"))))
     }
 
-    pub(super) fn require(&self, permission: Permission) -> Result<(), Refusal> {
-        self.refuse_customer("use this route")?;
+    pub(super) fn require(&self, permission: Permission) -> Result<(), ApiError> {
+        self.deny_customer_token("use this route")?;
         if self.token.permissions.contains(&permission) {
             return Ok(());
         }
         let word = permission.as_str();
-        Err(Refusal::lacks_right(format!(
+        Err(ApiError::insufficient_scope(format!(
             "this token lacks the permission `{word}`; add one with `postrider tokens add NAME --allow {word}`"
         )))
     }
 
     /// The customer that a request means: the token's own, or else the one that it names.
-    pub(super) fn customer_meant(&self, named: Option<String>) -> Result<Option<String>, Refusal> {
+    pub(super) fn resolve_customer(&self, named: Option<String>) -> Result<Option<String>, ApiError> {
         if named.is_some() && named != self.token.customer {
-            self.refuse_customer("name another customer")?;
+            self.deny_customer_token("name another customer")?;
         }
         Ok(named.or_else(|| self.token.customer.clone()))
     }
 
     /// Counts a delivery that the request records. Each stays in the host's database for days.
-    pub(super) fn count_message(&self) -> Result<(), Refusal> {
-        self.customer().map_or(Ok(()), |customer| self.api.limits.check_messages(customer))
+    pub(super) fn check_message_rate(&self) -> Result<(), ApiError> {
+        self.customer().map_or(Ok(()), |customer| self.api.limits.check_message_rate(customer))
     }
 
-    pub(super) fn policy(&self) -> AddressPolicy {
+    pub(super) fn address_policy(&self) -> AddressPolicy {
         match self.customer() {
             Some(_) => self.api.policy.without_private_networks(),
             None => self.api.policy.clone(),
@@ -103,7 +106,7 @@ impl Call {
     }
 
     /// A URL as the token may see it. The query can be a secret.
-    pub(super) fn shown_url(&self, mut url: String) -> String {
+    pub(super) fn redact_url(&self, mut url: String) -> String {
         if let Some(query) = url.find('?').filter(|_| self.token.is_read_only) {
             url.truncate(query);
         }

@@ -1,0 +1,208 @@
+//! Retries or cancels many deliveries. The operator reads a plan and confirms it, and the work runs in the background.
+
+use std::time::Duration;
+
+use axum::extract::Path;
+use axum::response::{IntoResponse, Response};
+use chrono::{DateTime, Utc};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::context::{ActionRequest, RequestContext};
+use super::fields::{FormFields, build_query};
+use super::problem::{PageError, retry_on_lock_timeout};
+use crate::model::time::EmptyRangeError;
+use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
+use crate::status::search::{PlanRequest, RetryRisk};
+
+/// The number of deliveries from which on the operator must type the number to confirm.
+const TYPED_CONFIRMATION_THRESHOLD: usize = 100;
+/// Leaves a request the time to store the plan.
+const PLANNING_TIME_BUDGET: Duration = Duration::from_secs(10);
+/// An operation that ends within this time is answered with its result instead of its progress.
+const INLINE_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The selected deliveries, or all that match the filter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SelectionScope {
+    Selected,
+    All,
+}
+
+fn parse_action(fields: &FormFields) -> Result<(BulkAction, SelectionScope), PageError> {
+    let unreadable = PageError::MalformedField("action");
+    let Some((action, scope)) = fields.get("act").and_then(|action| action.split_once('-')) else {
+        return Err(unreadable);
+    };
+    let scope = match scope {
+        "selected" => SelectionScope::Selected,
+        "all" => SelectionScope::All,
+        _ => return Err(unreadable),
+    };
+    Ok((action.parse().map_err(|()| PageError::MalformedField("action"))?, scope))
+}
+
+/// Shows the plan of the action. Changes no delivery.
+pub(super) async fn show_confirmation(context: RequestContext) -> Response {
+    let page = build_confirmation_page(&context).await;
+    context.respond("confirm", "Confirm", page)
+}
+
+async fn build_confirmation_page(context: &RequestContext) -> Result<Value, PageError> {
+    let (action, scope) = parse_action(&context.query)?;
+    let plan = build_plan(context, action, scope).await?;
+    let (count, fields) = (plan.ids.len(), context.query.filter_fields());
+    let mut connection = context.connection().await?;
+    let stored = if count > 0 && context.can_write() { Some(plan.store(&mut connection).await?) } else { None };
+    let channels = context.channels(&mut connection).await?;
+    let same = [fields.clone(), context.query.only(&["act", "id", "include"])].concat();
+    let remark = |remark: &Remark, may_include: bool| {
+        let Remark { rule, count } = remark;
+        let include = may_include && rule.name.parse::<RetryRisk>().is_ok();
+        let include = include.then(|| build_query(&same, &[("include", rule.name)]));
+        json!({ "title": rule.title, "count": count, "why": rule.why, "include": include })
+    };
+    Ok(json!({
+        "plan": stored,
+        "word": action.word(),
+        "done": action.done(),
+        "count": count,
+        "one": count == 1,
+        "none": count == 0,
+        "parts": plan.parts.iter().map(ToString::to_string).collect::<Value>(),
+        "warnings": plan.warnings.iter().map(|warning| remark(warning, false)).collect::<Value>(),
+        "left_out": plan.left_out.iter().map(|omission| remark(omission, true)).collect::<Value>(),
+        "effect": action.effect(),
+        "more": plan.more,
+        "all": scope == SelectionScope::All,
+        "typed": count >= TYPED_CONFIRMATION_THRESHOLD,
+        "retry": action == BulkAction::Retry,
+        "receiver": context.filtered_receiver_name(&mut connection, &channels).await,
+        "announcement": super::announcements::subject_for_filter(context, &mut connection).await?,
+        "back": build_query(&fields, &[]),
+        "fields": fields,
+    }))
+}
+
+async fn build_plan(context: &RequestContext, action: BulkAction, scope: SelectionScope) -> Result<Plan, PageError> {
+    let include: Result<Vec<RetryRisk>, _> = context.query.get_all("include").map(str::parse).collect();
+    let include = include.map_err(|_| PageError::MalformedField("include"))?;
+    let plan_request = PlanRequest { action, include: &include, time_budget: PLANNING_TIME_BUDGET };
+    let mut connection = context.connection().await?;
+    if scope == SelectionScope::Selected {
+        return Ok(plan_request.plan_ids(&mut connection, &context.query.parse_delivery_ids()?).await?);
+    }
+    let now = queue::database_now(&mut connection).await?;
+    let criteria = context.query.with_absolute_times(now).parse_criteria()?;
+    EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
+    action.check(criteria.filter.status).map_err(PageError::NotAllowed)?;
+    Ok(plan_request.plan_matches(&mut connection, &criteria).await?)
+}
+
+/// Stores a plan for the form of an earlier release, which has only the filters, their time and the confirmed number. A script
+/// may send it, and so does a browser during an upgrade.
+async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &ActionRequest) -> Result<Uuid, PageError> {
+    let (action, scope) = parse_action(form)?;
+    let at: DateTime<Utc> = form.parse_value("at")?.ok_or(PageError::MalformedField("at"))?;
+    let count: usize = form.parse_value("count")?.ok_or(PageError::MalformedField("count"))?;
+    if count >= TYPED_CONFIRMATION_THRESHOLD && form.parse_value("typed")? != Some(count) {
+        return Err(PageError::NotConfirmed);
+    }
+    let plan_request = PlanRequest { action, include: &RetryRisk::ALL, time_budget: PLANNING_TIME_BUDGET };
+    let mut connection = context.connection().await?;
+    let elapsed =
+        (queue::database_now(&mut connection).await? - at).to_std().map_err(|_| PageError::MalformedField("at"))?;
+    let mut plan = if scope == SelectionScope::Selected {
+        plan_request.plan_ids(&mut connection, &form.parse_delivery_ids()?).await?
+    } else {
+        let mut criteria = form.parse_criteria()?;
+        action.check(criteria.filter.status).map_err(PageError::NotAllowed)?;
+        criteria.filter.older_than = criteria.filter.older_than.map(|age| age.saturating_add(elapsed));
+        criteria.period.until = Some(criteria.period.until.map_or(at, |until| until.min(at)));
+        plan_request.plan_matches(&mut connection, &criteria).await?
+    };
+    if plan.ids.len() > count {
+        return Err(PageError::NotAllowed(format!(
+            "{} deliveries match now, and you confirmed {count}",
+            plan.ids.len()
+        )));
+    }
+    plan.at = at;
+    Ok(plan.store(&mut connection).await?)
+}
+
+pub(super) async fn handle_start(request: ActionRequest) -> Response {
+    start_operation(&request).await.unwrap_or_else(|error| request.context.error_page(&error))
+}
+
+async fn start_operation(request: &ActionRequest) -> Result<Response, PageError> {
+    let (context, admin, by) = (&request.context, &request.context.admin.0, request.operator());
+    let id = match request.form.get("plan") {
+        Some(id) => {
+            let StoredPlan { id, planned, state, .. } = find_plan(context, id).await?;
+            if state == PlanState::Planned
+                && planned >= TYPED_CONFIRMATION_THRESHOLD
+                && request.form.parse_value("typed")? != Some(planned)
+            {
+                return Err(PageError::NotConfirmed);
+            }
+            id
+        }
+        None => store_plan_from_legacy_form(request).await?,
+    };
+    let permit = admin.operations.try_acquire()?;
+    retry_on_lock_timeout(|| async { Ok(StoredPlan::confirm(&mut *context.connection().await?, id, by).await?) })
+        .await?;
+    let running = admin.operations.spawn(permit, admin.pool.clone(), id, by.clone());
+    let Ok(Ok(error)) = tokio::time::timeout(INLINE_RESULT_TIMEOUT, running).await else {
+        return Ok(context.redirect(Ok(format!("/operations/{id}"))));
+    };
+    let plan = find_plan(context, &id.to_string()).await?;
+    Ok(context.respond("operation", "Operation", Ok(build_progress_page(context, &plan, error.as_ref()))))
+}
+
+async fn find_plan(context: &RequestContext, id: &str) -> Result<StoredPlan, PageError> {
+    let id: Uuid = id.parse().map_err(|_| PageError::NoOperation)?;
+    StoredPlan::find(&mut *context.connection().await?, id).await?.ok_or(PageError::NoOperation)
+}
+
+pub(super) async fn show_progress(context: RequestContext, Path(id): Path<String>) -> Response {
+    let plan = find_plan(&context, &id).await;
+    let is_running = plan.as_ref().is_ok_and(|plan| plan.state == PlanState::Running && !plan.is_stalled);
+    let page = context.respond("operation", "Operation", plan.map(|plan| build_progress_page(&context, &plan, None)));
+    // This reloads the page without JavaScript too.
+    if is_running { ([("refresh", "1")], page).into_response() } else { page }
+}
+
+pub(super) async fn handle_stop(Path(id): Path<String>, request: ActionRequest) -> Response {
+    let stop = || async {
+        let id = find_plan(&request.context, &id).await?.id;
+        StoredPlan::stop(&mut *request.context.connection().await?, id).await?;
+        Ok(format!("/operations/{id}"))
+    };
+    request.context.redirect(retry_on_lock_timeout(stop).await)
+}
+
+/// `error` has just interrupted the plan.
+fn build_progress_page(context: &RequestContext, plan: &StoredPlan, error: Option<&PageError>) -> Value {
+    let end = match (plan.state, error) {
+        (PlanState::Planned, _) => Some("Not confirmed.".to_owned()),
+        (PlanState::Done, _) => Some("Done.".to_owned()),
+        (PlanState::Stopped, _) => Some("Stopped. The finished part stays; start it again for the rest.".to_owned()),
+        (PlanState::Running, Some(error)) => Some(format!("Interrupted. {}.", error.summary())),
+        (PlanState::Running, None) => plan
+            .is_stalled
+            .then(|| "Interrupted: its process has ended or lost the database. The finished part stays.".to_owned()),
+    };
+    json!({
+        "id": plan.id,
+        "done_word": plan.action.done(),
+        "by": plan.run_by.as_deref().map(|by| context.mask(by)),
+        "total": plan.planned,
+        "seen": plan.result.seen,
+        "done": plan.result.done,
+        "notes": plan.result.notes(),
+        "can_continue": plan.state == PlanState::Running && end.is_some(),
+        "end": end,
+    })
+}
