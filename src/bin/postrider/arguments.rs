@@ -28,14 +28,14 @@ use crate::commands::keys::KeysCommand;
 use crate::commands::mail::MailCommand;
 use crate::commands::manuals::{CompletionsArguments, ManArguments};
 use crate::commands::migrate::MigrateCommand;
-use crate::commands::receivers::Verb;
+use crate::commands::receivers::ReceiverCommand;
 use crate::commands::scim::ScimCommand;
 use crate::commands::streams::StreamsCommand;
 use crate::commands::test::TestCommand;
 use crate::commands::tokens::TokensCommand;
 use crate::commands::webhooks::WebhooksCommand;
 
-const EXAMPLES: &str = "Examples:
+const AFTER_HELP: &str = "Examples:
   postrider dev
   postrider migrate --database-url postgresql://host/db
   postrider keys generate signing.pem
@@ -63,10 +63,10 @@ Exit codes:
 
 /// A transactional outbox: delivers the messages that your service records in its own PostgreSQL transactions.
 #[derive(Debug, Parser)]
-#[command(name = "postrider", version, after_help = EXAMPLES, disable_help_subcommand = true)]
+#[command(name = "postrider", version, after_help = AFTER_HELP, disable_help_subcommand = true)]
 pub(super) struct Arguments {
     #[command(flatten)]
-    pub(super) global: Global,
+    pub(super) global: GlobalArguments,
     #[command(subcommand)]
     pub(super) command: Command,
 }
@@ -74,7 +74,7 @@ pub(super) struct Arguments {
 /// Flags that every command has.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Database and log")]
-pub(super) struct Global {
+pub(super) struct GlobalArguments {
     /// A file with settings: lines such as POSTRIDER_LISTEN=127.0.0.1:8642, with the names of the environment variables.
     /// Flags and environment variables override the file. Default: /etc/postrider/environment, if it exists.
     #[arg(long, global = true, env = "POSTRIDER_SETTINGS", value_name = "FILE")]
@@ -137,7 +137,7 @@ pub(super) enum Command {
     Audit(AuditArguments),
     /// Manage the clients that receive back-channel logouts.
     #[command(subcommand)]
-    Clients(Verb<ClientFlags>),
+    Clients(ReceiverCommand<ClientFlags>),
     /// Manage the receivers of security events.
     #[command(subcommand)]
     Streams(StreamsCommand),

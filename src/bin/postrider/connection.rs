@@ -12,65 +12,65 @@ use postrider::internal::database::{
 use postrider::queue::{LONGEST_SILENCE, has_identity_schema, was_cut_off};
 use sqlx::{Connection, PgConnection};
 
-use super::arguments::Global;
-use super::database::Database;
+use super::arguments::GlobalArguments;
+use super::database::CommandDatabase;
 use super::failure::{Failure, exit_code_for};
-use super::tell::tell;
+use super::stderr::print_stderr;
 
 /// How often a transaction is repeated after the server has ended its session.
-const REPEATS: u32 = 4;
+const MAX_TRANSACTION_RETRIES: u32 = 4;
 
 /// The time limit of a command that changes many rows, or waits for a confirmation.
 pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A command's connection, which it can replace.
-pub(super) struct Session<'a> {
+pub(super) struct ReconnectingSession<'a> {
     connection: PgConnection,
-    database: &'a Database,
-    limits: Limits,
+    database: &'a CommandDatabase,
+    timeouts: Limits,
 }
 
-impl Session<'_> {
-    /// Does `act`, and repeats it on a new connection if the server rolled it back because this process or its network
-    /// stalled. So `act` must be one transaction, or safe to repeat.
-    pub(super) async fn transact<T, E: Error + 'static>(
+impl ReconnectingSession<'_> {
+    /// Runs `action`, and repeats it on a new connection if the server rolled it back because this process or its network
+    /// stalled. So `action` must be one transaction, or safe to repeat.
+    pub(super) async fn run_with_retry<T, E: Error + 'static>(
         &mut self,
-        mut act: impl AsyncFnMut(&mut PgConnection) -> Result<T, E>,
+        mut action: impl AsyncFnMut(&mut PgConnection) -> Result<T, E>,
     ) -> Result<T, E> {
-        let mut repeats = 0;
+        let mut retries = 0;
         loop {
-            let error = match act(&mut self.connection).await {
-                Err(error) if is_cut_off(&error) => error,
+            let error = match action(&mut self.connection).await {
+                Err(error) if is_session_terminated(&error) => error,
                 done => return done,
             };
-            if repeats == REPEATS {
-                tell(format!(
+            if retries == MAX_TRANSACTION_RETRIES {
+                print_stderr(format!(
                     "the database ends a transaction that stalls for {:?}, because logins may wait for it; run the \
                      command on a machine that is less busy or nearer to the database",
-                    self.limits.idle_in_transaction
+                    self.timeouts.idle_in_transaction
                 ));
                 return Err(error);
             }
             // A second stall means a slow link and not a lost one. With the same limit, the command would never finish.
-            if repeats > 0 {
-                self.limits.idle_in_transaction =
-                    (self.limits.idle_in_transaction * 2).min(DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT);
+            if retries > 0 {
+                self.timeouts.idle_in_transaction =
+                    (self.timeouts.idle_in_transaction * 2).min(DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT);
             }
-            let Ok(next) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.limits).await else {
+            let Ok(next) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.timeouts).await else {
                 return Err(error);
             };
-            tell("the database ended the session and rolled back its last transaction; repeating that");
+            print_stderr("the database ended the session and rolled back its last transaction; repeating that");
             self.connection = next;
-            repeats += 1;
+            retries += 1;
         }
     }
 }
 
-fn is_cut_off(error: &(dyn Error + 'static)) -> bool {
-    error.downcast_ref::<sqlx::Error>().is_some_and(was_cut_off) || error.source().is_some_and(is_cut_off)
+fn is_session_terminated(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref::<sqlx::Error>().is_some_and(was_cut_off) || error.source().is_some_and(is_session_terminated)
 }
 
-impl Deref for Session<'_> {
+impl Deref for ReconnectingSession<'_> {
     type Target = PgConnection;
 
     fn deref(&self) -> &PgConnection {
@@ -78,7 +78,7 @@ impl Deref for Session<'_> {
     }
 }
 
-impl DerefMut for Session<'_> {
+impl DerefMut for ReconnectingSession<'_> {
     fn deref_mut(&mut self) -> &mut PgConnection {
         &mut self.connection
     }
@@ -86,52 +86,52 @@ impl DerefMut for Session<'_> {
 
 /// Connects to the existing database, checks its schema and does `work`, within `COMMAND_TIMEOUT`. If the time runs
 /// out, the failure gives `hint` as the next step.
-pub(super) async fn ask<T>(
-    global: &Global,
+pub(super) async fn with_connection<T>(
+    global: &GlobalArguments,
     hint: &str,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    ask_for(COMMAND_TIMEOUT, global, hint, work).await
+    with_connection_within(COMMAND_TIMEOUT, global, hint, work).await
 }
 
-/// Like [`ask`], but with the time limit `patience`.
-pub(super) async fn ask_for<T>(
-    patience: Duration,
-    global: &Global,
+/// Like [`with_connection`], but with the time limit `timeout`.
+pub(super) async fn with_connection_within<T>(
+    timeout: Duration,
+    global: &GlobalArguments,
     hint: &str,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let limits = Limits { command: patience, idle_in_transaction: DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT };
-    in_session(limits, global, hint, async move |session| work(&mut session.connection).await).await
+    let timeouts = Limits { command: timeout, idle_in_transaction: DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT };
+    with_session(timeouts, global, hint, async move |session| work(&mut session.connection).await).await
 }
 
-/// Like [`ask_for`], for work that locks deliveries or receivers, which a login may need. The server ends its transactions
-/// after [`LONGEST_SILENCE`], so each belongs in [`Session::transact`].
-pub(super) async fn change_for<T>(
-    patience: Duration,
-    global: &Global,
+/// Like [`with_connection_within`], for work that locks deliveries or receivers, which a login may need. The server ends its transactions
+/// after [`LONGEST_SILENCE`], so each belongs in [`ReconnectingSession::run_with_retry`].
+pub(super) async fn with_locking_session<T>(
+    timeout: Duration,
+    global: &GlobalArguments,
     hint: &str,
-    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
+    work: impl AsyncFnOnce(&mut ReconnectingSession<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    in_session(Limits { command: patience, idle_in_transaction: LONGEST_SILENCE }, global, hint, work).await
+    with_session(Limits { command: timeout, idle_in_transaction: LONGEST_SILENCE }, global, hint, work).await
 }
 
-async fn in_session<T>(
-    limits: Limits,
-    global: &Global,
+async fn with_session<T>(
+    timeouts: Limits,
+    global: &GlobalArguments,
     hint: &str,
-    work: impl AsyncFnOnce(&mut Session<'_>) -> Result<T, Failure>,
+    work: impl AsyncFnOnce(&mut ReconnectingSession<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let database = Database::existing(global).await?;
-    let done = match connect_with_timeouts(&database, ConnectAttempts::Once, limits).await {
+    let database = CommandDatabase::open(global).await?;
+    let done = match connect_with_timeouts(&database, ConnectAttempts::Once, timeouts).await {
         Ok(connection) => {
-            let mut session = Session { connection, database: &database, limits };
+            let mut session = ReconnectingSession { connection, database: &database, timeouts };
             let work = async {
                 let fits = check_schema(&mut session.connection).await;
                 fits.map_err(|error| schema_failure(&database, &error))?;
                 match work(&mut session).await {
                     Err(failure)
-                        if needs_identity(&failure)
+                        if mentions_identity_schema(&failure)
                             && matches!(has_identity_schema(&mut session.connection).await, Ok(false)) =>
                     {
                         Err(missing_identity_schema_failure(&database, "this command"))
@@ -139,8 +139,8 @@ async fn in_session<T>(
                     done => done,
                 }
             };
-            let unfinished = || database.timeout_failure(limits.command).advise(hint);
-            let done = tokio::time::timeout(limits.command, work).await.unwrap_or_else(|_| Err(unfinished()));
+            let unfinished = || database.timeout_failure(timeouts.command).advise(hint);
+            let done = tokio::time::timeout(timeouts.command, work).await.unwrap_or_else(|_| Err(unfinished()));
             // The work is done, so an error while closing does not matter.
             let _ = tokio::time::timeout(Duration::from_secs(1), session.connection.close()).await;
             done
@@ -153,14 +153,14 @@ async fn in_session<T>(
 
 /// Whether the database's error names a table or function of the identity schema. Names are the same in every language of
 /// the server.
-fn needs_identity(failure: &Failure) -> bool {
-    let (told, _) = failure.told();
+fn mentions_identity_schema(failure: &Failure) -> bool {
+    let (message, _) = failure.told();
     ["postrider_identity", "postrider.log_out", "postrider.send_email", "postrider.tell_streams"]
         .iter()
-        .any(|name| told.contains(name))
+        .any(|name| message.contains(name))
 }
 
 /// For `map_err`. `doing` names the step that failed, as in "**listing deliveries** failed".
-pub(super) fn failed(doing: &'static str) -> impl Fn(sqlx::Error) -> Failure {
+pub(super) fn query_failure(doing: &'static str) -> impl Fn(sqlx::Error) -> Failure {
     move |error| Failure::new(exit_code_for(&error), format!("{doing} failed")).because(&error)
 }

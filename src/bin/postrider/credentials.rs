@@ -8,23 +8,21 @@ use postrider::keys::text_file;
 use postrider::queue::Operator;
 
 use super::failure::{Exit, Failure};
-use super::tell::tell;
+use super::stderr::print_stderr;
 
-/// The shortest password that `hash` accepts, in characters.
-const SHORTEST: usize = 12;
-/// The longest input that `hash` reads, in bytes.
-const LONGEST: u64 = 4096;
+const MIN_PASSWORD_CHARS: usize = 12;
+const MAX_INPUT_BYTES: u64 = 4096;
 
 /// `postrider keys hash-password`: reads a password from standard input and returns its line for the file.
-pub(super) fn hash(name: &str, role: CredentialRole) -> Result<String, Failure> {
+pub(super) fn hash_password_from_stdin(name: &str, role: CredentialRole) -> Result<String, Failure> {
     if Operator::new(name).is_none() || name.contains(':') || name.starts_with('#') {
         return Err(Failure::new(Exit::Usage, "--name is not valid")
             .advise("use up to 200 characters, no colon, and no # at the beginning"));
     }
     if std::io::stdin().is_terminal() {
-        tell("type the password, then press Enter and Ctrl-D (the password is visible while you type)");
+        print_stderr("type the password, then press Enter and Ctrl-D (the password is visible while you type)");
     }
-    let typed = text_file::read_from(std::io::stdin(), LONGEST).and_then(text_file::decode);
+    let typed = text_file::read_from(std::io::stdin(), MAX_INPUT_BYTES).and_then(text_file::decode);
     let password = typed.map_err(|problem| {
         Failure::new(Exit::Usage, "cannot read the password from standard input").because(&problem)
     })?;
@@ -33,8 +31,11 @@ pub(super) fn hash(name: &str, role: CredentialRole) -> Result<String, Failure> 
         return Err(Failure::new(Exit::Usage, "the password has white space at an end, or several lines")
             .advise("remove the white space and line breaks, because they are invisible in the sign-in form"));
     }
-    if password.chars().count() < SHORTEST {
-        return Err(Failure::new(Exit::Usage, format!("the password is too short: use {SHORTEST} characters or more")));
+    if password.chars().count() < MIN_PASSWORD_CHARS {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("the password is too short: use {MIN_PASSWORD_CHARS} characters or more"),
+        ));
     }
     hash_password(name, role, password)
 }

@@ -7,37 +7,38 @@ use postrider::internal::database as service;
 use postrider::local::postgres::{self, Binaries, Error, Found, Options, PrivatePostgres, default_data_folder};
 use sqlx::postgres::PgConnectOptions;
 
-use super::arguments::Global;
+use super::arguments::GlobalArguments;
 use super::failure::{Exit, Failure};
 
-/// The name of the database in a private PostgreSQL.
-const PRIVATE_DATABASE: &str = "postrider";
+const PRIVATE_DATABASE_NAME: &str = "postrider";
 
 /// A database, and its server if this process runs it.
-pub(super) struct Database {
-    reached: service::Database,
+pub(super) struct CommandDatabase {
+    inner: service::Database,
     /// A private PostgreSQL, which stops when this value is dropped.
     pub(super) server: Option<PrivatePostgres>,
 }
 
-impl Deref for Database {
+impl Deref for CommandDatabase {
     type Target = service::Database;
 
     fn deref(&self) -> &Self::Target {
-        &self.reached
+        &self.inner
     }
 }
 
-impl Database {
+impl CommandDatabase {
     /// The named database, or else the existing private PostgreSQL, started if it does not run. Never creates one.
-    pub(super) async fn existing(global: &Global) -> Result<Self, Failure> {
-        if let Some(url) = named(global) {
-            return Self::at(url, global).await;
+    pub(super) async fn open(global: &GlobalArguments) -> Result<Self, Failure> {
+        if let Some(url) = configured_url(global) {
+            return Self::from_url(url, global).await;
         }
         let data = data_folder(global)?;
-        match postgres::look(&data).map_err(failure)? {
-            Found::Running(attached) => Ok(Self::private(global, attached.connect_options(PRIVATE_DATABASE), None)),
-            Found::Stopped => Self::start(global, data).await,
+        match postgres::look(&data).map_err(to_failure)? {
+            Found::Running(attached) => {
+                Ok(Self::from_private_server(global, attached.connect_options(PRIVATE_DATABASE_NAME), None))
+            }
+            Found::Stopped => Self::start_private_server(global, data).await,
             Found::Nothing => Err(Failure::new(
                 Exit::Usage,
                 format!("no database: DATABASE_URL is not set, and {} contains no private PostgreSQL", data.display()),
@@ -48,68 +49,72 @@ impl Database {
     }
 
     /// The named database, or else the private PostgreSQL, created if there is none.
-    pub(super) async fn existing_or_new(global: &Global) -> Result<Self, Failure> {
-        match named(global) {
-            Some(url) => Self::at(url, global).await,
+    pub(super) async fn open_or_create(global: &GlobalArguments) -> Result<Self, Failure> {
+        match configured_url(global) {
+            Some(url) => Self::from_url(url, global).await,
             None => {
                 let data = data_folder(global)?;
                 if std::env::var_os("DATABASE_URL").is_some_and(|url| url.is_empty()) {
                     let data = data.display();
                     tracing::warn!(%data, "DATABASE_URL is empty, so the deliveries are in a private PostgreSQL here");
                 }
-                Self::start(global, data).await
+                Self::start_private_server(global, data).await
             }
         }
     }
 
-    pub(super) async fn at(url: &str, global: &Global) -> Result<Self, Failure> {
-        Ok(Self { reached: service::Database::from_url(url, global.database_timeout).await?, server: None })
+    pub(super) async fn from_url(url: &str, global: &GlobalArguments) -> Result<Self, Failure> {
+        Ok(Self { inner: service::Database::from_url(url, global.database_timeout).await?, server: None })
     }
 
-    fn private(global: &Global, options: PgConnectOptions, server: Option<PrivatePostgres>) -> Self {
-        Self { reached: service::Database::from_private_server(options, global.database_timeout), server }
+    fn from_private_server(
+        global: &GlobalArguments,
+        options: PgConnectOptions,
+        server: Option<PrivatePostgres>,
+    ) -> Self {
+        Self { inner: service::Database::from_private_server(options, global.database_timeout), server }
     }
 
-    async fn start(global: &Global, data: PathBuf) -> Result<Self, Failure> {
-        let binaries = Binaries::find(global.pg_bin.as_deref()).map_err(failure)?;
-        let server = PrivatePostgres::start(Options::new(binaries, data)).await.map_err(failure)?;
-        server.ensure_database(PRIVATE_DATABASE).await.map_err(failure)?;
-        Ok(Self::private(global, server.connect_options(PRIVATE_DATABASE), Some(server)))
+    async fn start_private_server(global: &GlobalArguments, data: PathBuf) -> Result<Self, Failure> {
+        let binaries = Binaries::find(global.pg_bin.as_deref()).map_err(to_failure)?;
+        let server = PrivatePostgres::start(Options::new(binaries, data)).await.map_err(to_failure)?;
+        server.ensure_database(PRIVATE_DATABASE_NAME).await.map_err(to_failure)?;
+        Ok(Self::from_private_server(global, server.connect_options(PRIVATE_DATABASE_NAME), Some(server)))
     }
 
     /// The command line that opens psql on the database, if this process runs the server.
     pub(super) fn psql_command(&self) -> Option<String> {
-        self.server.as_ref().map(|server| server.psql_command(PRIVATE_DATABASE))
+        self.server.as_ref().map(|server| server.psql_command(PRIVATE_DATABASE_NAME))
     }
 
     /// The URL for applications, if this process runs the server.
     pub(super) fn private_url(&self) -> Option<String> {
-        self.server.as_ref().map(|server| server.url(PRIVATE_DATABASE))
+        self.server.as_ref().map(|server| server.url(PRIVATE_DATABASE_NAME))
     }
 
     /// Stops the server, if this process runs it.
     pub(super) async fn close(self) -> Result<(), Failure> {
         match &self.server {
-            Some(server) => server.stop().await.map_err(failure),
+            Some(server) => server.stop().await.map_err(to_failure),
             None => Ok(()),
         }
     }
 }
 
-fn named(global: &Global) -> Option<&str> {
+fn configured_url(global: &GlobalArguments) -> Option<&str> {
     global.database_url.as_deref().filter(|url| !url.is_empty())
 }
 
-fn data_folder(global: &Global) -> Result<PathBuf, Failure> {
+fn data_folder(global: &GlobalArguments) -> Result<PathBuf, Failure> {
     match &global.data {
         Some(data) => Ok(data.clone()),
-        None => default_data_folder().map_err(failure),
+        None => default_data_folder().map_err(to_failure),
     }
 }
 
 /// The failure for an error of the private PostgreSQL, with an exit code that tells a wrong setting from an unreachable
 /// server.
-fn failure(error: Error) -> Failure {
+fn to_failure(error: Error) -> Failure {
     let exit = match error {
         Error::BinariesMissing { .. }
         | Error::BinariesTooOld { .. }

@@ -8,7 +8,7 @@ use postrider::channels::built_in;
 use sqlx::PgConnection;
 
 use crate::arguments::networks::Networks;
-use crate::connection::failed;
+use crate::connection::query_failure;
 use crate::failure::Failure;
 
 /// The last process that started with the built-in channels.
@@ -53,19 +53,19 @@ pub(crate) async fn served_by(connection: &mut PgConnection) -> Result<ServedBy,
 }
 
 /// Counts the declarations up to `seconds` from now as those of `dev`.
-pub(crate) async fn mark(connection: &mut PgConnection, seconds: f64) -> Result<(), sqlx::Error> {
+pub(crate) async fn mark_as_dev(connection: &mut PgConnection, seconds: f64) -> Result<(), sqlx::Error> {
     let mark = "update postrider.compatibility set dev_started_at = statement_timestamp() + make_interval(secs => $1)";
     sqlx::query(mark).bind(seconds).execute(connection).await.map(drop)
 }
 
 /// The networks that receivers in this database may be in. In that of `dev`, a URL may begin with `http://localhost`.
-pub(crate) async fn networks(connection: &mut PgConnection, given: &Networks) -> Result<Networks, Failure> {
+pub(crate) async fn allowed_networks(connection: &mut PgConnection, given: &Networks) -> Result<Networks, Failure> {
     let marked = "select exists (select from postrider.compatibility c where c.dev_started_at is not null)";
     let is_dev = async {
         let is_marked: bool = sqlx::query_scalar(marked).fetch_one(&mut *connection).await?;
         Ok::<_, sqlx::Error>(is_marked && served_by(connection).await? == ServedBy::Dev)
     };
     let mut networks = given.clone();
-    networks.is_confined = is_dev.await.map_err(failed("reading the channels"))?;
+    networks.is_confined = is_dev.await.map_err(query_failure("reading the channels"))?;
     Ok(networks)
 }

@@ -19,13 +19,13 @@ mod operator;
 mod or_fail;
 mod progress;
 mod serve;
-mod served;
+mod serve_client;
 mod settings;
 mod shell;
 mod signals;
+mod stderr;
 mod suggestions;
 mod systemd;
-mod tell;
 mod top;
 
 use std::io::{self, Write};
@@ -38,28 +38,29 @@ use postrider::internal::failure;
 use postrider::internal::settings::redaction;
 use postrider::model::time::duration;
 
-use self::arguments::{Arguments, Command, Global};
+use self::arguments::{Arguments, Command, GlobalArguments};
 use self::commands::{
     announce, audit, deliveries, health, keys, mail, manuals, migrate, receivers, scim, streams, test, webhooks,
 };
 use self::failure::{Exit, Failure};
 use self::or_fail::OrFail;
-use self::signals::Signals;
+use self::signals::ShutdownSignals;
 
 /// How long tasks that still run may take to end after a command.
-const LEFTOVERS: Duration = Duration::from_secs(2);
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    memory::return_large_buffers();
-    let given: Vec<_> = std::env::args_os().collect();
-    if let Some(help) = arguments::help::without_command(&given) {
+    memory::pin_mmap_threshold();
+    let argv: Vec<_> = std::env::args_os().collect();
+    if let Some(help) = arguments::help::usage_if_no_arguments(&argv) {
         help.exit();
     }
-    let settings::Read { matches, warnings } = match settings::read(arguments::help::command(&given), given) {
-        Ok(read) => read,
-        Err(failure) => return report(&failure),
-    };
-    suggestions::remember(&matches);
+    let settings::ParsedArguments { matches, warnings } =
+        match settings::read(arguments::help::build_command(&argv), argv) {
+            Ok(read) => read,
+            Err(failure) => return report_failure(&failure),
+        };
+    suggestions::store_database_flags(&matches);
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let has_usual_log =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
@@ -71,76 +72,76 @@ fn main() -> ExitCode {
         // `dev` describes each failure itself.
         arguments.global.log = "warn,postrider::failures=off".into();
     }
-    match perform(&arguments, &warnings).and_then(|output| print(&output.text).map(|()| output.exit)) {
+    match run(&arguments, &warnings).and_then(|output| write_stdout(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),
-        Err(failure) => report(&failure),
+        Err(failure) => report_failure(&failure),
     }
 }
 
 /// Prints the failure to stderr and returns its exit code.
-fn report(failure: &Failure) -> ExitCode {
-    tell::tell(format!("error: {failure}").trim_end());
+fn report_failure(failure: &Failure) -> ExitCode {
+    stderr::print_stderr(format!("error: {failure}").trim_end());
     ExitCode::from(failure.exit() as u8)
 }
 
 /// The text that a successful command writes to stdout, and its exit code if that is not 0.
-struct Output {
+struct CommandOutput {
     text: String,
     exit: Option<Exit>,
 }
 
-impl From<String> for Output {
+impl From<String> for CommandOutput {
     fn from(text: String) -> Self {
         Self { text, exit: None }
     }
 }
 
-fn perform(arguments: &Arguments, warnings: &[String]) -> Result<Output, Failure> {
-    logging::start(&arguments.global.log, arguments.global.log_format)?;
+fn run(arguments: &Arguments, warnings: &[String]) -> Result<CommandOutput, Failure> {
+    logging::init(&arguments.global.log, arguments.global.log_format)?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     if let Command::Keys(command) = &arguments.command {
-        return keys::run(command).map(Output::from);
+        return keys::run(command).map(CommandOutput::from);
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.or_fail("cannot start")?;
-    let done = runtime.block_on(perform_on_runtime(&arguments.global, &arguments.command));
-    runtime.shutdown_timeout(LEFTOVERS);
+    let done = runtime.block_on(dispatch(&arguments.global, &arguments.command));
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     done
 }
 
-async fn perform_on_runtime(global: &Global, command: &Command) -> Result<Output, Failure> {
-    let signals = &mut Signals::install()?;
+async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<CommandOutput, Failure> {
+    let signals = &mut ShutdownSignals::install()?;
     let text = match command {
-        Command::Audit(arguments) => return unless_interrupted(signals, audit::run(global, arguments)).await,
-        Command::Doctor(arguments) => return unless_interrupted(signals, doctor::run(global, arguments)).await,
-        Command::Health(arguments) => return unless_interrupted(signals, health::run(arguments)).await,
-        Command::Scim(command) => return unless_interrupted(signals, scim::run(global, command)).await,
+        Command::Audit(arguments) => return run_until_interrupted(signals, audit::run(global, arguments)).await,
+        Command::Doctor(arguments) => return run_until_interrupted(signals, doctor::run(global, arguments)).await,
+        Command::Health(arguments) => return run_until_interrupted(signals, health::run(arguments)).await,
+        Command::Scim(command) => return run_until_interrupted(signals, scim::run(global, command)).await,
         Command::Top(arguments) => top::run(arguments, signals).await,
-        Command::Announce(arguments) => unless_interrupted(signals, announce::run(global, arguments)).await,
+        Command::Announce(arguments) => run_until_interrupted(signals, announce::run(global, arguments)).await,
         Command::Keys(command) => keys::run(command),
-        Command::Completions(arguments) => manuals::completions(arguments),
-        Command::Man(arguments) => manuals::man(arguments),
+        Command::Completions(arguments) => manuals::generate_completions(arguments),
+        Command::Man(arguments) => manuals::write_man_pages(arguments),
         Command::Mail(command) => mail::run(command, signals).await,
         // `serve` handles signals itself: the first one starts an orderly shutdown.
         Command::Serve(arguments) => serve::run(global, arguments, signals).await.map(|()| String::new()),
         Command::Dev(arguments) => serve::dev(global, arguments, signals).await.map(|()| String::new()),
-        Command::Demo => unless_interrupted(signals, commands::demo::run(global)).await,
-        Command::Migrate(arguments) => unless_interrupted(signals, migrate::run(global, arguments)).await,
+        Command::Demo => run_until_interrupted(signals, commands::demo::run(global)).await,
+        Command::Migrate(arguments) => run_until_interrupted(signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, signals).await,
-        Command::Clients(command) => unless_interrupted(signals, receivers::run(global, command)).await,
-        Command::Streams(command) => unless_interrupted(signals, streams::run(global, command)).await,
-        Command::Test(command) => unless_interrupted(signals, test::run(global, command)).await,
-        Command::History(arguments) => unless_interrupted(signals, commands::history::run(global, arguments)).await,
-        Command::Erase(arguments) => unless_interrupted(signals, commands::erase::run(global, arguments)).await,
-        Command::Tokens(command) => unless_interrupted(signals, commands::tokens::run(global, command)).await,
-        Command::Webhooks(command) => unless_interrupted(signals, webhooks::run(global, command)).await,
+        Command::Clients(command) => run_until_interrupted(signals, receivers::run(global, command)).await,
+        Command::Streams(command) => run_until_interrupted(signals, streams::run(global, command)).await,
+        Command::Test(command) => run_until_interrupted(signals, test::run(global, command)).await,
+        Command::History(arguments) => run_until_interrupted(signals, commands::history::run(global, arguments)).await,
+        Command::Erase(arguments) => run_until_interrupted(signals, commands::erase::run(global, arguments)).await,
+        Command::Tokens(command) => run_until_interrupted(signals, commands::tokens::run(global, command)).await,
+        Command::Webhooks(command) => run_until_interrupted(signals, webhooks::run(global, command)).await,
     };
-    text.map(Output::from)
+    text.map(CommandOutput::from)
 }
 
-async fn unless_interrupted<T>(
-    signals: &mut Signals,
+async fn run_until_interrupted<T>(
+    signals: &mut ShutdownSignals,
     command: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     tokio::select! {
@@ -150,7 +151,7 @@ async fn unless_interrupted<T>(
 }
 
 /// Ignores a closed pipe: `head`, for example, stops reading early.
-fn print(output: &str) -> Result<(), Failure> {
+fn write_stdout(output: &str) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(output.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

@@ -6,12 +6,12 @@ use super::failure::Failure;
 use super::or_fail::OrFail;
 
 /// Listeners for both signals. From `install` on, the signals no longer end the process by themselves.
-pub(super) struct Signals {
+pub(super) struct ShutdownSignals {
     terminate: Signal,
     interrupt: Signal,
 }
 
-impl Signals {
+impl ShutdownSignals {
     pub(super) fn install() -> Result<Self, Failure> {
         Ok(Self { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
     }

@@ -10,29 +10,28 @@ use postrider::keys::text_file::{self, SMALL};
 use crate::settings::{map_arguments, with_default};
 
 /// systemd puts this before the name of each file of the folder that it loads.
-const PREFIX: &str = "postrider_";
+const CREDENTIAL_PREFIX: &str = "postrider_";
 
-/// The use of a credential.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Holds {
+enum CredentialFormat {
     /// The setting is the path of the file.
-    File,
+    Path,
     /// The file's first line is the setting.
-    Line,
+    FirstLine,
     /// Each line of the file is a value of the setting.
     Lines,
 }
 
-/// The file in the folder, the setting by its name in the program, and the use.
-const CREDENTIALS: [(&str, &str, Holds); 8] = [
-    ("database-url", "database_url", Holds::Line),
-    ("signing.pem", "signing_keys", Holds::File),
-    ("link.key", "link_keys", Holds::File),
-    ("seal.key", "seal_keys", Holds::File),
-    ("dkim.pem", "dkim_key", Holds::File),
-    ("smtp-urls", "smtp_urls", Holds::Lines),
-    ("admin-credentials", "admin_credentials", Holds::File),
-    ("webhook.key", "webhook_key", Holds::File),
+/// The file in the folder, the setting by its name in the program, and the format.
+const CREDENTIALS: [(&str, &str, CredentialFormat); 8] = [
+    ("database-url", "database_url", CredentialFormat::FirstLine),
+    ("signing.pem", "signing_keys", CredentialFormat::Path),
+    ("link.key", "link_keys", CredentialFormat::Path),
+    ("seal.key", "seal_keys", CredentialFormat::Path),
+    ("dkim.pem", "dkim_key", CredentialFormat::Path),
+    ("smtp-urls", "smtp_urls", CredentialFormat::Lines),
+    ("admin-credentials", "admin_credentials", CredentialFormat::Path),
+    ("webhook.key", "webhook_key", CredentialFormat::Path),
 ];
 
 /// The folder of the service's credentials, if systemd started this process with some.
@@ -44,34 +43,34 @@ pub(crate) fn credentials_directory() -> Option<PathBuf> {
 pub(crate) fn with_credentials(command: Command, settings: Option<&Path>, warnings: &mut Vec<String>) -> Command {
     let beside = || Some(settings?.parent()?.join("credentials"));
     let (folder, prefix) = match (credentials_directory(), beside()) {
-        (Some(folder), _) => (folder, PREFIX),
+        (Some(folder), _) => (folder, CREDENTIAL_PREFIX),
         (None, Some(folder)) => (folder, ""),
         (None, None) => return command,
     };
-    let command = CREDENTIALS.into_iter().fold(command, |command, (file, setting, holds)| {
-        match values(&folder.join(format!("{prefix}{file}")), holds, warnings) {
-            Some(values) => with_setting(command, setting, &values),
+    let command = CREDENTIALS.into_iter().fold(command, |command, (file, setting, kind)| {
+        match read_credential(&folder.join(format!("{prefix}{file}")), kind, warnings) {
+            Some(values) => with_setting_default(command, setting, &values),
             None => command,
         }
     });
     // systemd copies the files of this folder one by one.
-    match values(&folder.join("secrets"), Holds::File, warnings) {
-        Some(secrets) => with_setting(command, "secrets", &secrets),
+    match read_credential(&folder.join("secrets"), CredentialFormat::Path, warnings) {
+        Some(secrets) => with_setting_default(command, "secrets", &secrets),
         None => command,
     }
 }
 
 /// `None` if the credential was not passed. One that is empty or cannot be read counts as its path, which a command refuses if it
 /// needs the setting. Without any value, `serve` would start a private database or drop mail.
-fn values(file: &Path, holds: Holds, warnings: &mut Vec<String>) -> Option<Vec<OsString>> {
+fn read_credential(file: &Path, kind: CredentialFormat, warnings: &mut Vec<String>) -> Option<Vec<OsString>> {
     if !file.exists() {
         return None;
     }
-    if holds != Holds::File
+    if kind != CredentialFormat::Path
         && let Ok(text) = text_file::read(file, SMALL)
     {
-        let most = if holds == Holds::Line { 1 } else { usize::MAX };
-        let lines: Vec<OsString> = text_file::lines(&text).map(|(_, line)| line.into()).take(most).collect();
+        let max_lines = if kind == CredentialFormat::FirstLine { 1 } else { usize::MAX };
+        let lines: Vec<OsString> = text_file::lines(&text).map(|(_, line)| line.into()).take(max_lines).collect();
         if !lines.is_empty() {
             return Some(lines);
         }
@@ -81,7 +80,7 @@ fn values(file: &Path, holds: Holds, warnings: &mut Vec<String>) -> Option<Vec<O
 }
 
 /// Sets the default in the command and its subcommands, wherever they have the setting.
-fn with_setting(command: Command, setting: &str, values: &[OsString]) -> Command {
+fn with_setting_default(command: Command, setting: &str, values: &[OsString]) -> Command {
     map_arguments(command, &|argument| match argument.get_id() == setting {
         true => with_default(argument, values.to_vec()),
         false => argument,

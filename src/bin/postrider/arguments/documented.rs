@@ -10,7 +10,7 @@ use clap::error::ErrorKind;
 use super::Arguments;
 
 /// The files at and below these paths of the repository.
-fn files(paths: &[&str]) -> Vec<PathBuf> {
+fn list_files(paths: &[&str]) -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut files, mut paths) = (Vec::new(), Vec::from_iter(paths.iter().map(|path| root.join(path))));
     while let Some(path) = paths.pop() {
@@ -32,7 +32,7 @@ fn shell_lines(page: &str) -> Vec<String> {
 
 /// Splits a line as a shell does, up to the end of the command. It knows plain and quoted words, which is all that the
 /// documentation uses.
-fn words(line: &str) -> Vec<String> {
+fn split_shell_words(line: &str) -> Vec<String> {
     let (mut words, mut quote) = (vec![String::new()], None);
     for c in line.chars() {
         match (quote, c) {
@@ -50,10 +50,10 @@ fn words(line: &str) -> Vec<String> {
 #[test]
 fn every_command_of_the_documentation_is_one_that_the_program_takes() {
     let mut commands = 0;
-    for page in files(&["README.md", "docs"]) {
+    for page in list_files(&["README.md", "docs"]) {
         for line in shell_lines(&fs::read_to_string(&page).unwrap()) {
             if line.starts_with("postrider ") {
-                let parsed = Arguments::try_parse_from(words(&line));
+                let parsed = Arguments::try_parse_from(split_shell_words(&line));
                 parsed.unwrap_or_else(|error| panic!("{}: {line}\n{error}", page.display()));
                 commands += 1;
             }
@@ -65,7 +65,7 @@ fn every_command_of_the_documentation_is_one_that_the_program_takes() {
 #[test]
 fn every_command_that_the_documentation_names_in_a_sentence_has_only_words_and_flags_that_the_program_knows() {
     let (mut commands, mut wrong) = (0, Vec::new());
-    for page in files(&["README.md", "docs"]) {
+    for page in list_files(&["README.md", "docs"]) {
         let text = fs::read_to_string(&page).unwrap().replace('\n', " ");
         for command in text.split(" `postrider ").skip(1).filter_map(|rest| rest.split('`').next()) {
             // A sentence may name a command without its values.
@@ -75,7 +75,8 @@ fn every_command_that_the_documentation_names_in_a_sentence_has_only_words_and_f
                     ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand | ErrorKind::ArgumentConflict
                 )
             };
-            let refused = Arguments::try_parse_from(words(&format!("postrider {command}"))).err().filter(is_wrong);
+            let refused =
+                Arguments::try_parse_from(split_shell_words(&format!("postrider {command}"))).err().filter(is_wrong);
             wrong.extend(refused.map(|error| format!("{}: {command}\n{error}", page.display())));
             commands += 1;
         }

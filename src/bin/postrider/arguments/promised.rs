@@ -12,33 +12,34 @@ use support::releases::{Part, keep_names, promised};
 #[test]
 fn a_host_warns_of_no_variable_that_a_command_reads() {
     use postrider::internal::settings::warnings::{COMMAND_ONLY_VARIABLES, VARIABLE_PREFIX, known_variables};
-    let of_serve = known_variables(&<postrider::Settings as clap::Args>::augment_args(Command::new("serve")));
+    let serve_variables = known_variables(&<postrider::Settings as clap::Args>::augment_args(Command::new("serve")));
     let mut others = known_variables(&Arguments::command());
-    others
-        .retain(|name| !of_serve.contains(name) && !["DATABASE_URL", "POSTRIDER_DATABASE_TIMEOUT"].contains(&&**name));
+    others.retain(|name| {
+        !serve_variables.contains(name) && !["DATABASE_URL", "POSTRIDER_DATABASE_TIMEOUT"].contains(&&**name)
+    });
     others
         .retain(|name| name.strip_prefix(VARIABLE_PREFIX).is_some_and(|rest| !COMMAND_ONLY_VARIABLES.contains(&rest)));
-    assert!(others.is_empty(), "add {others:?} to OF_COMMANDS");
+    assert!(others.is_empty(), "add {others:?} to COMMAND_ONLY_VARIABLES");
 }
 
 #[test]
 fn the_names_of_earlier_releases_are_still_there() {
-    let names = of_command_line();
+    let names = command_line_names();
     let missing: Vec<_> = promised(Part::CommandLine).difference(&names).cloned().collect();
     assert_eq!(missing, [""; 0], "names of an earlier release are gone: keep each beside its new one");
     keep_names(&names);
 }
 
 /// All commands, flags, flag values and environment variables of this release.
-fn of_command_line() -> BTreeSet<String> {
+fn command_line_names() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let mut program = Arguments::command();
     program.build();
-    of_command(&program, "postrider", &mut names);
+    collect_names(&program, "postrider", &mut names);
     names
 }
 
-fn of_command(command: &Command, path: &str, names: &mut BTreeSet<String>) {
+fn collect_names(command: &Command, path: &str, names: &mut BTreeSet<String>) {
     names.insert(path.to_owned());
     for argument in command.get_arguments() {
         names.extend(argument.get_env().map(|variable| variable.to_str().unwrap().to_owned()));
@@ -51,7 +52,7 @@ fn of_command(command: &Command, path: &str, names: &mut BTreeSet<String>) {
     }
     for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
         for name in [inner.get_name()].into_iter().chain(inner.get_all_aliases()) {
-            of_command(inner, &format!("{path} {name}"), names);
+            collect_names(inner, &format!("{path} {name}"), names);
         }
     }
 }

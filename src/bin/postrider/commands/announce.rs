@@ -13,18 +13,18 @@ use postrider::keys::text_file::{self, TextProblem};
 use postrider::queue;
 use sqlx::{Connection, PgConnection};
 
-use crate::arguments::Global;
+use crate::arguments::GlobalArguments;
 use crate::commands::deliveries::bulk::{confirm, is_terminal};
-use crate::commands::test::{first_attempt, refused as refused_by_database};
-use crate::commands::{read_text, recorder_of};
-use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ask_for, change_for, failed};
+use crate::commands::test::{recording_failure as refused_by_database, report_first_attempt};
+use crate::commands::{build_recorder, read_text};
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, query_failure, with_connection_within, with_locking_session};
 use crate::failure::{Exit, Failure, exit_code_for};
-use crate::operator::By;
-use crate::progress::Progress;
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::progress::ProgressBar;
+use crate::stderr::print_stderr;
 
-/// The most bytes that are read: more than an announcement may have.
-const LARGEST_FILE: u64 = 1024 * 1024;
+/// More than an announcement may have.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 #[derive(Debug, Args)]
 pub(crate) struct AnnounceArguments {
@@ -47,12 +47,12 @@ pub(crate) struct AnnounceArguments {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
-pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments) -> Result<String, Failure> {
     let by = arguments.by.operator()?;
-    let text = read(&arguments.text_file)?;
+    let text = read_text_file(&arguments.text_file)?;
     let AnnounceArguments { subject, essential, dry_run, .. } = arguments;
     let draft = AnnouncementDraft { subject, text: &text, essential: *essential, created_by: by.name() };
     if let Some(character) = draft.refused_in_subject() {
@@ -61,46 +61,53 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
     }
     let control = || draft.refused_in_text().map(|(line, character)| TextProblem::Control { line, character });
     if let Some(problem) = text.is_empty().then_some(TextProblem::Empty).or_else(control) {
-        return Err(unusable(&arguments.text_file, problem));
+        return Err(text_file_failure(&arguments.text_file, problem));
     }
     if let Some(address) = &arguments.only_to {
-        return change_for(COMMAND_TIMEOUT, global, "nothing was sent; run the command again", async |connection| {
-            let sent = connection
-                .transact(async |connection| send_test_announcement(connection, address, subject, &text).await)
-                .await;
-            first_attempt(connection, sent.map_err(refused_by_database)?, "the relay").await
-        })
+        return with_locking_session(
+            COMMAND_TIMEOUT,
+            global,
+            "nothing was sent; run the command again",
+            async |connection| {
+                let sent = connection
+                    .run_with_retry(async |connection| {
+                        send_test_announcement(connection, address, subject, &text).await
+                    })
+                    .await;
+                report_first_attempt(connection, sent.map_err(refused_by_database)?, "the relay").await
+            },
+        )
         .await;
     }
-    ask_for(BULK_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
+    with_connection_within(BULK_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
         // The draft is rolled back, so that no transaction is open while the operator reads the question.
-        let mut preview = connection.begin().await.map_err(failed("announcing"))?;
-        let announcement = draft_announcement(&mut preview, &draft).await.map_err(refused)?;
-        let reach = preview_announcement(&mut preview, announcement).await.map_err(refused)?;
-        preview.rollback().await.map_err(failed("rolling back"))?;
+        let mut preview = connection.begin().await.map_err(query_failure("announcing"))?;
+        let announcement = draft_announcement(&mut preview, &draft).await.map_err(to_failure)?;
+        let reach = preview_announcement(&mut preview, announcement).await.map_err(to_failure)?;
+        preview.rollback().await.map_err(query_failure("rolling back"))?;
         if reach.recipients == 0 {
-            tell(why_nobody(connection).await.map_err(failed("reading the accounts"))?);
+            print_stderr(explain_no_recipients(connection).await.map_err(query_failure("reading the accounts"))?);
         }
         if *dry_run {
-            return Ok(format!("would reach {}\n", words(&reach)));
+            return Ok(format!("would reach {}\n", describe_reach(&reach)));
         }
         if is_terminal() {
-            confirm(&format!("Announce to {}?", words(&reach)), arguments.yes).await?;
+            confirm(&format!("Announce to {}?", describe_reach(&reach)), arguments.yes).await?;
         }
-        let mut transaction = connection.begin().await.map_err(failed("announcing"))?;
-        let announcement = draft_announcement(&mut transaction, &draft).await.map_err(refused)?;
-        let mut progress = Progress::new("writing to the inboxes", "e-mails recorded", reach.mailed());
+        let mut transaction = connection.begin().await.map_err(query_failure("announcing"))?;
+        let announcement = draft_announcement(&mut transaction, &draft).await.map_err(to_failure)?;
+        let mut progress = ProgressBar::new("writing to the inboxes", "e-mails recorded", reach.mailed());
         let sent = send(&mut transaction, announcement, &mut progress).await;
-        progress.end();
+        progress.finish();
         let reach = sent?;
-        transaction.commit().await.map_err(failed("committing"))?;
+        transaction.commit().await.map_err(query_failure("committing"))?;
         let is_held = queue::is_held(connection, &Announcement::channel_name(), None).await.unwrap_or_default();
-        tell(match is_held {
+        print_stderr(match is_held {
             true => "recorded; the e-mails wait, because the channel announcement is held",
             false => "recorded; `postrider serve` sends the e-mails now",
         });
-        tell(format!("to withdraw it: `postrider deliveries cancel --announcement {announcement}`"));
-        Ok(format!("{announcement} reaches {}\n", words(&reach)))
+        print_stderr(format!("to withdraw it: `postrider deliveries cancel --announcement {announcement}`"));
+        Ok(format!("{announcement} reaches {}\n", describe_reach(&reach)))
     })
     .await
 }
@@ -108,15 +115,15 @@ pub(crate) async fn run(global: &Global, arguments: &AnnounceArguments) -> Resul
 async fn send(
     transaction: &mut PgConnection,
     announcement: postrider::identity::AnnouncementId,
-    progress: &mut Progress,
+    progress: &mut ProgressBar,
 ) -> Result<Reach, Failure> {
-    let recorder = recorder_of(Announcement::recording(Arc::new(ReferenceDirectory)))?;
+    let recorder = build_recorder(Announcement::recording(Arc::new(ReferenceDirectory)))?;
     let mut drawn = |written| progress.draw(written);
-    let sent = send_announcement(transaction, &recorder, announcement, &mut drawn).await.map_err(refused)?;
+    let sent = send_announcement(transaction, &recorder, announcement, &mut drawn).await.map_err(to_failure)?;
     Ok(sent.value)
 }
 
-async fn why_nobody(connection: &mut PgConnection) -> Result<&'static str, sqlx::Error> {
+async fn explain_no_recipients(connection: &mut PgConnection) -> Result<&'static str, sqlx::Error> {
     let has_accounts = sqlx::query_scalar("select exists (select from postrider_identity.accounts)");
     Ok(if has_accounts.fetch_one(connection).await? {
         "the announcement reaches nobody, because every account is disabled or closed"
@@ -126,7 +133,7 @@ async fn why_nobody(connection: &mut PgConnection) -> Result<&'static str, sqlx:
     })
 }
 
-fn words(reach: &Reach) -> String {
+fn describe_reach(reach: &Reach) -> String {
     let Reach { recipients, without_address, opted_out } = reach;
     let mailed = reach.mailed();
     format!(
@@ -134,7 +141,7 @@ fn words(reach: &Reach) -> String {
     )
 }
 
-fn refused(error: ActError) -> Failure {
+fn to_failure(error: ActError) -> Failure {
     match &error {
         ActError::Database(source) => {
             Failure::new(exit_code_for(source), "cannot send the announcement").because(source)
@@ -144,13 +151,13 @@ fn refused(error: ActError) -> Failure {
     }
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
-    let text = read_text(path, LARGEST_FILE).map_err(|problem| unusable(path, problem))?;
+fn read_text_file(path: &Path) -> Result<String, Failure> {
+    let text = read_text(path, MAX_FILE_BYTES).map_err(|problem| text_file_failure(path, problem))?;
     // Editors leave invisible white space.
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     Ok(lines.join("\n").trim_matches('\n').to_owned())
 }
 
-fn unusable(path: &Path, problem: TextProblem) -> Failure {
+fn text_file_failure(path: &Path, problem: TextProblem) -> Failure {
     Failure::new(Exit::Usage, format!("cannot use --text-file {}", text_file::shown(path).display())).because(&problem)
 }

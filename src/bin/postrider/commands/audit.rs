@@ -12,16 +12,15 @@ use postrider_actors::AuditPolicy;
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::arguments::Global;
-use crate::connection::{BULK_TIMEOUT, ask, ask_for, failed};
+use crate::arguments::GlobalArguments;
+use crate::connection::{BULK_TIMEOUT, query_failure, with_connection, with_connection_within};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::operator::By;
-use crate::suggestions::completed;
-use crate::tell::tell;
-use crate::{Output, duration};
+use crate::operator::OperatorArgument;
+use crate::stderr::print_stderr;
+use crate::suggestions::append_database_flags;
+use crate::{CommandOutput, duration};
 
-/// The time limit for each statement of the audit.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
@@ -39,57 +38,65 @@ pub(crate) struct AuditArguments {
     #[arg(long)]
     repair: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
-pub(crate) async fn run(global: &Global, arguments: &AuditArguments) -> Result<Output, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, arguments: &AuditArguments) -> Result<CommandOutput, Failure> {
     if arguments.repair {
-        let by = arguments.by.or_user()?;
-        let repair =
-            async |connection: &mut _| repair_keys(connection, &by).await.map_err(failed("repairing ordering keys"));
-        tell(format!("ordering keys repaired: {}", ask_for(BULK_TIMEOUT, global, "run it again", repair).await?));
+        let by = arguments.by.operator_or_uid()?;
+        let repair = async |connection: &mut _| {
+            repair_keys(connection, &by).await.map_err(query_failure("repairing ordering keys"))
+        };
+        print_stderr(format!(
+            "ordering keys repaired: {}",
+            with_connection_within(BULK_TIMEOUT, global, "run it again", repair).await?
+        ));
     }
-    let audit = ask(global, "read fewer rows with a lower --limit", async |connection| {
-        let channels = declared::policies(connection, &built_in()).await.map_err(failed("auditing"))?;
+    let audit = with_connection(global, "read fewer rows with a lower --limit", async |connection| {
+        let channels = declared::policies(connection, &built_in()).await.map_err(query_failure("auditing"))?;
         let policy = AuditPolicy { channels, older_than: arguments.older_than, rows: arguments.limit };
-        audit(connection, &policy, STATEMENT_TIMEOUT).await.map_err(failed("auditing"))
+        audit(connection, &policy, STATEMENT_TIMEOUT).await.map_err(query_failure("auditing"))
     })
     .await?;
-    let text = if arguments.json { json(&audit)? } else { text(&audit.findings) };
+    let text = if arguments.json { render_json(&audit)? } else { render_findings(&audit.findings) };
     if !arguments.json {
-        audit.looked.iter().filter(|looked| looked.part).for_each(|looked| tell(partly(looked)));
+        audit
+            .looked
+            .iter()
+            .filter(|checked| checked.part)
+            .for_each(|checked| print_stderr(describe_partial_check(checked)));
         if audit.findings.is_empty() {
-            tell("no problem found");
+            print_stderr("no problem found");
         }
     }
-    Ok(Output { text, exit: (!audit.findings.is_empty()).then_some(Exit::ProblemFound) })
+    Ok(CommandOutput { text, exit: (!audit.findings.is_empty()).then_some(Exit::ProblemFound) })
 }
 
-fn partly(looked: &Looked) -> String {
-    let of = looked.channel.as_deref().map(|channel| format!(" of {channel}")).unwrap_or_default();
-    format!("checked only the first {} {}{of}; a higher --limit checks more", looked.count, looked.at)
+fn describe_partial_check(checked: &Looked) -> String {
+    let of = checked.channel.as_deref().map(|channel| format!(" of {channel}")).unwrap_or_default();
+    format!("checked only the first {} {}{of}; a higher --limit checks more", checked.count, checked.at)
 }
 
 /// Prints a paragraph for each finding, with its kind, the count, the meaning, examples and the next step.
-fn text(findings: &[Finding]) -> String {
-    let paragraphs: Vec<String> = findings.iter().map(paragraph).collect();
+fn render_findings(findings: &[Finding]) -> String {
+    let paragraphs: Vec<String> = findings.iter().map(render_finding).collect();
     paragraphs.join("\n")
 }
 
-fn paragraph(finding: &Finding) -> String {
+fn render_finding(finding: &Finding) -> String {
     let Finding { kind, channel, found, more, examples, rules } = finding;
     let (more, channel) = (if *more { "+" } else { "" }, channel.as_deref());
     let of = channel.map(|channel| format!(" of {channel}")).unwrap_or_default();
     let mut text = format!("{kind}: {found}{more}{of}\n  means: {}\n", meaning(*kind));
     let names = examples.iter().map(Uuid::to_string).chain(rules.iter().cloned());
     names.for_each(|name| text.push_str(&format!("  such as: {name}\n")));
-    text.push_str(&format!("  next: {}\n", next(finding)));
+    text.push_str(&format!("  next: {}\n", format_next_step(finding)));
     text
 }
 
 /// The next step, with commands that can be run as printed.
-fn next(finding: &Finding) -> String {
-    completed(&next_step(finding.kind).replace("CHANNEL", finding.channel.as_deref().unwrap_or("CHANNEL")))
+fn format_next_step(finding: &Finding) -> String {
+    append_database_flags(&next_step(finding.kind).replace("CHANNEL", finding.channel.as_deref().unwrap_or("CHANNEL")))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -120,7 +127,7 @@ struct CheckedJson<'a> {
     part: bool,
 }
 
-fn json(audit: &Audit) -> Result<String, Failure> {
+fn render_json(audit: &Audit) -> Result<String, Failure> {
     let findings = audit.findings.iter().map(|finding| FindingJson {
         kind: finding.kind.as_str(),
         channel: finding.channel.as_deref(),
@@ -129,14 +136,14 @@ fn json(audit: &Audit) -> Result<String, Failure> {
         examples: &finding.examples,
         rules: &finding.rules,
         meaning: meaning(finding.kind),
-        next: next(finding),
+        next: format_next_step(finding),
     });
-    let looked = audit.looked.iter().map(|looked| CheckedJson {
-        at: looked.at,
-        channel: looked.channel.as_deref(),
-        count: looked.count,
-        part: looked.part,
+    let checked = audit.looked.iter().map(|checked| CheckedJson {
+        at: checked.at,
+        channel: checked.channel.as_deref(),
+        count: checked.count,
+        part: checked.part,
     });
-    let told = AuditJson { at: audit.at, findings: findings.collect(), looked: looked.collect() };
-    to_json(&told)
+    let report = AuditJson { at: audit.at, findings: findings.collect(), looked: checked.collect() };
+    to_json(&report)
 }

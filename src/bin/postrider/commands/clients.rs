@@ -1,14 +1,14 @@
-//! `postrider clients`: manages the clients that are told of logouts.
+//! `postrider clients`: manages the clients that are notified of logouts.
 
 use clap::{Args, ValueEnum};
 use postrider::channels::logout::{ClientSettings, Clients};
 use postrider::identity::ListedClient;
 use postrider::keys::signing::SigningAlgorithm;
 
-use super::receivers::Flags;
+use super::receivers::ReceiverFlags;
 
 #[derive(Debug, Args)]
-pub(crate) struct ClientId {
+pub(crate) struct ClientIdArgument {
     /// The client id. If it exists, the named settings of that client change.
     id: String,
 }
@@ -33,7 +33,7 @@ pub(crate) struct ClientFlags {
     typ: Option<Typ>,
     /// After an answer 400, the delivery fails or is retried.
     #[arg(long = "on-400", value_name = "fail|retry", hide_possible_values = true)]
-    answer_400: Option<Answer400>,
+    answer_400: Option<On400>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -50,20 +50,20 @@ enum Typ {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Answer400 {
+enum On400 {
     Fail,
     Retry,
 }
 
-impl Flags for ClientFlags {
+impl ReceiverFlags for ClientFlags {
     type Kind = Clients;
-    type OnlyAdd = ClientId;
-    const COMMAND: &'static str = "clients";
+    type AddArguments = ClientIdArgument;
+    const COMMAND_NAME: &'static str = "clients";
     const HAS_UUID: bool = false;
     const URL_ALIASES: &'static [&'static str] = &["logout-uri"];
-    const NO_URL: &'static str = "none: not told";
+    const NO_URL_LABEL: &'static str = "none: not told";
 
-    fn settings(&self, added: Option<&ClientId>) -> ClientSettings {
+    fn settings(&self, added: Option<&ClientIdArgument>) -> ClientSettings {
         let mut settings = ClientSettings::default();
         settings.id = added.map(|added| added.id.clone());
         settings.name = self.name.clone();
@@ -71,19 +71,19 @@ impl Flags for ClientFlags {
         settings.remove_url = self.no_url;
         settings.jti_per_attempt = self.jti.map(|jti| jti == Jti::Attempt);
         settings.omit_typ = self.typ.map(|typ| typ == Typ::None);
-        settings.retry_400 = self.answer_400.map(|answer| answer == Answer400::Retry);
+        settings.retry_400 = self.answer_400.map(|choice| choice == On400::Retry);
         settings
     }
 
     /// Shows the options as `set` takes them, without the usual ones.
-    fn cells(client: &ListedClient) -> (String, String) {
-        let shown = [
+    fn state_and_settings_cells(client: &ListedClient) -> (String, String) {
+        let options = [
             (true, client.algorithm.as_str()),
             (client.jti_per_attempt, "--jti attempt"),
             (client.omit_typ, "--typ none"),
             (client.retry_400, "--on-400 retry"),
         ];
-        let shown: Vec<&str> = shown.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
-        ("enabled".to_owned(), shown.join(" "))
+        let options: Vec<&str> = options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
+        ("enabled".to_owned(), options.join(" "))
     }
 }

@@ -5,20 +5,20 @@ use std::path::PathBuf;
 use postrider::local::postgres::default_data_folder;
 
 use super::deliveries::table::terminal_width;
-use crate::arguments::Global;
+use crate::arguments::GlobalArguments;
 use crate::connection::{ConnectAttempts, connect};
-use crate::database::Database;
+use crate::database::CommandDatabase;
 use crate::demo;
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
-use crate::shell::quoted;
+use crate::shell::shell_quote;
 
-pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
     let mut global = global.clone();
     if global.database_url.is_none() && global.data.is_none() {
-        global.data = Some(folder_of_its_own()?);
+        global.data = Some(demo_data_folder()?);
     }
-    let database = Database::existing_or_new(&global).await?;
+    let database = CommandDatabase::open_or_create(&global).await?;
     let migrated = postrider::migrate(&mut connect(&database, ConnectAttempts::Once).await?).await;
     migrated.or_exit(Exit::Failed)?;
     let connection = connect(&database, ConnectAttempts::Once).await?;
@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
     let program = std::env::args().next().unwrap_or_else(|| "postrider".into());
-    let data = global.data.map(|data| format!(" --data {}", quoted(&data.to_string_lossy()))).unwrap_or_default();
+    let data = global.data.map(|data| format!(" --data {}", shell_quote(&data.to_string_lossy()))).unwrap_or_default();
     let is_long = terminal_width().is_some_and(|width| format!("  {program} deliveries summary{data}").len() > width);
     let data = if is_long && !data.is_empty() { format!(" \\\n   {data}") } else { data };
     Ok(format!(
@@ -40,7 +40,7 @@ pub(crate) async fn run(global: &Global) -> Result<String, Failure> {
 }
 
 /// A folder beside that of `serve`, so that neither sees the other's deliveries.
-fn folder_of_its_own() -> Result<PathBuf, Failure> {
+fn demo_data_folder() -> Result<PathBuf, Failure> {
     let mut folder = default_data_folder().or_exit(Exit::Failed)?;
     folder.as_mut_os_string().push("-demo");
     Ok(folder)

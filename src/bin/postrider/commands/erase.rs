@@ -8,15 +8,15 @@ use postrider::receivers::refusal;
 use serde::Serialize;
 
 use super::deliveries::bulk::{confirm, is_terminal};
-use crate::arguments::Global;
-use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, change_for, failed};
+use crate::arguments::GlobalArguments;
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::operator::By;
-use crate::shell::{quoted, visible};
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::shell::{escape_controls, shell_quote};
+use crate::stderr::print_stderr;
 
-const QUESTION: &str =
+const CONFIRMATION_PROMPT: &str =
     "Erase this person with her mail, and remove her account here and at the SCIM destinations? This cannot be undone.";
 
 #[derive(Debug, Args)]
@@ -46,46 +46,46 @@ pub(crate) struct EraseArguments {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
 #[derive(Default, Serialize)]
-struct Outcome {
+struct ErasureReport {
     #[serde(flatten)]
     erasure: Erasure,
     account: Option<Account>,
 }
 
-pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) -> Result<String, Failure> {
     let EraseArguments { dry_run, yes, json, .. } = *arguments;
-    let by = arguments.by.or_user()?;
-    let is_asked = !dry_run && !yes;
-    let may_name = dry_run || is_asked;
+    let by = arguments.by.operator_or_uid()?;
+    let is_interactive = !dry_run && !yes;
+    let may_name = dry_run || is_interactive;
     let passed = [&arguments.name, &arguments.account, &arguments.address];
-    let may_print = |name: &String| may_name || passed.into_iter().flatten().any(|one| one == name);
-    if is_asked && !is_terminal() {
-        confirm(QUESTION, false).await?;
+    let may_print = |name: &String| may_name || passed.into_iter().flatten().any(|value| value == name);
+    if is_interactive && !is_terminal() {
+        confirm(CONFIRMATION_PROMPT, false).await?;
     }
-    let patience = if is_asked { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
-    let outcome = change_for(patience, global, "run the command again", async |session| {
-        let person = person(session, arguments).await?;
-        let mut account = readable(person.her_account(session).await)?;
+    let timeout = if is_interactive { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
+    let report = with_locking_session(timeout, global, "run the command again", async |session| {
+        let person = resolve_person(session, arguments).await?;
+        let mut account = ignore_permission_denied(person.her_account(session).await)?;
         let confusable = match (&arguments.account, &account) {
-            (Some(id), None) => readable(Account::find(session, Key::Handle(id)).await)?,
+            (Some(id), None) => ignore_permission_denied(Account::find(session, Key::Handle(id)).await)?,
             _ => None,
         };
         if account.is_none() && !is_stored(session, &person).await? {
-            tell_of_nobody(&person, confusable.as_ref())?;
-            return Ok(Outcome::default());
+            report_not_found(&person, confusable.as_ref())?;
+            return Ok(ErasureReport::default());
         }
         if may_name {
-            tell(format!("found {}", described(&person, account.as_ref())));
+            print_stderr(format!("found {}", describe_person(&person, account.as_ref())));
         }
-        confusable.iter().for_each(|other| tell(of_handle(other, &person)));
-        if is_asked {
-            confirm(QUESTION, false).await?;
-            if readable(person.her_account(session).await)? != account {
+        confusable.iter().for_each(|other| print_stderr(handle_as_id_hint(other, &person)));
+        if is_interactive {
+            confirm(CONFIRMATION_PROMPT, false).await?;
+            if ignore_permission_denied(person.her_account(session).await)? != account {
                 return Err(Failure::new(
                     Exit::Failed,
                     "nothing was erased, because the account has changed meanwhile",
@@ -93,19 +93,20 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
                 .advise("run the command again"));
             }
         }
-        let erasing = session.transact(async |connection| match dry_run {
+        let erasing = session.run_with_retry(async |connection| match dry_run {
             true => person.preview(connection).await,
             false => person.erase(connection, &by).await,
         });
-        let erasure = erasing.await.map_err(refused)?;
+        let erasure = erasing.await.map_err(to_failure)?;
         if erasure.remaining > 0 && !dry_run {
             // Her account is gone now, so neither its handle nor its address finds the rest.
             let id = person.account.clone().or(account.as_ref().map(|account| account.id.clone()));
             let mut again = person;
             again.account = id;
             let withheld = again.address.take_if(|address| !may_print(address));
-            let (again, addition) = (command(&again), withheld.map_or("", |_| " with the person's --address"));
-            tell(format!(
+            let (again, addition) =
+                (format_erase_command(&again), withheld.map_or("", |_| " with the person's --address"));
+            print_stderr(format!(
                 "some messages must still be sent, or some rows are in use; run {again}{addition} until nothing remains"
             ));
         }
@@ -119,115 +120,119 @@ pub(crate) async fn run(global: &Global, arguments: &EraseArguments) -> Result<S
                 account.id.clear();
             }
         }
-        Ok(Outcome { erasure, account })
+        Ok(ErasureReport { erasure, account })
     });
-    let outcome = outcome.await?;
-    let Erasure { erased, remaining, .. } = outcome.erasure;
+    let report = report.await?;
+    let Erasure { erased, remaining, .. } = report.erasure;
     let deliveries = if erased == 1 { "delivery" } else { "deliveries" };
     match (json, dry_run) {
-        (true, _) => to_json(&outcome),
+        (true, _) => to_json(&report),
         (_, true) => Ok(format!("would erase {erased} {deliveries}; {remaining} would remain\n")),
         _ => Ok(format!("erased {erased} {deliveries}; {remaining} remaining\n")),
     }
 }
 
 /// The flags are never looked up as handles, because a script that repeats an id would then erase another person.
-async fn person(session: &mut Session<'_>, arguments: &EraseArguments) -> Result<Person, Failure> {
+async fn resolve_person(session: &mut ReconnectingSession<'_>, arguments: &EraseArguments) -> Result<Person, Failure> {
     let EraseArguments { name, account, address, channels, .. } = arguments;
     let Some(name) = name else {
         let mut person = Person::default();
         (person.account, person.address, person.channels) = (account.clone(), address.clone(), channels.clone());
         return Ok(person);
     };
-    let people = session.transact(async |connection| Person::named(connection, name, channels).await).await;
-    let people = match <[Person; 1]>::try_from(people.map_err(refused)?) {
+    let people = session.run_with_retry(async |connection| Person::named(connection, name, channels).await).await;
+    let people = match <[Person; 1]>::try_from(people.map_err(to_failure)?) {
         Ok([person]) => return Ok(person),
         Err(people) => people,
     };
-    let mut failure =
-        Failure::new(Exit::Usage, format!("nothing was erased, because {} names several people", visible(name)));
+    let mut failure = Failure::new(
+        Exit::Usage,
+        format!("nothing was erased, because {} names several people", escape_controls(name)),
+    );
     for person in &people {
-        let account = readable(person.her_account(session).await)?;
+        let account = ignore_permission_denied(person.her_account(session).await)?;
         failure = failure.advise(match (arguments.yes && !arguments.dry_run, &account) {
-            (true, Some(account)) => format!("pass --account {}; --dry-run says who that is", quoted(&account.id)),
-            _ => format!("run {} for {}", command(person), described(person, account.as_ref())),
+            (true, Some(account)) => format!("pass --account {}; --dry-run says who that is", shell_quote(&account.id)),
+            _ => format!("run {} for {}", format_erase_command(person), describe_person(person, account.as_ref())),
         });
     }
     Err(failure)
 }
 
-async fn is_stored(session: &mut Session<'_>, person: &Person) -> Result<bool, Failure> {
-    session.transact(async |connection| person.is_stored(connection).await).await.map_err(refused)
+async fn is_stored(session: &mut ReconnectingSession<'_>, person: &Person) -> Result<bool, Failure> {
+    session.run_with_retry(async |connection| person.is_stored(connection).await).await.map_err(to_failure)
 }
 
 /// A role may have the privilege to erase, but not to read accounts.
-fn readable(account: Result<Option<Account>, sqlx::Error>) -> Result<Option<Account>, Failure> {
+fn ignore_permission_denied(account: Result<Option<Account>, sqlx::Error>) -> Result<Option<Account>, Failure> {
     match account {
-        Err(error) if has_code(&error, "42501") => Ok(None),
-        account => account.map_err(failed("reading the account")),
+        Err(error) if has_sqlstate(&error, "42501") => Ok(None),
+        account => account.map_err(query_failure("reading the account")),
     }
 }
 
 /// A second erasure finds no person, and must succeed. But a handle together with its own address is a mistake.
 /// `confusable` has the given id as its handle.
-fn tell_of_nobody(person: &Person, confusable: Option<&Account>) -> Result<(), Failure> {
-    let nobody = format!("found nobody by {}, so nothing was erased or stored", names(person));
+fn report_not_found(person: &Person, confusable: Option<&Account>) -> Result<(), Failure> {
+    let nobody = format!("found nobody by {}, so nothing was erased or stored", format_identifiers(person));
     let mailbox = |address: &Option<String>| address.as_ref().map(|address| address.trim().to_lowercase());
     if let Some(other) =
         confusable.filter(|other| other.address.is_some() && mailbox(&other.address) == mailbox(&person.address))
     {
-        return Err(Failure::new(Exit::Usage, nobody).advise(of_handle(other, person)));
+        return Err(Failure::new(Exit::Usage, nobody).advise(handle_as_id_hint(other, person)));
     }
-    tell(nobody);
+    print_stderr(nobody);
     if person.account.is_some() {
-        tell("mail that was recorded without an account, or under another one, is found by --address alone");
+        print_stderr("mail that was recorded without an account, or under another one, is found by --address alone");
     }
-    confusable.iter().for_each(|other| tell(of_handle(other, person)));
+    confusable.iter().for_each(|other| print_stderr(handle_as_id_hint(other, person)));
     Ok(())
 }
 
-fn of_handle(other: &Account, person: &Person) -> String {
+fn handle_as_id_hint(other: &Account, person: &Person) -> String {
     let mut meant = other.person(&person.channels);
     meant.address = None;
-    let (handle, id, command) = (visible(&other.handle), visible(&other.id), command(&meant));
+    let (handle, id, command) =
+        (escape_controls(&other.handle), escape_controls(&other.id), format_erase_command(&meant));
     format!(
         "--account takes an id, so the account {id} with the handle {handle} stays; if you mean that one, run {command}"
     )
 }
 
-fn described(person: &Person, account: Option<&Account>) -> String {
+fn describe_person(person: &Person, account: Option<&Account>) -> String {
     let Some(Account { id, handle, address, .. }) = account else {
-        return format!("a person without an account here, known as {}", names(person));
+        return format!("a person without an account here, known as {}", format_identifiers(person));
     };
     let address = address.as_ref().map_or_else(|| "no address".to_owned(), |address| format!("address {address}"));
-    visible(&format!("the account {id}: handle {handle}, {address}"))
+    escape_controls(&format!("the account {id}: handle {handle}, {address}"))
 }
 
-fn names(person: &Person) -> String {
+fn format_identifiers(person: &Person) -> String {
     let names: Vec<&str> = person.account.iter().chain(&person.address).map(String::as_str).collect();
-    visible(&names.join(" or "))
+    escape_controls(&names.join(" or "))
 }
 
 /// The command that erases this person and no other, between backticks.
-fn command(Person { account, address, channels, .. }: &Person) -> String {
+fn format_erase_command(Person { account, address, channels, .. }: &Person) -> String {
     let flags = [("account", account.as_slice()), ("address", address.as_slice()), ("channel", channels.as_slice())];
-    let flags =
-        flags.iter().flat_map(|(flag, values)| values.iter().map(move |value| format!(" --{flag} {}", quoted(value))));
+    let flags = flags
+        .iter()
+        .flat_map(|(flag, values)| values.iter().map(move |value| format!(" --{flag} {}", shell_quote(value))));
     format!("`postrider erase{}`", flags.collect::<String>())
 }
 
-fn has_code(error: &sqlx::Error, wanted: &str) -> bool {
+fn has_sqlstate(error: &sqlx::Error, wanted: &str) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == wanted)
 }
 
-fn refused(error: sqlx::Error) -> Failure {
+fn to_failure(error: sqlx::Error) -> Failure {
     match refusal(&error) {
-        _ if has_code(&error, "55P03") => Failure::new(
+        _ if has_sqlstate(&error, "55P03") => Failure::new(
             Exit::Failed,
             "nothing was erased, because another database session has locked one of the person's rows",
         )
         .advise("run the command again"),
         Some((why, next)) => Failure::new(Exit::Usage, why).advise(next.unwrap_or("check the flags")),
-        None => failed("erasing")(error),
+        None => query_failure("erasing")(error),
     }
 }

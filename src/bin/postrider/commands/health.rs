@@ -3,9 +3,9 @@
 use clap::Args;
 use serde::Deserialize;
 
-use crate::Output;
+use crate::CommandOutput;
 use crate::failure::{Exit, Failure};
-use crate::served::Served;
+use crate::serve_client::ServeClient;
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArguments {
@@ -13,21 +13,21 @@ pub(crate) struct HealthArguments {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    served: Served,
+    served: ServeClient,
 }
 
 #[derive(Deserialize)]
-struct Readiness {
+struct ReadinessJson {
     ready: bool,
 }
 
 /// Prints a line for each condition of readiness, or the whole state as JSON.
-pub(crate) async fn run(arguments: &HealthArguments) -> Result<Output, Failure> {
+pub(crate) async fn run(arguments: &HealthArguments) -> Result<CommandOutput, Failure> {
     let path = if arguments.json { "/health/actors" } else { "/health/ready?verbose" };
     let (status, text) = arguments.served.get(path).await?;
-    let is_ready = match serde_json::from_str::<Readiness>(&text) {
+    let is_ready = match serde_json::from_str::<ReadinessJson>(&text) {
         Ok(readiness) if arguments.json => readiness.ready,
         _ => status == 200 && !arguments.json,
     };
-    Ok(Output { text, exit: (!is_ready).then_some(Exit::ProblemFound) })
+    Ok(CommandOutput { text, exit: (!is_ready).then_some(Exit::ProblemFound) })
 }

@@ -1,4 +1,4 @@
-//! `postrider history`: lists the acts of operators and tokens.
+//! `postrider history`: lists the actions of operators and tokens.
 
 use std::num::NonZeroU32;
 
@@ -7,18 +7,18 @@ use clap::Args;
 use postrider::internal::history::{self, ActionFilter, ActionTopic, HistoryEntry};
 use sqlx::PgConnection;
 
+use super::deliveries::filters::{FilterPurpose, PeriodArguments};
 use super::deliveries::table::{Column, Table};
-use super::deliveries::which::{PeriodArguments, Purpose};
-use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use crate::arguments::GlobalArguments;
+use crate::connection::{query_failure, with_connection};
 use crate::failure::Failure;
 use crate::json::to_json;
-use crate::tell::tell;
+use crate::stderr::print_stderr;
 
 const COLUMNS: [Column; 3] = [
-    Column { heading: "TIME", least: 20 },
-    Column { heading: "AUTHOR", least: 20 },
-    Column { heading: "ACTION", least: 40 },
+    Column { heading: "TIME", min_width: 20 },
+    Column { heading: "AUTHOR", min_width: 20 },
+    Column { heading: "ACTION", min_width: 40 },
 ];
 
 #[derive(Debug, Args)]
@@ -43,42 +43,47 @@ pub(crate) struct HistoryArguments {
     json: bool,
 }
 
-pub(crate) async fn run(global: &Global, arguments: &HistoryArguments) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, arguments: &HistoryArguments) -> Result<String, Failure> {
     let hint = "narrow the time with --since and --until";
-    let acts = ask(global, hint, async |connection| read(connection, arguments).await).await?;
-    if arguments.json { to_json(&acts) } else { Ok(table(acts)) }
+    let entries = with_connection(global, hint, async |connection| read_entries(connection, arguments).await).await?;
+    if arguments.json { to_json(&entries) } else { Ok(render_table(entries)) }
 }
 
-async fn read(connection: &mut PgConnection, arguments: &HistoryArguments) -> Result<Vec<HistoryEntry>, Failure> {
+async fn read_entries(
+    connection: &mut PgConnection,
+    arguments: &HistoryArguments,
+) -> Result<Vec<HistoryEntry>, Failure> {
     let mut filter = ActionFilter::default();
-    (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection, Purpose::List).await?);
+    (filter.topic, filter.period) =
+        (arguments.topic, arguments.period.resolve(&mut *connection, FilterPurpose::List).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
     filter.with_deliveries = arguments.json;
-    let (limit, mut acts, mut after) = (arguments.limit.get(), Vec::new(), None);
+    let (limit, mut entries, mut after) = (arguments.limit.get(), Vec::new(), None);
     loop {
-        let page =
-            history::read_page(connection, &filter, after, limit).await.map_err(failed("reading the history"))?;
-        acts.extend(page.actions);
+        let page = history::read_page(connection, &filter, after, limit)
+            .await
+            .map_err(query_failure("reading the history"))?;
+        entries.extend(page.actions);
         after = page.next;
-        if acts.len() > limit as usize || (after.is_some() && !page.is_truncated) {
-            acts.truncate(limit as usize);
-            tell(format!("more than {limit} actions match; raise --limit to list older ones too"));
-            return Ok(acts);
+        if entries.len() > limit as usize || (after.is_some() && !page.is_truncated) {
+            entries.truncate(limit as usize);
+            print_stderr(format!("more than {limit} actions match; raise --limit to list older ones too"));
+            return Ok(entries);
         } else if after.is_none() {
-            return Ok(acts);
+            return Ok(entries);
         }
     }
 }
 
-fn table(acts: Vec<HistoryEntry>) -> String {
-    if acts.is_empty() {
-        tell("no actions match");
+fn render_table(entries: Vec<HistoryEntry>) -> String {
+    if entries.is_empty() {
+        print_stderr("no actions match");
         return String::new();
     }
     let mut table = Table::new(COLUMNS);
-    for act in acts {
-        table.push([act.recorded_at.to_rfc3339_opts(SecondsFormat::Secs, true), act.by, act.words]);
-        for change in act.changes {
+    for entry in entries {
+        table.push([entry.recorded_at.to_rfc3339_opts(SecondsFormat::Secs, true), entry.by, entry.words]);
+        for change in entry.changes {
             table.push([String::new(), String::new(), format!("  {change}")]);
         }
     }

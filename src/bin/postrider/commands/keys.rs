@@ -13,7 +13,7 @@ use crate::credentials;
 use crate::credentials::CredentialRole;
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
-use crate::tell::tell;
+use crate::stderr::print_stderr;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysCommand {
@@ -64,11 +64,11 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
         KeysCommand::Generate { algorithm, file } => {
             let key = SigningKey::generate(*algorithm).or_exit(Exit::Failed)?;
             key.write_pem_file(file).map_err(|error| match error.problem {
-                KeyProblem::Unwritable(ErrorKind::AlreadyExists) => exists(file),
+                KeyProblem::Unwritable(ErrorKind::AlreadyExists) => file_exists_failure(file),
                 _ => Failure::of(Exit::Failed, &error),
             })?;
-            tell(format!("wrote an {algorithm} key to {}", file.display()));
-            tell(format!(
+            print_stderr(format!("wrote an {algorithm} key to {}", file.display()));
+            print_stderr(format!(
                 "before you sign tokens with it, add it to the key set that your issuer publishes: {}",
                 key.jwk()
             ));
@@ -77,18 +77,18 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
         KeysCommand::GenerateSecret { file } => {
             let key = LinkKey::generate().or_exit(Exit::Failed)?;
             key.write_file(file).map_err(|error| match error.problem {
-                LinkKeyProblem::Unwritable(ErrorKind::AlreadyExists) => exists(file),
+                LinkKeyProblem::Unwritable(ErrorKind::AlreadyExists) => file_exists_failure(file),
                 _ => Failure::of(Exit::Failed, &error),
             })?;
-            tell(format!("wrote a secret to {}", file.display()));
+            print_stderr(format!("wrote a secret to {}", file.display()));
             Ok(String::new())
         }
-        KeysCommand::HashPassword { name, role } => credentials::hash(name, *role),
+        KeysCommand::HashPassword { name, role } => credentials::hash_password_from_stdin(name, *role),
         KeysCommand::DkimRecord { domain, selector, file } => {
             let key = SigningKey::from_pem_file(file).or_exit(Exit::Usage)?;
             let signer = DkimSigner::new(domain, selector, key).or_exit(Exit::Usage)?;
             let record = signer.record().or_exit(Exit::Failed)?;
-            Ok(format!("{}. TXT {}\n", signer.record_name(), quoted_strings(&record)))
+            Ok(format!("{}. TXT {}\n", signer.record_name(), format_txt_record(&record)))
         }
         KeysCommand::Jwks { files } => {
             let keys = SigningKeys::from_key_files(files).or_exit(Exit::Usage)?;
@@ -97,14 +97,14 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
     }
 }
 
-fn exists(file: &Path) -> Failure {
+fn file_exists_failure(file: &Path) -> Failure {
     Failure::new(Exit::Failed, format!("{} already exists", file.display()))
         .advise("choose another file, because existing files are never overwritten")
 }
 
 /// Formats a record for a zone file: quoted strings of 255 octets at most (RFC 1035 3.3, 5.1). The record is ASCII
 /// without quotes.
-fn quoted_strings(record: &str) -> String {
+fn format_txt_record(record: &str) -> String {
     let strings = record.as_bytes().chunks(255).map(|chunk| format!("\"{}\"", String::from_utf8_lossy(chunk)));
     strings.collect::<Vec<_>>().join(" ")
 }

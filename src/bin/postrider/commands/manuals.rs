@@ -22,14 +22,14 @@ pub(crate) struct ManArguments {
     out: PathBuf,
 }
 
-pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<String, Failure> {
+pub(crate) fn generate_completions(arguments: &CompletionsArguments) -> Result<String, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut Arguments::command(), "postrider", &mut script);
     String::from_utf8(script).or_fail("cannot write the script")
 }
 
 /// Writes a page for the program and one for each command.
-pub(crate) fn man(arguments: &ManArguments) -> Result<String, Failure> {
+pub(crate) fn write_man_pages(arguments: &ManArguments) -> Result<String, Failure> {
     let folder = std::fs::create_dir_all(&arguments.out);
     folder
         .and_then(|()| clap_mangen::generate_to(Arguments::command(), &arguments.out))

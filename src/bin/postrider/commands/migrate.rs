@@ -5,8 +5,8 @@ use clap::builder::BoolishValueParser;
 use postrider::internal::database::migrate;
 use postrider::queue::migration_sql;
 
-use crate::arguments::Global;
-use crate::database::Database;
+use crate::arguments::GlobalArguments;
+use crate::database::CommandDatabase;
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -22,11 +22,11 @@ pub(crate) struct MigrateCommand {
 }
 
 /// Migrates the existing database and prints its versions.
-pub(crate) async fn run(global: &Global, command: &MigrateCommand) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, command: &MigrateCommand) -> Result<String, Failure> {
     if command.print_sql {
         return Ok(migration_sql(!command.without_identity));
     }
-    let database = Database::existing(global).await?;
+    let database = CommandDatabase::open(global).await?;
     let migrated = migrate(&database, command.without_identity).await;
     let name = database.describe();
     database.close().await?;

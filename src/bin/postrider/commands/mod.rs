@@ -29,16 +29,16 @@ use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
 
 /// The name of a file that stands for standard input.
-const STANDARD_INPUT: &str = "-";
+const STDIN_PATH: &str = "-";
 
-/// Reads a file or standard input, of at most `most` bytes.
-fn read_text(file: &Path, most: u64) -> Result<String, TextProblem> {
-    match file.as_os_str() == STANDARD_INPUT {
-        true => text_file::read_from(std::io::stdin(), most).and_then(text_file::decode),
-        false => text_file::read(file, most).map_err(|error| error.problem),
+/// Reads a file or standard input.
+fn read_text(file: &Path, max_bytes: u64) -> Result<String, TextProblem> {
+    match file.as_os_str() == STDIN_PATH {
+        true => text_file::read_from(std::io::stdin(), max_bytes).and_then(text_file::decode),
+        false => text_file::read(file, max_bytes).map_err(|error| error.problem),
     }
 }
 
-fn recorder_of(channel: impl Channel) -> Result<Recorder, Failure> {
+fn build_recorder(channel: impl Channel) -> Result<Recorder, Failure> {
     Channels::new(vec![Arc::new(channel)]).map(Recorder::new).or_exit(Exit::Failed)
 }

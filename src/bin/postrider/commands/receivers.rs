@@ -1,4 +1,4 @@
-//! The verbs that `clients`, `webhooks`, `streams` and `scim` share.
+//! The subcommands that `clients`, `webhooks`, `streams` and `scim` share.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -11,40 +11,40 @@ use postrider::queue::{BulkAction, Filter, Period};
 use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind, Receivers};
 use sqlx::PgConnection;
 
-use super::deliveries::bulk::counted;
-use super::deliveries::names::{called, choices};
+use super::deliveries::bulk::format_delivery_count;
+use super::deliveries::names::{owner_label, render_choices};
 use super::deliveries::table::{Column, Table};
-use super::test::first_attempt;
-use crate::arguments::Global;
+use super::test::report_first_attempt;
+use crate::arguments::GlobalArguments;
 use crate::arguments::networks::Networks;
-use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, change_for, failed};
+use crate::commands::deliveries::hold::report_held_channels;
+use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::operator::By;
-use crate::shell::{quoted, visible};
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::shell::{escape_controls, shell_quote};
+use crate::stderr::print_stderr;
 
-pub(super) const HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
+pub(super) const TIMEOUT_HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
 
 const COLUMNS: [Column; 5] = [
-    Column { heading: "ID", least: 36 },
-    Column { heading: "NAME", least: 24 },
-    Column { heading: "STATE", least: 45 },
-    Column { heading: "SETTINGS", least: 24 },
-    Column { heading: "URL", least: 40 },
+    Column { heading: "ID", min_width: 36 },
+    Column { heading: "NAME", min_width: 24 },
+    Column { heading: "STATE", min_width: 45 },
+    Column { heading: "SETTINGS", min_width: 24 },
+    Column { heading: "URL", min_width: 40 },
 ];
 
-/// The flags of `add` and `set` for one kind of receiver, and the words of its command.
-pub(crate) trait Flags: Args + Debug {
+/// The flags of `add` and `change_receiver` for one kind of receiver, and the words of its command.
+pub(crate) trait ReceiverFlags: Args + Debug {
     type Kind: ReceiverKind + Default;
     /// The arguments that only `add` takes.
-    type OnlyAdd: Args + Debug;
+    type AddArguments: Args + Debug;
 
-    const COMMAND: &'static str;
+    const COMMAND_NAME: &'static str;
     /// How to give a login, for the error about one in the URL.
-    const LOGIN: Option<&'static str> = None;
+    const CREDENTIALS_HINT: Option<&'static str> = None;
     /// Other names of `--url`, `hold` and `release`.
     const URL_ALIASES: &'static [&'static str] = &[];
     const HOLD_ALIASES: &'static [&'static str] = &[];
@@ -52,9 +52,9 @@ pub(crate) trait Flags: Args + Debug {
     /// Whether Postrider chooses the ids. Commands then take a receiver's name too.
     const HAS_UUID: bool = true;
     /// The text in a list for a receiver without a URL.
-    const NO_URL: &'static str = "";
+    const NO_URL_LABEL: &'static str = "";
 
-    fn settings(&self, added: Option<&Self::OnlyAdd>) -> <Self::Kind as ReceiverKind>::Settings;
+    fn settings(&self, added: Option<&Self::AddArguments>) -> <Self::Kind as ReceiverKind>::Settings;
 
     /// Adds the settings that come from files. `has_new_url` is true in a change that names a URL.
     fn read_files(
@@ -67,19 +67,19 @@ pub(crate) trait Flags: Args + Debug {
     }
 
     /// The state of a receiver that is not held, and a summary of its settings.
-    fn cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
+    fn state_and_settings_cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
 
     /// The next step after `add`. `name` is quoted for a shell.
-    fn after_add(&self, name: &str) -> String {
-        format!("`postrider {} test {name}` tries it", Self::COMMAND)
+    fn hint_after_add(&self, name: &str) -> String {
+        format!("`postrider {} test {name}` tries it", Self::COMMAND_NAME)
     }
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Nothing {}
+pub(crate) struct NoArguments {}
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Verb<F: Flags> {
+pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
     /// List the receivers with their state and settings.
     List {
         /// Only those with this name. The name of an endpoint is its customer.
@@ -92,16 +92,16 @@ pub(crate) enum Verb<F: Flags> {
     /// Add a receiver and print its id.
     Add {
         #[command(flatten)]
-        only: F::OnlyAdd,
+        only: F::AddArguments,
         #[command(flatten)]
-        given: Box<Given<F>>,
+        given: Box<SettingsArguments<F>>,
     },
     /// Change a receiver. Settings that are not named stay.
     Set {
         /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
         id: String,
         #[command(flatten)]
-        given: Box<Given<F>>,
+        given: Box<SettingsArguments<F>>,
         /// Send its pending and failed deliveries to the new URL too. Without this, each keeps the old one until you retry it.
         #[arg(long)]
         redirect_waiting: bool,
@@ -113,14 +113,14 @@ pub(crate) enum Verb<F: Flags> {
     },
     /// Stop sending to a receiver. Deliveries wait until `release` and do not expire meanwhile.
     #[command(aliases = F::HOLD_ALIASES.iter().copied())]
-    Hold(Act),
+    Hold(ActionArguments),
     /// Send to a held receiver again, oldest deliveries first.
     #[command(aliases = F::RELEASE_ALIASES.iter().copied())]
-    Release(Act),
+    Release(ActionArguments),
     /// Remove a receiver and cancel its unfinished deliveries. The receiver is not told.
     Remove {
         #[command(flatten)]
-        act: Act,
+        act: ActionArguments,
         /// Print what would be removed and cancelled, and change nothing.
         #[arg(long)]
         dry_run: bool,
@@ -128,7 +128,7 @@ pub(crate) enum Verb<F: Flags> {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Given<F: Flags> {
+pub(crate) struct SettingsArguments<F: ReceiverFlags> {
     /// The https URL that deliveries go to.
     #[arg(long, value_name = "URL", visible_aliases = F::URL_ALIASES.iter().copied())]
     url: Option<String>,
@@ -137,180 +137,203 @@ pub(crate) struct Given<F: Flags> {
     #[command(flatten)]
     networks: Networks,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Act {
+pub(crate) struct ActionArguments {
     /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
     id: String,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
-pub(crate) async fn run<F: Flags>(global: &Global, verb: &Verb<F>) -> Result<String, Failure> {
-    let patience = match verb {
-        Verb::Set { redirect_waiting: true, .. } | Verb::Remove { .. } => BULK_TIMEOUT,
+pub(crate) async fn run<F: ReceiverFlags>(
+    global: &GlobalArguments,
+    subcommand: &ReceiverCommand<F>,
+) -> Result<String, Failure> {
+    let timeout = match subcommand {
+        ReceiverCommand::Set { redirect_waiting: true, .. } | ReceiverCommand::Remove { .. } => BULK_TIMEOUT,
         _ => COMMAND_TIMEOUT,
     };
-    change_for(patience, global, HINT, async |connection| perform(connection, verb).await).await
+    with_locking_session(timeout, global, TIMEOUT_HINT, async |connection| run_in_session(connection, subcommand).await)
+        .await
 }
 
-pub(super) async fn perform<F: Flags>(connection: &mut Session<'_>, verb: &Verb<F>) -> Result<String, Failure> {
-    let (kind, noun, command) = (&F::Kind::default(), F::Kind::NOUN, F::COMMAND);
-    match verb {
-        Verb::List { name, json } => {
+pub(super) async fn run_in_session<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    subcommand: &ReceiverCommand<F>,
+) -> Result<String, Failure> {
+    let (kind, noun, command) = (&F::Kind::default(), F::Kind::NOUN, F::COMMAND_NAME);
+    match subcommand {
+        ReceiverCommand::List { name, json } => {
             let listed = receivers::list(kind, connection, name.as_deref()).await;
-            let listed = listed.map_err(failed("listing receivers"))?;
-            for channel in listed.iter().map(|one| one.receiver.channel.as_str()).collect::<BTreeSet<_>>() {
-                tell_of_held_channels(connection, Some(channel)).await?;
+            let listed = listed.map_err(query_failure("listing receivers"))?;
+            for channel in listed.iter().map(|entry| entry.receiver.channel.as_str()).collect::<BTreeSet<_>>() {
+                report_held_channels(connection, Some(channel)).await?;
             }
-            return if *json { to_json(&listed) } else { Ok(table::<F>(listed)) };
+            return if *json { to_json(&listed) } else { Ok(render_table::<F>(listed)) };
         }
-        Verb::Add { only, given } => {
-            let networks = dev_mark::networks(connection, &given.networks).await?;
-            let (mut settings, policy, by) = (given.flags.settings(Some(only)), networks.policy(), given.by.or_user()?);
-            networks.check(given.url.as_deref(), F::LOGIN)?;
-            given.flags.read_files(&mut settings, false)?;
+        ReceiverCommand::Add { only, given: arguments } => {
+            let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
+            let (mut settings, policy, by) =
+                (arguments.flags.settings(Some(only)), networks.policy(), arguments.by.operator_or_uid()?);
+            networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
+            arguments.flags.read_files(&mut settings, false)?;
             let (id, duplicate) = connection
-                .transact(async |connection| {
-                    let duplicate = kind.duplicate(connection, given.url.as_deref(), &settings).await?;
-                    let added = receivers::add(kind, connection, given.url.as_deref(), &settings, &policy, &by).await;
+                .run_with_retry(async |connection| {
+                    let duplicate = kind.duplicate(connection, arguments.url.as_deref(), &settings).await?;
+                    let added =
+                        receivers::add(kind, connection, arguments.url.as_deref(), &settings, &policy, &by).await;
                     added.map(|id| (id, duplicate))
                 })
                 .await?;
             if let Some((_, why)) = duplicate {
-                tell(format!("warning: {why}"));
+                print_stderr(format!("warning: {why}"));
             }
             let added = receivers::get(kind, connection, &id).await.ok().flatten();
             let name = match added {
-                Some(added) => argument::<F>(connection, &added).await,
-                None => quoted(&id),
+                Some(added) => format_shell_argument::<F>(connection, &added).await,
+                None => shell_quote(&id),
             };
-            tell(format!("the {noun} gets events from now on; {}", given.flags.after_add(&name)));
-            networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
+            print_stderr(format!("the {noun} gets events from now on; {}", arguments.flags.hint_after_add(&name)));
+            networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
             return Ok(format!("{id}\n"));
         }
-        Verb::Set { id, given, redirect_waiting } => set(connection, id, given, *redirect_waiting).await?,
-        Verb::Test { id } => {
-            let receiver = known::<F>(connection, id).await?;
-            let delivery =
-                connection.transact(async |connection| receivers::test(kind, connection, &receiver).await).await?;
+        ReceiverCommand::Set { id, given: arguments, redirect_waiting } => {
+            change_receiver(connection, id, arguments, *redirect_waiting).await?
+        }
+        ReceiverCommand::Test { id } => {
+            let receiver = find_receiver::<F>(connection, id).await?;
+            let delivery = connection
+                .run_with_retry(async |connection| receivers::test(kind, connection, &receiver).await)
+                .await?;
             if receiver.url.is_some() {
-                return first_attempt(connection, delivery, &format!("the {noun}")).await;
+                return report_first_attempt(connection, delivery, &format!("the {noun}")).await;
             }
             return Ok(format!("{delivery} waits until the receiver fetches it\n"));
         }
-        Verb::Hold(Act { id, by }) => {
-            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
+        ReceiverCommand::Hold(ActionArguments { id, by }) => {
+            let (receiver, by) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?);
             let held = connection
-                .transact(async |connection| receivers::hold(connection, &receiver, &by).await)
+                .run_with_retry(async |connection| receivers::hold(connection, &receiver, &by).await)
                 .await
-                .map_err(failed("holding"))?;
+                .map_err(query_failure("holding"))?;
             let is = if held { "is now" } else { "was already" };
-            let name = argument::<F>(connection, &receiver).await;
-            tell(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
+            let name = format_shell_argument::<F>(connection, &receiver).await;
+            print_stderr(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
         }
-        Verb::Release(Act { id, by }) => {
-            let (receiver, by) = (known::<F>(connection, id).await?, by.or_user()?);
+        ReceiverCommand::Release(ActionArguments { id, by }) => {
+            let (receiver, by) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?);
             let released = connection
-                .transact(async |connection| receivers::release(kind, connection, &receiver, &by).await)
+                .run_with_retry(async |connection| receivers::release(kind, connection, &receiver, &by).await)
                 .await;
-            let (name, channel) = (argument::<F>(connection, &receiver).await, &receiver.channel);
+            let (name, channel) = (format_shell_argument::<F>(connection, &receiver).await, &receiver.channel);
             let retry = format!("`postrider deliveries retry --channel {channel} --owner {name} --status failed`");
-            tell(match released.map_err(failed("releasing"))? {
+            print_stderr(match released.map_err(query_failure("releasing"))? {
                 true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
                 false => format!("{noun} {name} is not held"),
             });
-            tell_of_held_channels(connection, Some(receiver.channel.as_str())).await?;
-            tell_of_old_url::<F>(connection, &receiver.id).await?;
+            report_held_channels(connection, Some(receiver.channel.as_str())).await?;
+            warn_of_old_url::<F>(connection, &receiver.id).await?;
         }
-        Verb::Remove { act, dry_run: true } => return plan_removal::<F>(connection, &act.id).await,
-        Verb::Remove { act: Act { id, by }, dry_run: false } => {
-            let (receiver, by, mut cancelled) = (known::<F>(connection, id).await?, by.or_user()?, 0);
+        ReceiverCommand::Remove { act: action, dry_run: true } => {
+            return plan_removal::<F>(connection, &action.id).await;
+        }
+        ReceiverCommand::Remove { act: ActionArguments { id, by }, dry_run: false } => {
+            let (receiver, by, mut cancelled) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?, 0);
             let last = connection
-                .transact(async |connection| {
+                .run_with_retry(async |connection| {
                     receivers::prepare_removal(connection, &receiver, &mut cancelled).await?;
                     receivers::remove(kind, connection, &receiver, &by).await
                 })
                 .await;
             let so_far = || format!("deliveries cancelled so far: {cancelled}; run the command again to continue");
-            let last = last.map_err(|error| failed("removing")(error).advise(so_far()))?;
-            tell(format!("removed {noun} {}; deliveries cancelled: {}", described::<F>(&receiver), cancelled + last));
+            let last = last.map_err(|error| query_failure("removing")(error).advise(so_far()))?;
+            print_stderr(format!(
+                "removed {noun} {}; deliveries cancelled: {}",
+                describe_receiver::<F>(&receiver),
+                cancelled + last
+            ));
         }
     }
     Ok(String::new())
 }
 
-async fn plan_removal<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
-    let receiver = known::<F>(connection, id).await?;
+async fn plan_removal<F: ReceiverFlags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
+    let receiver = find_receiver::<F>(connection, id).await?;
     let filter =
         Filter { channel: Some(receiver.channel.clone()), owner: Some(receiver.id.clone()), ..Filter::default() };
     let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: BULK_TIMEOUT };
     let plan = planning.plan_matches(connection, &Criteria::new(filter, Period::default())).await;
-    let plan = plan.map_err(failed("counting its deliveries"))?;
-    plan.parts.iter().for_each(tell);
-    tell(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
-    let count = counted(plan.ids.len(), plan.more);
-    Ok(format!("would remove {} {} and cancel {count}\n", F::Kind::NOUN, described::<F>(&receiver)))
+    let plan = plan.map_err(query_failure("counting its deliveries"))?;
+    plan.parts.iter().for_each(print_stderr);
+    print_stderr(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
+    let count = format_delivery_count(plan.ids.len(), plan.more);
+    Ok(format!("would remove {} {} and cancel {count}\n", F::Kind::NOUN, describe_receiver::<F>(&receiver)))
 }
 
 /// A removal names the id too, because only the id finds the receiver's deliveries afterwards.
-fn described<F: Flags>(Receiver { id, name, .. }: &Receiver) -> String {
-    visible(&if F::HAS_UUID { format!("{id} of {name}") } else { id.clone() })
+fn describe_receiver<F: ReceiverFlags>(Receiver { id, name, .. }: &Receiver) -> String {
+    escape_controls(&if F::HAS_UUID { format!("{id} of {name}") } else { id.clone() })
 }
 
-async fn set<F: Flags>(
-    connection: &mut Session<'_>,
+async fn change_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
     id: &str,
-    given: &Given<F>,
+    arguments: &SettingsArguments<F>,
     redirect: bool,
 ) -> Result<(), Failure> {
     let mut change = Change::default();
-    (change.url, change.redirect_waiting, change.settings) = (given.url.clone(), redirect, given.flags.settings(None));
-    let networks = dev_mark::networks(connection, &given.networks).await?;
-    networks.check(given.url.as_deref(), F::LOGIN)?;
-    given.flags.read_files(&mut change.settings, given.url.is_some())?;
+    (change.url, change.redirect_waiting, change.settings) =
+        (arguments.url.clone(), redirect, arguments.flags.settings(None));
+    let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
+    networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
+    arguments.flags.read_files(&mut change.settings, arguments.url.is_some())?;
     if change == Change::default() {
-        let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND);
+        let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND_NAME);
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
     }
-    let (receiver, policy, by) = (known::<F>(connection, id).await?, networks.policy(), given.by.or_user()?);
+    let (receiver, policy, by) =
+        (find_receiver::<F>(connection, id).await?, networks.policy(), arguments.by.operator_or_uid()?);
     let Changed { redirected, .. } = connection
-        .transact(async |connection| {
+        .run_with_retry(async |connection| {
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
         })
         .await?;
-    tell(format!("changed {} {}", F::Kind::NOUN, argument::<F>(connection, &receiver).await));
-    networks.reminder(given.url.as_deref()).into_iter().for_each(tell);
+    print_stderr(format!("changed {} {}", F::Kind::NOUN, format_shell_argument::<F>(connection, &receiver).await));
+    networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
     if redirect {
-        tell(format!("deliveries redirected: {redirected}"));
-    } else if given.url.is_some() {
-        tell_of_old_url::<F>(connection, &receiver.id).await?;
+        print_stderr(format!("deliveries redirected: {redirected}"));
+    } else if arguments.url.is_some() {
+        warn_of_old_url::<F>(connection, &receiver.id).await?;
     }
     Ok(())
 }
 
 /// Says so if unfinished deliveries of a receiver keep an earlier URL.
-pub(super) async fn tell_of_old_url<F: Flags>(connection: &mut PgConnection, id: &str) -> Result<(), Failure> {
-    let receiver = known::<F>(connection, id).await?;
-    let left = receivers::at_old_url(connection, &receiver).await.map_err(failed("counting its deliveries"))?;
+pub(super) async fn warn_of_old_url<F: ReceiverFlags>(connection: &mut PgConnection, id: &str) -> Result<(), Failure> {
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let left = receivers::at_old_url(connection, &receiver).await.map_err(query_failure("counting its deliveries"))?;
     if left > 0 {
-        let redirect =
-            format!("`postrider {} set {} --redirect-waiting`", F::COMMAND, argument::<F>(connection, &receiver).await);
-        tell(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one"));
+        let redirect = format!(
+            "`postrider {} set {} --redirect-waiting`",
+            F::COMMAND_NAME,
+            format_shell_argument::<F>(connection, &receiver).await
+        );
+        print_stderr(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one"));
     }
     Ok(())
 }
 
-fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> String {
+fn render_table<F: ReceiverFlags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> String {
     if listed.is_empty() {
-        tell(format!("no {}s; `postrider {} add --help` says how to add one", F::Kind::NOUN, F::COMMAND));
+        print_stderr(format!("no {}s; `postrider {} add --help` says how to add one", F::Kind::NOUN, F::COMMAND_NAME));
         return String::new();
     }
     let mut table = Table::new(COLUMNS);
     for Listed { receiver, details, held_since, held_by, hold_kind, .. } in listed {
-        let (mut state, settings) = F::cells(&details);
+        let (mut state, settings) = F::state_and_settings_cells(&details);
         if let Some((kind, since)) = hold_kind.zip(held_since) {
             state = format!(
                 "{} since {}",
@@ -318,45 +341,59 @@ fn table<F: Flags>(listed: Vec<Listed<<F::Kind as ReceiverKind>::Details>>) -> S
                 since.to_rfc3339_opts(SecondsFormat::Secs, true)
             );
         }
-        table.push([receiver.id, receiver.name, state, settings, receiver.url.unwrap_or_else(|| F::NO_URL.into())]);
+        table.push([
+            receiver.id,
+            receiver.name,
+            state,
+            settings,
+            receiver.url.unwrap_or_else(|| F::NO_URL_LABEL.into()),
+        ]);
     }
-    table.fitted()
+    table.render_to_fit()
 }
 
 /// The one receiver with this id or name. If several share the name, the failure lists them.
-pub(super) async fn known<F: Flags>(connection: &mut PgConnection, text: &str) -> Result<Receiver, Failure> {
+pub(super) async fn find_receiver<F: ReceiverFlags>(
+    connection: &mut PgConnection,
+    text: &str,
+) -> Result<Receiver, Failure> {
     let kind = &F::Kind::default();
-    let found = receivers::get(kind, connection, text).await.map_err(failed("reading the receiver"))?;
+    let found = receivers::get(kind, connection, text).await.map_err(query_failure("reading the receiver"))?;
     // A client's id is a name already. A script that removes it twice must not hit another client.
     if found.is_some() || !F::HAS_UUID {
-        return found.ok_or_else(|| unknown::<F>(text));
+        return found.ok_or_else(|| not_found_failure::<F>(text));
     }
-    let mut named = receivers::named(kind, connection, text).await.map_err(failed("reading the receiver"))?;
+    let mut named = receivers::named(kind, connection, text).await.map_err(query_failure("reading the receiver"))?;
     if named.len() > 1 {
-        let what = format!("{} means {} {}s:\n{}", quoted(text), named.len(), F::Kind::NOUN, choices(&named));
+        let what =
+            format!("{} means {} {}s:\n{}", shell_quote(text), named.len(), F::Kind::NOUN, render_choices(&named));
         return Err(Failure::new(Exit::Usage, what).advise("pass the id of one of them"));
     }
     if let Some(only) = named.pop() {
         return Ok(only);
     }
-    let mut failure = unknown::<F>(text);
+    let mut failure = not_found_failure::<F>(text);
     for channel in Receivers::channels(kind).iter().filter_map(|channel| channel.parse().ok()) {
         let similar = similar_names(connection, &channel, text).await.unwrap_or_default();
-        failure =
-            similar.iter().fold(failure, |failure, name| failure.advise(format!("did you mean {}?", quoted(name))));
+        failure = similar
+            .iter()
+            .fold(failure, |failure, name| failure.advise(format!("did you mean {}?", shell_quote(name))));
     }
     Err(failure)
 }
 
 /// The argument that means exactly this receiver, quoted for a shell.
-pub(super) async fn argument<F: Flags>(connection: &mut PgConnection, receiver: &Receiver) -> String {
+pub(super) async fn format_shell_argument<F: ReceiverFlags>(
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+) -> String {
     match F::HAS_UUID {
-        true => quoted(&called(connection, receiver.channel.as_str(), &receiver.id).await),
-        false => quoted(&receiver.id),
+        true => shell_quote(&owner_label(connection, receiver.channel.as_str(), &receiver.id).await),
+        false => shell_quote(&receiver.id),
     }
 }
 
-pub(super) fn unknown<F: Flags>(id: &str) -> Failure {
+pub(super) fn not_found_failure<F: ReceiverFlags>(id: &str) -> Failure {
     Failure::new(Exit::NotFound, format!("there is no {} {id:?}", F::Kind::NOUN))
-        .advise(format!("see `postrider {} list`", F::COMMAND))
+        .advise(format!("see `postrider {} list`", F::COMMAND_NAME))
 }

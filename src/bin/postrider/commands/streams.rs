@@ -9,23 +9,23 @@ use postrider::keys::signing::SigningAlgorithm;
 use postrider::queue::Operator;
 use sqlx::{Connection, PgConnection};
 
-use super::receivers::{self, Flags, HINT, Verb, unknown};
-use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use super::receivers::{self, ReceiverCommand, ReceiverFlags, TIMEOUT_HINT, not_found_failure};
+use crate::arguments::GlobalArguments;
+use crate::connection::{query_failure, with_connection};
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::stderr::print_stderr;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StreamsCommand {
     #[command(flatten)]
-    Shared(Verb<StreamFlags>),
+    Shared(ReceiverCommand<StreamFlags>),
     /// Pause a stream and tell the receiver. Deliveries wait until you resume it, up to their maximum age.
-    Pause(StatusChange),
+    Pause(StatusChangeArguments),
     /// Resume a paused or disabled stream and tell the receiver.
-    Resume(StatusChange),
+    Resume(StatusChangeArguments),
     /// Disable a stream and tell the receiver. Waiting deliveries are cancelled, and no more are sent.
-    Disable(StatusChange),
+    Disable(StatusChangeArguments),
     /// Send a verification event that the receiver asked for.
     Verify {
         /// The stream's id or name.
@@ -37,18 +37,18 @@ pub(crate) enum StreamsCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct StatusChange {
+pub(crate) struct StatusChangeArguments {
     /// The stream's id or name.
     id: String,
     /// The reason, which is sent to the receiver.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Method {
+pub(crate) struct DeliveryMethodArguments {
     /// Let the receiver fetch its events, instead of pushing them to a URL.
     #[arg(long)]
     poll: bool,
@@ -81,15 +81,16 @@ pub(crate) struct StreamFlags {
     algorithm: Option<SigningAlgorithm>,
 }
 
-impl Flags for StreamFlags {
+impl ReceiverFlags for StreamFlags {
     type Kind = Streams;
-    type OnlyAdd = Method;
-    const COMMAND: &'static str = "streams";
-    const LOGIN: Option<&'static str> = Some("name the secret with the Authorization header in --authorization");
+    type AddArguments = DeliveryMethodArguments;
+    const COMMAND_NAME: &'static str = "streams";
+    const CREDENTIALS_HINT: Option<&'static str> =
+        Some("name the secret with the Authorization header in --authorization");
     const URL_ALIASES: &'static [&'static str] = &["push"];
-    const NO_URL: &'static str = "fetched by the receiver";
+    const NO_URL_LABEL: &'static str = "fetched by the receiver";
 
-    fn settings(&self, added: Option<&Method>) -> StreamSettings {
+    fn settings(&self, added: Option<&DeliveryMethodArguments>) -> StreamSettings {
         let mut settings = StreamSettings::default();
         settings.poll = added.is_some_and(|method| method.poll);
         settings.name = self.name.clone();
@@ -102,41 +103,44 @@ impl Flags for StreamFlags {
         settings
     }
 
-    fn cells(StreamDetails { stream, subject_claim, .. }: &StreamDetails) -> (String, String) {
+    fn state_and_settings_cells(StreamDetails { stream, subject_claim, .. }: &StreamDetails) -> (String, String) {
         (stream.status.clone(), format!("{} in {subject_claim}: {}", stream.subject_format, stream.events.join(", ")))
     }
 }
 
-pub(crate) async fn run(global: &Global, command: &StreamsCommand) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, command: &StreamsCommand) -> Result<String, Failure> {
     let (id, status, text) = match command {
         StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
         StreamsCommand::Pause(change) => {
-            (&change.id, Some((StreamStatus::Paused, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Paused, change.by.operator_or_uid()?)), &change.reason)
         }
         StreamsCommand::Resume(change) => {
-            (&change.id, Some((StreamStatus::Enabled, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Enabled, change.by.operator_or_uid()?)), &change.reason)
         }
         StreamsCommand::Disable(change) => {
-            (&change.id, Some((StreamStatus::Disabled, change.by.or_user()?)), &change.reason)
+            (&change.id, Some((StreamStatus::Disabled, change.by.operator_or_uid()?)), &change.reason)
         }
         StreamsCommand::Verify { id, state } => (id, None, state),
     };
-    ask(global, HINT, async |connection| tell_receiver(connection, id, status, text.as_deref()).await).await
+    with_connection(global, TIMEOUT_HINT, async |connection| {
+        change_status_or_verify(connection, id, status, text.as_deref()).await
+    })
+    .await
 }
 
 /// Records a new status with its reason, or else a verification event with its state.
-async fn tell_receiver(
+async fn change_status_or_verify(
     connection: &mut PgConnection,
     id: &str,
     status: Option<(StreamStatus, Operator)>,
     text: Option<&str>,
 ) -> Result<String, Failure> {
-    let receiver = receivers::known::<StreamFlags>(connection, id).await?;
-    let stream = receiver.id.parse().map(StreamId).map_err(|_| unknown::<StreamFlags>(id))?;
-    let name = receivers::argument::<StreamFlags>(connection, &receiver).await;
+    let receiver = receivers::find_receiver::<StreamFlags>(connection, id).await?;
+    let stream = receiver.id.parse().map(StreamId).map_err(|_| not_found_failure::<StreamFlags>(id))?;
+    let name = receivers::format_shell_argument::<StreamFlags>(connection, &receiver).await;
     let recorder = Streams::recorder()?;
-    let mut transaction = connection.begin().await.map_err(failed("beginning"))?;
-    let said = match status {
+    let mut transaction = connection.begin().await.map_err(query_failure("beginning"))?;
+    let message = match status {
         Some((status, by)) => {
             match identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await {
                 Ok(changed) if changed.value => {
@@ -150,12 +154,12 @@ async fn tell_receiver(
             .await
             .map(|_| "recorded a verification event; it is sent after the events that already wait".to_owned()),
     };
-    let said = said.map_err(|error| match error {
-        ActError::NoSuch(_) => unknown::<StreamFlags>(id),
-        ActError::Database(error) => failed("changing the stream")(error),
+    let message = message.map_err(|error| match error {
+        ActError::NoSuch(_) => not_found_failure::<StreamFlags>(id),
+        ActError::Database(error) => query_failure("changing the stream")(error),
         error => Failure::of(Exit::Failed, &error),
     })?;
-    transaction.commit().await.map_err(failed("committing"))?;
-    tell(said);
+    transaction.commit().await.map_err(query_failure("committing"))?;
+    print_stderr(message);
     Ok(String::new())
 }

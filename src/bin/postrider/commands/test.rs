@@ -14,13 +14,13 @@ use postrider::receivers::{self, ReceiverError, Tested};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use super::receivers::{HINT, Verb, perform};
+use super::receivers::{ReceiverCommand, TIMEOUT_HINT, run_in_session};
 use super::webhooks::EndpointFlags;
-use crate::arguments::Global;
-use crate::connection::{COMMAND_TIMEOUT, Session, change_for, failed};
+use crate::arguments::GlobalArguments;
+use crate::connection::{COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
 use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
-use crate::tell::tell;
+use crate::stderr::print_stderr;
 
 /// Longer than an attempt usually takes, and shorter than the time limit of a command.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,55 +54,56 @@ pub(crate) enum TestCommand {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: &TestCommand) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, command: &TestCommand) -> Result<String, Failure> {
     if let TestCommand::Email { to, page, direct: true, serve } = command {
         let report = direct_mail::send(serve, to, page).await?;
-        tell(
+        print_stderr(
             "if other mail is refused, pass its sender as --mail-from, or see docs/errors.md#read-the-text-of-a-refusal",
         );
         return Ok(report);
     }
-    change_for(COMMAND_TIMEOUT, global, HINT, async |connection| {
+    with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
         let (sent, receiver) = match command {
-            TestCommand::Email { to, page, .. } => {
-                (connection.transact(async |connection| mail::send_test(connection, to, page).await).await, "the relay")
-            }
+            TestCommand::Email { to, page, .. } => (
+                connection.run_with_retry(async |connection| mail::send_test(connection, to, page).await).await,
+                "the relay",
+            ),
             TestCommand::Logout { client } => {
                 let known = receivers::get(&logout::Clients, connection, client).await;
                 // Unlike `clients test`, this command exits with 2 for an unknown client, as it always has.
-                let known = known.map_err(failed("reading the client"))?;
-                let recording = connection.transact(async |connection| match &known {
+                let known = known.map_err(query_failure("reading the client"))?;
+                let recording = connection.run_with_retry(async |connection| match &known {
                     Some(known) => receivers::test(&logout::Clients, connection, known).await,
                     None => receivers::Receivers::record_test(&logout::Clients, connection, client).await,
                 });
                 let sent = recording.await?;
-                return first_attempt(connection, sent, "the client").await;
+                return report_first_attempt(connection, sent, "the client").await;
             }
             TestCommand::Webhook { id } => {
-                return perform(connection, &Verb::<EndpointFlags>::Test { id: id.clone() }).await;
+                return run_in_session(connection, &ReceiverCommand::<EndpointFlags>::Test { id: id.clone() }).await;
             }
         };
-        first_attempt(connection, sent.map_err(refused)?, receiver).await
+        report_first_attempt(connection, sent.map_err(recording_failure)?, receiver).await
     })
     .await
 }
 
 /// Repeats the reason and the next step of the function that refused to record a message.
-pub(crate) fn refused(error: sqlx::Error) -> Failure {
+pub(crate) fn recording_failure(error: sqlx::Error) -> Failure {
     ReceiverError::from(error).into()
 }
 
-/// Waits for the first attempt, and puts its result into words.
-pub(crate) async fn first_attempt(
-    connection: &mut Session<'_>,
+/// Waits for the first attempt, and describes its result.
+pub(crate) async fn report_first_attempt(
+    connection: &mut ReconnectingSession<'_>,
     delivery: DeliveryId,
     receiver: &str,
 ) -> Result<String, Failure> {
-    refuse_unserved(connection, delivery).await?;
+    check_channel_is_served(connection, delivery).await?;
     let tested = connection
-        .transact(async |connection| receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await)
+        .run_with_retry(async |connection| receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await)
         .await;
-    let failure = match tested.map_err(failed("reading the attempt"))? {
+    let failure = match tested.map_err(query_failure("reading the attempt"))? {
         Tested::Accepted => return Ok(format!("{delivery} {receiver} accepted the message\n")),
         Tested::NotAccepted { error, .. }
             if error == Reason::RefusedDestination.to_string()
@@ -114,30 +115,37 @@ pub(crate) async fn first_attempt(
         Tested::NotAccepted { error, meaning } => {
             let what =
                 meaning.unwrap_or_else(|| format!("{receiver} did not accept the message: {}", error_in_words(&error)));
-            not_accepted(connection, delivery, &what, &error).await.map_err(failed("reading the message"))?
+            not_accepted_failure(connection, delivery, &what, &error)
+                .await
+                .map_err(query_failure("reading the message"))?
         }
-        Tested::NotSent => not_sent(connection, delivery).await.map_err(failed("reading the replicas"))?,
+        Tested::NotSent => {
+            not_sent_failure(connection, delivery).await.map_err(query_failure("reading the replicas"))?
+        }
     };
     Err(failure.advise(format!("`postrider deliveries show {delivery}` says more")))
 }
 
 /// Fails at once if no process has ever served the message's channel.
-async fn refuse_unserved(connection: &mut Session<'_>, delivery: DeliveryId) -> Result<(), Failure> {
-    let served = declared::policies(connection, &[]).await.map_err(failed("reading the channels"))?;
-    let row = queue::get(connection, delivery).await.map_err(failed("reading the message"))?;
+async fn check_channel_is_served(
+    connection: &mut ReconnectingSession<'_>,
+    delivery: DeliveryId,
+) -> Result<(), Failure> {
+    let served = declared::policies(connection, &[]).await.map_err(query_failure("reading the channels"))?;
+    let row = queue::get(connection, delivery).await.map_err(query_failure("reading the message"))?;
     let Some(row) = row.filter(|row| served.iter().all(|policy| policy.name.as_str() != row.channel)) else {
         return Ok(());
     };
     // It must not arrive hours later.
     if let Some(by) = Operator::new("postrider test") {
-        let _ = connection.transact(async |connection| queue::cancel(connection, delivery, &by).await).await;
+        let _ = connection.run_with_retry(async |connection| queue::cancel(connection, delivery, &by).await).await;
     }
     Err(Failure::new(Exit::Usage, format!("no process has served the channel {} on this database", row.channel))
         .advise(how_to_serve(&row.channel)))
 }
 
 /// `what` may have its own next step after a semicolon. Otherwise the step is that of `deliveries show`.
-async fn not_accepted(
+async fn not_accepted_failure(
     connection: &mut PgConnection,
     delivery: DeliveryId,
     what: &str,
@@ -157,7 +165,7 @@ async fn not_accepted(
     Ok(failure)
 }
 
-async fn not_sent(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Failure, sqlx::Error> {
+async fn not_sent_failure(connection: &mut PgConnection, delivery: DeliveryId) -> Result<Failure, sqlx::Error> {
     let what = format!("nothing was sent within {ATTEMPT_TIMEOUT:?}");
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     Ok(match queue::replicas(connection).await?.unserved(&channel) {

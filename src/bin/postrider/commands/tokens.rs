@@ -8,20 +8,20 @@ use postrider::web::api::tokens::{self, Permission, Scope, Token, TokenError};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};
-use super::receivers::HINT;
-use crate::arguments::Global;
-use crate::connection::{ask, failed};
+use super::receivers::TIMEOUT_HINT;
+use crate::arguments::GlobalArguments;
+use crate::connection::{query_failure, with_connection};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::operator::By;
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::stderr::print_stderr;
 
 const COLUMNS: [Column; 5] = [
-    Column { heading: "NAME", least: 32 },
-    Column { heading: "CUSTOMER", least: 36 },
-    Column { heading: "ACCESS", least: 33 },
-    Column { heading: "EXPIRES", least: 20 },
-    Column { heading: "ADDED", least: 32 },
+    Column { heading: "NAME", min_width: 32 },
+    Column { heading: "CUSTOMER", min_width: 36 },
+    Column { heading: "ACCESS", min_width: 33 },
+    Column { heading: "EXPIRES", min_width: 20 },
+    Column { heading: "ADDED", min_width: 32 },
 ];
 
 #[derive(Debug, Subcommand)]
@@ -47,7 +47,7 @@ pub(crate) enum TokensCommand {
         #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse)]
         expires_in: Option<Duration>,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// List the tokens that have not expired. The secret values are not shown.
     List {
@@ -60,27 +60,27 @@ pub(crate) enum TokensCommand {
         /// The token's name.
         name: String,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
 }
 
-pub(crate) async fn run(global: &Global, command: &TokensCommand) -> Result<String, Failure> {
-    ask(global, HINT, async |connection| perform(connection, command).await).await
+pub(crate) async fn run(global: &GlobalArguments, command: &TokensCommand) -> Result<String, Failure> {
+    with_connection(global, TIMEOUT_HINT, async |connection| run_on_connection(connection, command).await).await
 }
 
-async fn perform(connection: &mut PgConnection, command: &TokensCommand) -> Result<String, Failure> {
+async fn run_on_connection(connection: &mut PgConnection, command: &TokensCommand) -> Result<String, Failure> {
     match command {
         TokensCommand::Add { name, customer, read_only, allow, send_only, expires_in, by } => {
             let mut scope = Scope::default();
             (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
             (scope.permissions, scope.is_send_only, scope.expires_in) = (allow.clone(), *send_only, *expires_in);
-            let text = tokens::add(connection, name, &scope, &by.or_user()?).await.map_err(refused)?;
-            tell(
+            let text = tokens::add(connection, name, &scope, &by.operator_or_uid()?).await.map_err(to_failure)?;
+            print_stderr(
                 "save the token now, because only its digest is stored; use the token for requests to /api/v1 of \
                  `serve`",
             );
             if !allow.is_empty() && !allow.contains(&Permission::Tokens) && !send_only {
-                tell(
+                print_stderr(
                     "this token can also read secrets and remove receivers; for a token that can only send, add one \
                      with --send-only",
                 );
@@ -88,24 +88,27 @@ async fn perform(connection: &mut PgConnection, command: &TokensCommand) -> Resu
             Ok(format!("{text}\n"))
         }
         TokensCommand::List { json } => {
-            let listed = tokens::list(connection).await.map_err(failed("listing tokens"))?;
-            if *json { to_json(&listed) } else { Ok(table(listed)) }
+            let listed = tokens::list(connection).await.map_err(query_failure("listing tokens"))?;
+            if *json { to_json(&listed) } else { Ok(render_table(listed)) }
         }
         TokensCommand::Revoke { name, by } => {
-            if !tokens::revoke(connection, name, &by.or_user()?).await.map_err(failed("revoking the token"))? {
+            if !tokens::revoke(connection, name, &by.operator_or_uid()?)
+                .await
+                .map_err(query_failure("revoking the token"))?
+            {
                 // The argument is not repeated, because it may be the token itself.
                 let unknown = Failure::new(Exit::NotFound, "no token has this name");
                 return Err(unknown.advise("see `postrider tokens list`"));
             }
-            tell(format!("revoked the token {name}"));
+            print_stderr(format!("revoked the token {name}"));
             Ok(String::new())
         }
     }
 }
 
-fn refused(error: TokenError) -> Failure {
+fn to_failure(error: TokenError) -> Failure {
     match error {
-        TokenError::Database(error) => failed("adding the token")(error),
+        TokenError::Database(error) => query_failure("adding the token")(error),
         TokenError::Taken => Failure::of(Exit::Usage, &error).advise("choose another name, or revoke that token first"),
         TokenError::Reserved => Failure::of(Exit::Usage, &error).advise("give this customer another name"),
         TokenError::Limited => {
@@ -117,9 +120,9 @@ fn refused(error: TokenError) -> Failure {
     }
 }
 
-fn table(listed: Vec<Token>) -> String {
+fn render_table(listed: Vec<Token>) -> String {
     if listed.is_empty() {
-        tell("no tokens, so the API is off; add one with `postrider tokens add NAME`");
+        print_stderr("no tokens, so the API is off; add one with `postrider tokens add NAME`");
         return String::new();
     }
     let mut table = Table::new(COLUMNS);
@@ -137,5 +140,5 @@ fn table(listed: Vec<Token>) -> String {
         let added = format!("{} by {created_by}", time(created_at));
         table.push([name, customer.unwrap_or_else(|| "(all)".to_owned()), access.join(", "), expires, added]);
     }
-    table.fitted()
+    table.render_to_fit()
 }

@@ -5,15 +5,15 @@ use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::{PREFIX, Result};
+use super::{NAME_PREFIX, Result};
 
 /// The advisory lock that keeps two demos from sending each other's deliveries ("demo" in ASCII).
-const LOCK: i64 = 0x6465_6d6f;
+const ADVISORY_LOCK_KEY: i64 = 0x6465_6d6f;
 
 /// Locks the database for this demo until the connection is closed. Cancels the pending deliveries of earlier demos,
 /// because their receivers are gone, and returns how many there were.
-pub(super) async fn take_over(connection: &mut PgConnection) -> Result<usize> {
-    let lock = sqlx::query_scalar::<_, bool>("select pg_try_advisory_lock($1)").bind(LOCK);
+pub(super) async fn lock_and_clean_up(connection: &mut PgConnection) -> Result<usize> {
+    let lock = sqlx::query_scalar::<_, bool>("select pg_try_advisory_lock($1)").bind(ADVISORY_LOCK_KEY);
     if !lock.fetch_one(&mut *connection).await? {
         return Err("another demo is running on this database: wait until it ends, or use another database".into());
     }
@@ -24,14 +24,14 @@ pub(super) async fn take_over(connection: &mut PgConnection) -> Result<usize> {
            left join postrider.webhook_endpoints e on e.id::text = d.owner
           where d.status = 'pending'",
     )
-    .bind(PREFIX)
+    .bind(NAME_PREFIX)
     .fetch_all(&mut *connection)
     .await?;
     let (accounts, endpoints): (bool, bool) = sqlx::query_as(
         "select exists (select from postrider_identity.accounts where state = 'active' and not starts_with(handle, $1)),
                 exists (select from postrider.webhook_endpoints where not starts_with(owner, $1))",
     )
-    .bind(PREFIX)
+    .bind(NAME_PREFIX)
     .fetch_one(&mut *connection)
     .await?;
     let deliveries = pending.iter().any(|(_, is_own)| !is_own);
@@ -50,7 +50,7 @@ pub(super) async fn take_over(connection: &mut PgConnection) -> Result<usize> {
           where starts_with(a.handle, $1)
             and not exists (select from postrider_identity.sessions s where s.account_id = a.id)",
     )
-    .bind(PREFIX)
+    .bind(NAME_PREFIX)
     .execute(connection)
     .await?;
     Ok(pending.len())

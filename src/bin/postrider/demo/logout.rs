@@ -16,16 +16,16 @@ use serde_json::Value;
 use sqlx::Connection;
 use uuid::Uuid;
 
-use super::results::{Expected, Results, settled};
-use super::{Demo, LOOPBACK, Result, allowing, print, wait_for};
+use super::results::{ExpectedResult, ResultsTable, wait_until_settled};
+use super::{DemoContext, LOOPBACK, Result, policy_allowing, print, wait_for};
 
 const ISSUER: &str = "https://id.example.com";
 const ALGORITHM: SigningAlgorithm = SigningAlgorithm::Es256;
 
 /// A client's reaction to a valid token.
 #[derive(Clone, Copy)]
-enum Reaction {
-    Answers(StatusCode),
+enum ClientReaction {
+    Responds(StatusCode),
     AsksToWait,
     Redirects,
     Hangs,
@@ -34,13 +34,13 @@ enum Reaction {
 
 /// A client of the identity provider.
 #[derive(Clone, Copy)]
-struct Client {
+struct DemoClient {
     name: &'static str,
     behaviour: &'static str,
     /// Its first reactions. It accepts all later tokens.
-    script: &'static [Reaction],
-    expected: Expected,
-    certified_as: &'static str,
+    script: &'static [ClientReaction],
+    expected: ExpectedResult,
+    certificate_name: &'static str,
     /// The address in its logout URI.
     address: [u8; 4],
 }
@@ -48,42 +48,43 @@ struct Client {
 const fn client(
     name: &'static str,
     behaviour: &'static str,
-    script: &'static [Reaction],
-    expected: Expected,
-) -> Client {
-    Client { name, behaviour, script, expected, certified_as: LOOPBACK, address: [127, 0, 0, 1] }
+    script: &'static [ClientReaction],
+    expected: ExpectedResult,
+) -> DemoClient {
+    DemoClient { name, behaviour, script, expected, certificate_name: LOOPBACK, address: [127, 0, 0, 1] }
 }
 
-/// It has a session of its own, so that its attempt is the only one under way when the sender is killed.
-const ORPHANED: Client = client("orphaned", "its sender is killed", &[Reaction::Hangs], Expected::succeeds(2));
+/// It has a session of its own, so that its attempt is the only one in flight when the sender is killed.
+const KILLED_SENDER_CLIENT: DemoClient =
+    client("orphaned", "its sender is killed", &[ClientReaction::Hangs], ExpectedResult::succeeds(2));
 
-const CLIENTS: [Client; 8] = [
-    client("prompt", "answers 200", &[], Expected::succeeds(1)),
-    client("busy", "503 with Retry-After, twice", &[Reaction::AsksToWait; 2], Expected::succeeds(3)),
-    client("hanging", "does not answer, once", &[Reaction::Hangs], Expected::succeeds(2)),
-    client("dropping", "closes the connection, once", &[Reaction::HangsUp], Expected::succeeds(2)),
+const CLIENTS: [DemoClient; 8] = [
+    client("prompt", "answers 200", &[], ExpectedResult::succeeds(1)),
+    client("busy", "503 with Retry-After, twice", &[ClientReaction::AsksToWait; 2], ExpectedResult::succeeds(3)),
+    client("hanging", "does not answer, once", &[ClientReaction::Hangs], ExpectedResult::succeeds(2)),
+    client("dropping", "closes the connection, once", &[ClientReaction::HangsUp], ExpectedResult::succeeds(2)),
     client(
         "refusing",
         "answers 400",
-        &[Reaction::Answers(StatusCode::BAD_REQUEST); 3],
-        Expected::ends("failed: 400", 1),
+        &[ClientReaction::Responds(StatusCode::BAD_REQUEST); 3],
+        ExpectedResult::new("failed: 400", 1),
     ),
-    client("moved", "redirects", &[Reaction::Redirects; 3], Expected::ends("failed: 302", 1)),
-    Client {
-        certified_as: "another-name.example.com",
-        ..client("impostor", "has a wrong certificate", &[], Expected::ends("pending: tls", 0))
+    client("moved", "redirects", &[ClientReaction::Redirects; 3], ExpectedResult::new("failed: 302", 1)),
+    DemoClient {
+        certificate_name: "another-name.example.com",
+        ..client("impostor", "has a wrong certificate", &[], ExpectedResult::new("pending: tls", 0))
     },
-    Client {
+    DemoClient {
         address: [127, 77, 0, 5],
-        ..client("inside", "has a private address", &[], Expected::ends("failed: refused_destination", 0))
+        ..client("inside", "has a private address", &[], ExpectedResult::new("failed: refused_destination", 0))
     },
 ];
 
-pub(super) struct Logouts {
+pub(super) struct LogoutDemo {
     keys: SigningKeys,
 }
 
-impl Logouts {
+impl LogoutDemo {
     pub(super) fn new(settings: &mut Settings) -> Result<Self> {
         let key = SigningKey::generate(ALGORITHM)?;
         settings.issuer = ISSUER.into();
@@ -91,13 +92,13 @@ impl Logouts {
         Ok(Self { keys: SigningKeys::new(vec![key])? })
     }
 
-    pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
+    pub(super) async fn run(&self, demo: &mut DemoContext) -> Result<bool> {
         print("\n1. Logout: a session ends, and each client checks the signature of its token.\n");
         let mut receivers = Vec::new();
-        for client in CLIENTS.into_iter().chain([ORPHANED]) {
-            receivers.push((client, self.start(demo, client).await?));
+        for client in CLIENTS.into_iter().chain([KILLED_SENDER_CLIENT]) {
+            receivers.push((client, self.start_client(demo, client).await?));
         }
-        let alone = sign_in(demo, "ada", &[ORPHANED]).await?;
+        let alone = sign_in(demo, "ada", &[KILLED_SENDER_CLIENT]).await?;
         let (kept, ended) = (sign_in(demo, "bob", &CLIENTS).await?, sign_in(demo, "carol", &CLIENTS).await?);
 
         sign_out(demo, "ada", alone, true).await?;
@@ -107,13 +108,14 @@ impl Logouts {
         sign_out(demo, "bob", kept, false).await?;
         sign_out(demo, "carol", ended, true).await?;
 
-        let (mut results, jwks, mut sessions) = (Results::default(), self.keys.jwks(), Vec::new());
+        let (mut results, jwks, mut sessions) = (ResultsTable::default(), self.keys.jwks(), Vec::new());
         for (client, receiver) in &receivers {
-            let id = demo.name(client.name);
-            let found = settled(&mut demo.connection, &id, client.expected.result).await?;
-            let tokens: Vec<Value> = receiver.requests().iter().filter_map(|one| claims(one, &jwks, &id)).collect();
+            let id = demo.unique_name(client.name);
+            let found = wait_until_settled(&mut demo.connection, &id, client.expected.result).await?;
+            let tokens: Vec<Value> =
+                receiver.requests().iter().filter_map(|request| verify_logout_token(request, &jwks, &id)).collect();
             let arrivals = |delivery: &str| tokens.iter().filter(|token| token["jti"] == delivery).count();
-            results.delivery((client.name, client.behaviour), client.expected, &found, arrivals);
+            results.check_delivery((client.name, client.behaviour), client.expected, &found, arrivals);
             sessions.extend(tokens.iter().map(|token| token["sid"].clone()));
         }
         results.check(
@@ -125,17 +127,18 @@ impl Logouts {
     }
 
     /// Starts the client's receiver and registers it.
-    async fn start(&self, demo: &mut Demo, client: Client) -> Result<Receiver> {
-        let (id, name, narrator) = (demo.name(client.name), client.name, demo.narrator);
+    async fn start_client(&self, demo: &mut DemoContext, client: DemoClient) -> Result<Receiver> {
+        let (id, name, narrator) = (demo.unique_name(client.name), client.name, demo.narrator);
         let (audience, jwks) = (id.clone(), self.keys.jwks());
-        let receiver = Receiver::start(demo.ca.certify(&[client.certified_as]), move |request, before| {
-            let reaction = match claims(request, &jwks, &audience) {
-                Some(_) => client.script.get(before).copied().unwrap_or(Reaction::Answers(StatusCode::OK)),
-                None => Reaction::Answers(StatusCode::UNAUTHORIZED),
+        let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, before| {
+            let reaction = match verify_logout_token(request, &jwks, &audience) {
+                Some(_) => client.script.get(before).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
+                None => ClientReaction::Responds(StatusCode::UNAUTHORIZED),
             };
-            let (words, answer) = react(reaction);
-            narrator.say(format_args!("{name} gets the token{} and {words}", if before > 0 { " again" } else { "" }));
-            answer
+            let (description, response) = build_response(reaction);
+            narrator
+                .say(format_args!("{name} gets the token{} and {description}", if before > 0 { " again" } else { "" }));
+            response
         });
         let receiver = receiver.await?;
         let uri = format!("https://{}/logout", std::net::SocketAddr::from((client.address, receiver.address().port())));
@@ -147,26 +150,28 @@ impl Logouts {
             algorithm: ALGORITHM,
         };
         // Each send judges the address again, so it is refused then even if its registration was allowed.
-        register_client(&mut demo.connection, &new, &allowing(client.address)).await?;
+        register_client(&mut demo.connection, &new, &policy_allowing(client.address)).await?;
         Ok(receiver)
     }
 }
 
-fn react(reaction: Reaction) -> (String, Answer) {
+fn build_response(reaction: ClientReaction) -> (String, Answer) {
     match reaction {
-        Reaction::Answers(status) => (format!("answers {}", status.as_u16()), Answer::with(status)),
-        Reaction::AsksToWait => (
+        ClientReaction::Responds(status) => (format!("answers {}", status.as_u16()), Answer::with(status)),
+        ClientReaction::AsksToWait => (
             "answers 503 with Retry-After: 2".into(),
             Answer::with((StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "2")])),
         ),
-        Reaction::Redirects => ("answers 302".into(), Answer::with((StatusCode::FOUND, [("location", "/elsewhere")]))),
-        Reaction::Hangs => ("does not answer".into(), Answer::Silence),
-        Reaction::HangsUp => ("closes the connection".into(), Answer::HangUp),
+        ClientReaction::Redirects => {
+            ("answers 302".into(), Answer::with((StatusCode::FOUND, [("location", "/elsewhere")])))
+        }
+        ClientReaction::Hangs => ("does not answer".into(), Answer::Silence),
+        ClientReaction::HangsUp => ("closes the connection".into(), Answer::HangUp),
     }
 }
 
 /// The claims of the request's logout token, if the published key has signed it for this client.
-fn claims(request: &Request, jwks: &Value, client_id: &str) -> Option<Value> {
+fn verify_logout_token(request: &Request, jwks: &Value, client_id: &str) -> Option<Value> {
     let decode = |text: &str| BASE64_URL_SAFE_NO_PAD.decode(text).ok();
     let (_, token) = url::form_urlencoded::parse(&request.body).find(|(name, _)| name == "logout_token")?;
     let (signed, signature) = token.rsplit_once('.')?;
@@ -178,19 +183,19 @@ fn claims(request: &Request, jwks: &Value, client_id: &str) -> Option<Value> {
 }
 
 /// Creates an account with a session, from which each of `clients` gets tokens.
-async fn sign_in(demo: &mut Demo, person: &str, clients: &[Client]) -> Result<SessionId> {
-    let handle = demo.name(&format!("{person}-signed-in"));
+async fn sign_in(demo: &mut DemoContext, person: &str, clients: &[DemoClient]) -> Result<SessionId> {
+    let handle = demo.unique_name(&format!("{person}-signed-in"));
     let account = create_account(&mut demo.connection, &handle).await?;
     let session = create_session(&mut demo.connection, account).await?;
     for client in clients {
-        let (id, code) = (demo.name(client.name), Uuid::new_v4().simple().to_string());
+        let (id, code) = (demo.unique_name(client.name), Uuid::new_v4().simple().to_string());
         issue_code(&mut demo.connection, code.as_bytes(), &id, session).await?;
         redeem_code(&mut demo.connection, code.as_bytes()).await?;
     }
     Ok(session)
 }
 
-async fn sign_out(demo: &mut Demo, person: &str, session: SessionId, commits: bool) -> Result<()> {
+async fn sign_out(demo: &mut DemoContext, person: &str, session: SessionId, commits: bool) -> Result<()> {
     let mut transaction = demo.connection.begin().await?;
     let recorder = demo.subsystem.recorder();
     let revoked = revoke_sessions(&mut transaction, &recorder, Sessions::One(session), RevokedBy::SignOut).await?;
@@ -209,7 +214,7 @@ async fn sign_out(demo: &mut Demo, person: &str, session: SessionId, commits: bo
     Ok(())
 }
 
-async fn kill_the_busy_sender(demo: &Demo) {
+async fn kill_the_busy_sender(demo: &DemoContext) {
     let actors = || demo.subsystem.health().tree.actors.into_iter();
     let busy = || actors().find(|actor| matches!(actor.child, ChildId::Sender(..)) && actor.in_flight > 0);
     let Some(sender) = wait_for(busy).await.map(|actor| actor.child) else { return };

@@ -22,15 +22,15 @@ use postrider_actors::{Backoff, ChildId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use self::logout::Logouts;
-use self::mail::Mail;
-use self::webhooks::Webhooks;
+use self::logout::LogoutDemo;
+use self::mail::MailDemo;
+use self::webhooks::WebhookDemo;
 
 /// Any error ends the demo.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The start of the names of all demos' clients, accounts and customers.
-const PREFIX: &str = "postrider-demo-";
+const NAME_PREFIX: &str = "postrider-demo-";
 const LOOPBACK: &str = "127.0.0.1";
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,8 +41,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(40);
 /// Runs the demo in a migrated database, and describes on stdout what happens. Returns whether all results are the
 /// expected ones.
 pub(crate) async fn run(primary: &Primary, mut connection: PgConnection) -> Result<bool> {
-    let leftovers = database::take_over(&mut connection).await?;
-    let narrator = Narrator { begun: Instant::now() };
+    let leftovers = database::lock_and_clean_up(&mut connection).await?;
+    let narrator = Narrator { started_at: Instant::now() };
     print(format_args!(
         "Postrider demo: an identity provider sends logout tokens, e-mail and webhooks.\n\
          Only for the demo, never in production:\n\
@@ -54,21 +54,21 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection) -> Resu
         print(format_args!("Cancelled the pending deliveries of an earlier demo: {leftovers}."));
     }
     let ca = Ca::try_new().map_err(|error| format!("cannot write a temporary file: {error}; check TMPDIR"))?;
-    let mut settings = settings(&ca);
-    let logouts = Logouts::new(&mut settings)?;
-    let mail = Mail::new(&mut settings, &ca).await?;
-    let webhooks = Webhooks::new(&mut settings)?;
+    let mut settings = base_settings(&ca);
+    let logouts = LogoutDemo::new(&mut settings)?;
+    let mail = MailDemo::new(&mut settings, &ca).await?;
+    let webhooks = WebhookDemo::new(&mut settings)?;
     let post = Postrider::builder(settings).following(primary).start().await?;
-    let run = Uuid::new_v4().simple().to_string()[..8].to_owned();
-    let mut demo = Demo { connection, subsystem: post.subsystem(), ca, narrator, receivers: Vec::new(), run };
+    let run_id = Uuid::new_v4().simple().to_string()[..8].to_owned();
+    let mut demo = DemoContext { connection, subsystem: post.subsystem(), ca, narrator, receivers: Vec::new(), run_id };
 
-    let as_expected = [logouts.show(&mut demo).await?, mail.show(&mut demo).await?, webhooks.show(&mut demo).await?];
+    let as_expected = [logouts.run(&mut demo).await?, mail.run(&mut demo).await?, webhooks.run(&mut demo).await?];
     post.shut_down().await;
     Ok(!as_expected.contains(&false))
 }
 
 /// The state that all parts share.
-struct Demo {
+struct DemoContext {
     connection: PgConnection,
     subsystem: Subsystem,
     ca: Ca,
@@ -76,17 +76,17 @@ struct Demo {
     /// Those of finished parts. A pending delivery keeps its error only while its receiver runs.
     receivers: Vec<Receiver>,
     /// Keeps this run's names apart from those of earlier runs.
-    run: String,
+    run_id: String,
 }
 
-impl Demo {
+impl DemoContext {
     /// The name of a client, an account or a customer in the database.
-    fn name(&self, short: &str) -> String {
-        format!("{PREFIX}{}-{short}", self.run)
+    fn unique_name(&self, short: &str) -> String {
+        format!("{NAME_PREFIX}{}-{short}", self.run_id)
     }
 }
 
-impl Drop for Demo {
+impl Drop for DemoContext {
     /// After an error or a signal, the actors must end before the private PostgreSQL does.
     fn drop(&mut self) {
         self.subsystem.kill(&ChildId::Supervisor);
@@ -94,7 +94,7 @@ impl Drop for Demo {
 }
 
 /// Each part adds the settings of its channel.
-fn settings(ca: &Ca) -> Settings {
+fn base_settings(ca: &Ca) -> Settings {
     let mut settings = Settings::default();
     // The command has migrated, to see whether the database is in use.
     settings.migrate = false;
@@ -108,16 +108,16 @@ fn settings(ca: &Ca) -> Settings {
 }
 
 /// Allows this address, and no other that is not public.
-fn allowing(address: [u8; 4]) -> AddressPolicy {
+fn policy_allowing(address: [u8; 4]) -> AddressPolicy {
     AddressPolicy::allowing_networks_for_tests_and_demos(vec![IpAddr::from(address).into()])
 }
 
 /// Polls until `find` returns a value, for at most [`STEP_TIMEOUT`].
 async fn wait_for<T>(mut find: impl FnMut() -> Option<T>) -> Option<T> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         let found = find();
-        if found.is_some() || begun.elapsed() > STEP_TIMEOUT {
+        if found.is_some() || started_at.elapsed() > STEP_TIMEOUT {
             return found;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -127,12 +127,12 @@ async fn wait_for<T>(mut find: impl FnMut() -> Option<T>) -> Option<T> {
 /// Prints events with the time since the start.
 #[derive(Clone, Copy)]
 struct Narrator {
-    begun: Instant,
+    started_at: Instant,
 }
 
 impl Narrator {
     fn say(self, event: impl Display) {
-        print(format_args!("{:5.1} s  {event}", self.begun.elapsed().as_secs_f64()));
+        print(format_args!("{:5.1} s  {event}", self.started_at.elapsed().as_secs_f64()));
     }
 }
 

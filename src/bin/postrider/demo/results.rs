@@ -7,40 +7,44 @@ use sqlx::PgConnection;
 use super::{Result, STEP_TIMEOUT, print};
 
 /// The width of the table, which is that of a common terminal.
-const WIDTH: usize = 80;
+const TABLE_WIDTH: usize = 80;
 
 /// The result that a delivery must have.
 #[derive(Clone, Copy)]
-pub(super) struct Expected {
+pub(super) struct ExpectedResult {
     /// The status, and the last error unless it succeeded: `failed: 400`.
     pub(super) result: &'static str,
     /// How often its message reaches the receiver. More often is no fault, because delivery is at least once.
     pub(super) arrivals: usize,
 }
 
-impl Expected {
+impl ExpectedResult {
     pub(super) const fn succeeds(arrivals: usize) -> Self {
         Self { result: "succeeded", arrivals }
     }
 
-    pub(super) const fn ends(result: &'static str, arrivals: usize) -> Self {
+    pub(super) const fn new(result: &'static str, arrivals: usize) -> Self {
         Self { result, arrivals }
     }
 }
 
 /// A delivery as it stands in the queue.
 #[derive(sqlx::FromRow)]
-pub(super) struct Delivery {
+pub(super) struct DeliveryResult {
     pub(super) id: String,
     result: String,
     attempts: i32,
 }
 
 /// Reads an owner's deliveries, in the order of recording. Waits until each has ended or has the `expected` result.
-pub(super) async fn settled(connection: &mut PgConnection, owner: &str, expected: &str) -> Result<Vec<Delivery>> {
-    let begun = Instant::now();
+pub(super) async fn wait_until_settled(
+    connection: &mut PgConnection,
+    owner: &str,
+    expected: &str,
+) -> Result<Vec<DeliveryResult>> {
+    let started_at = Instant::now();
     loop {
-        let found: Vec<Delivery> = sqlx::query_as(
+        let found: Vec<DeliveryResult> = sqlx::query_as(
             "select d.id::text, d.attempt as attempts,
                     concat_ws(': ', d.status, case when d.status <> 'succeeded' then d.last_error end) as result
                from postrider.deliveries d
@@ -50,8 +54,9 @@ pub(super) async fn settled(connection: &mut PgConnection, owner: &str, expected
         .bind(owner)
         .fetch_all(&mut *connection)
         .await?;
-        let is_settled = |one: &Delivery| one.result == expected || !one.result.starts_with("pending");
-        if found.iter().all(is_settled) || begun.elapsed() > STEP_TIMEOUT {
+        let is_settled =
+            |delivery: &DeliveryResult| delivery.result == expected || !delivery.result.starts_with("pending");
+        if found.iter().all(is_settled) || started_at.elapsed() > STEP_TIMEOUT {
             return Ok(found);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -60,19 +65,19 @@ pub(super) async fn settled(connection: &mut PgConnection, owner: &str, expected
 
 /// The table at the end of a part.
 #[derive(Default)]
-pub(super) struct Results(Vec<(String, bool)>);
+pub(super) struct ResultsTable(Vec<(String, bool)>);
 
-impl Results {
+impl ResultsTable {
     /// Adds the line of a receiver that must have exactly one delivery. `arrivals` counts the messages with a
     /// delivery's id.
-    pub(super) fn delivery(
+    pub(super) fn check_delivery(
         &mut self,
         (name, behaviour): (&str, &str),
-        expected: Expected,
-        found: &[Delivery],
+        expected: ExpectedResult,
+        found: &[DeliveryResult],
         arrivals: impl Fn(&str) -> usize,
     ) {
-        let [Delivery { id, result, attempts }] = found else {
+        let [DeliveryResult { id, result, attempts }] = found else {
             return self.check(&format!("{name} has {} deliveries instead of one", found.len()), false);
         };
         let arrivals = arrivals(id);
@@ -94,7 +99,7 @@ impl Results {
         print(format_args!("\n{:32}attempts arrived  result", ""));
         for (line, is_expected) in &self.0 {
             let verdict = if *is_expected { "ok" } else { "DIFFERS" };
-            print(format_args!("{line:width$} {verdict}", width = WIDTH - 1 - verdict.len()));
+            print(format_args!("{line:width$} {verdict}", width = TABLE_WIDTH - 1 - verdict.len()));
         }
         self.0.iter().all(|(_, is_expected)| *is_expected)
     }

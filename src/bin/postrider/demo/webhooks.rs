@@ -11,30 +11,31 @@ use postrider::{Key, Settings};
 use serde_json::{Value, json};
 use sqlx::Connection;
 
-use super::results::{Expected, Results, settled};
-use super::{Demo, LOOPBACK, Result, allowing, print};
+use super::results::{ExpectedResult, ResultsTable, wait_until_settled};
+use super::{DemoContext, LOOPBACK, Result, policy_allowing, print};
 
 /// The types of the events, in the order of their recording.
-const EVENTS: [&str; 3] = ["user.created", "user.renamed", "user.deleted"];
+const EVENT_TYPES: [&str; 3] = ["user.created", "user.renamed", "user.deleted"];
 /// The number of requests that the endpoint answers with 500.
-const FAILURES: usize = 2;
+const FAILING_REQUEST_COUNT: usize = 2;
 
-pub(super) struct Webhooks {
+pub(super) struct WebhookDemo {
     key: WebhookKey,
 }
 
-impl Webhooks {
+impl WebhookDemo {
     pub(super) fn new(settings: &mut Settings) -> Result<Self> {
         let secret = LinkKey::generate()?;
         settings.webhook_key = vec![Key::text(secret.to_text())];
         Ok(Self { key: WebhookKey::new(&secret) })
     }
 
-    pub(super) async fn show(&self, demo: &mut Demo) -> Result<bool> {
+    pub(super) async fn run(&self, demo: &mut DemoContext) -> Result<bool> {
         print("\n3. Webhooks: an endpoint wants its events in order, and fails at first.\n");
-        let (narrator, customer) = (demo.narrator, demo.name("acme"));
+        let (narrator, customer) = (demo.narrator, demo.unique_name("acme"));
         let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, before| {
-            let status = if before < FAILURES { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
+            let status =
+                if before < FAILING_REQUEST_COUNT { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
             narrator.say(format_args!("acme gets {} and answers {}", event_type(request), status.as_u16()));
             Answer::with(status)
         });
@@ -47,28 +48,29 @@ impl Webhooks {
             is_ordered: true,
             per_second: None,
         };
-        let id = add_endpoint(&mut demo.connection, &new, &allowing([127, 0, 0, 1])).await?;
+        let id = add_endpoint(&mut demo.connection, &new, &policy_allowing([127, 0, 0, 1])).await?;
         let added = endpoint(&mut demo.connection, id).await?.ok_or("the endpoint was removed")?;
         let secret = self.key.secret(id, added.generation).to_text();
 
-        narrator.say(format_args!("one transaction records {}", EVENTS.join(", ")));
+        narrator.say(format_args!("one transaction records {}", EVENT_TYPES.join(", ")));
         let mut transaction = demo.connection.begin().await?;
-        for event in EVENTS {
+        for event in EVENT_TYPES {
             send(&mut transaction, &customer, event, &json!({ "user": "erin" })).await?;
         }
         transaction.commit().await?;
 
-        let found = settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
-        let (requests, mut results) = (receiver.requests(), Results::default());
-        for (place, (event, delivery)) in EVENTS.into_iter().zip(found.chunks(1)).enumerate() {
-            let expected = Expected::succeeds(if place == 0 { FAILURES + 1 } else { 1 });
-            let arrivals = |id: &str| requests.iter().filter(|one| one.header("webhook-id") == Some(id)).count();
-            results.delivery(("acme", event), expected, delivery, arrivals);
+        let found = wait_until_settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
+        let (requests, mut results) = (receiver.requests(), ResultsTable::default());
+        for (index, (event, delivery)) in EVENT_TYPES.into_iter().zip(found.chunks(1)).enumerate() {
+            let expected = ExpectedResult::succeeds(if index == 0 { FAILING_REQUEST_COUNT + 1 } else { 1 });
+            let arrivals =
+                |id: &str| requests.iter().filter(|request| request.header("webhook-id") == Some(id)).count();
+            results.check_delivery(("acme", event), expected, delivery, arrivals);
         }
         let mut arrived: Vec<String> = requests.iter().map(event_type).collect();
         arrived.dedup();
-        results.check("no event overtook an earlier one", arrived == EVENTS);
-        let are_signed = requests.iter().all(|request| verify(request, &secret).is_some());
+        results.check("no event overtook an earlier one", arrived == EVENT_TYPES);
+        let are_signed = requests.iter().all(|request| verify_signature(request, &secret).is_some());
         results.check("each request is signed with the endpoint's secret", are_signed);
         Ok(results.print())
     }
@@ -80,7 +82,7 @@ fn event_type(request: &Request) -> String {
 }
 
 /// Checks the signature as Standard Webhooks describes.
-fn verify(request: &Request, secret: &str) -> Option<()> {
+fn verify_signature(request: &Request, secret: &str) -> Option<()> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, &BASE64_STANDARD.decode(secret.strip_prefix("whsec_")?).ok()?);
     let start = format!("{}.{}.", request.header("webhook-id")?, request.header("webhook-timestamp")?);
     let signature = BASE64_STANDARD.decode(request.header("webhook-signature")?.strip_prefix("v1,")?).ok()?;

@@ -13,12 +13,12 @@ use uuid::Uuid;
 
 use super::check::{CheckResult, run_with_timeout};
 use super::{activity, queue, receivers, replicas, seal_keys, server};
-use crate::arguments::Global;
+use crate::arguments::GlobalArguments;
 use crate::connection::{ConnectAttempts, connect};
-use crate::database::Database;
+use crate::database::CommandDatabase;
 
-pub(super) async fn examine(global: &Global, serve: &Settings) -> Vec<CheckResult> {
-    let database = match Database::existing(global).await {
+pub(super) async fn run_checks(global: &GlobalArguments, serve: &Settings) -> Vec<CheckResult> {
+    let database = match CommandDatabase::open(global).await {
         Ok(database) => database,
         Err(failure) => return vec![CheckResult::from_failure("database", &failure)],
     };
@@ -27,7 +27,7 @@ pub(super) async fn examine(global: &Global, serve: &Settings) -> Vec<CheckResul
         Err(failure) => vec![CheckResult::from_failure("database", &failure)],
         Ok(mut connection) => {
             let mut checks = vec![CheckResult::pass("database", format!("connected to {}", database.describe()))];
-            checks.extend(behind(&mut connection, &database, serve).await);
+            checks.extend(run_connected_checks(&mut connection, &database, serve).await);
             let _ = timeout(Duration::from_secs(1), connection.close()).await;
             checks
         }
@@ -38,12 +38,16 @@ pub(super) async fn examine(global: &Global, serve: &Settings) -> Vec<CheckResul
     checks
 }
 
-async fn behind(connection: &mut PgConnection, database: &Database, serve: &Settings) -> Vec<CheckResult> {
+async fn run_connected_checks(
+    connection: &mut PgConnection,
+    database: &CommandDatabase,
+    serve: &Settings,
+) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     checks.extend(run_with_timeout("server", server::run_checks(connection)).await);
-    checks.extend(run_with_timeout("clock", clock(connection)).await);
+    checks.extend(run_with_timeout("clock", check_clock(connection)).await);
     checks.extend(run_with_timeout("activity", activity::run_checks(connection, serve.actors_pool_size)).await);
-    checks.extend(run_with_timeout("notifications", notifications(&database.options)).await);
+    checks.extend(run_with_timeout("notifications", check_notifications(&database.options)).await);
     let mut needs_identity = serve.needs_identity();
     if serve.without_identity && needs_identity == Some("--link-key") {
         needs_identity = None;
@@ -60,8 +64,9 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Sett
         checks.extend(run_with_timeout("secrets", receivers::check_secrets(connection, &serve.local_secrets())).await);
         checks.extend(run_with_timeout("queue", queue::run_checks(connection)).await);
         if !checks.iter().any(|check| check.name == "rights" && !check.is_pass()) {
-            checks.extend(run_with_timeout("replicas", replicas::examine(connection)).await);
-            checks.extend(run_with_timeout("seal keys", seal_keys::examine(connection, &serve.seal_key_ids())).await);
+            checks.extend(run_with_timeout("replicas", replicas::run_checks(connection)).await);
+            checks
+                .extend(run_with_timeout("seal keys", seal_keys::run_checks(connection, &serve.seal_key_ids())).await);
             // The check of the settings reports a key that cannot be read.
             if let Ok(Some(key)) = webhook_key(&serve.webhook_key) {
                 checks.extend(run_with_timeout("webhook key", receivers::check_webhook_key(connection, &key)).await);
@@ -72,16 +77,16 @@ async fn behind(connection: &mut PgConnection, database: &Database, serve: &Sett
 }
 
 /// Compares the clocks. The database's clock decides every lease, and this machine's clock dates the tokens.
-async fn clock(connection: &mut PgConnection) -> Result<Vec<CheckResult>, sqlx::Error> {
+async fn check_clock(connection: &mut PgConnection) -> Result<Vec<CheckResult>, sqlx::Error> {
     let before = Utc::now();
     let there: DateTime<Utc> = sqlx::query_scalar("select clock_timestamp()").fetch_one(connection).await?;
     let round_trip = Utc::now() - before;
-    Ok(vec![judge_clock(there - (before + round_trip / 2), round_trip)])
+    Ok(vec![evaluate_clock_skew(there - (before + round_trip / 2), round_trip)])
 }
 
-fn judge_clock(ahead: TimeDelta, round_trip: TimeDelta) -> CheckResult {
-    const NAME: &str = "clock";
-    const MEND: &str = "synchronize both clocks, for example with chrony or systemd-timesyncd";
+fn evaluate_clock_skew(ahead: TimeDelta, round_trip: TimeDelta) -> CheckResult {
+    const CHECK_NAME: &str = "clock";
+    const FIX_HINT: &str = "synchronize both clocks, for example with chrony or systemd-timesyncd";
     let off = (ahead.abs() - round_trip / 2).max(TimeDelta::zero());
     let seconds = ahead.num_milliseconds() as f64 / 1000.0;
     let found = match seconds {
@@ -89,35 +94,35 @@ fn judge_clock(ahead: TimeDelta, round_trip: TimeDelta) -> CheckResult {
         _ => format!("the database is {:.3} s behind this machine", -seconds),
     };
     match off.num_seconds() {
-        0 => CheckResult::pass(NAME, found),
-        1..60 => CheckResult::warn(NAME, found, MEND),
+        0 => CheckResult::pass(CHECK_NAME, found),
+        1..60 => CheckResult::warn(CHECK_NAME, found, FIX_HINT),
         _ => CheckResult::fail(
-            NAME,
+            CHECK_NAME,
             format!("{found}: receivers may refuse logout tokens, which are valid for two minutes"),
-            MEND,
+            FIX_HINT,
         ),
     }
 }
 
 /// Checks that notifications arrive. Without them, claimers learn of other processes' commits only by polling.
-async fn notifications(options: &PgConnectOptions) -> Result<Vec<CheckResult>, sqlx::Error> {
-    const NAME: &str = "notifications";
+async fn check_notifications(options: &PgConnectOptions) -> Result<Vec<CheckResult>, sqlx::Error> {
+    const CHECK_NAME: &str = "notifications";
     let pool = pool_options(Duration::from_secs(5)).max_connections(2);
     let pool = pool.connect_lazy_with(connect_options(options.clone()));
     let mut listener = PgListener::connect_with(&pool).await?;
     let channel = format!("postrider_doctor_{}", Uuid::new_v4().simple());
     listener.listen(&channel).await?;
     sqlx::query("select pg_notify($1, '')").bind(&channel).execute(&pool).await?;
-    let heard = timeout(Duration::from_secs(5), listener.recv()).await;
+    let received = timeout(Duration::from_secs(5), listener.recv()).await;
     drop(listener);
     let _ = timeout(Duration::from_secs(1), pool.close()).await;
-    Ok(vec![match heard {
-        Ok(heard) => {
-            heard?;
-            CheckResult::pass(NAME, "received: new deliveries of other processes start at once")
+    Ok(vec![match received {
+        Ok(received) => {
+            received?;
+            CheckResult::pass(CHECK_NAME, "received: new deliveries of other processes start at once")
         }
         Err(_) => CheckResult::warn(
-            NAME,
+            CHECK_NAME,
             "not received: new deliveries of other processes start up to a second later",
             "connect to the server directly, or to a pool with pool_mode = session (docs/poolers.md)",
         ),
@@ -130,12 +135,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_judged_by_what_the_way_there_cannot_explain() {
-        let judged = |ahead, round_trip| {
-            judge_clock(TimeDelta::milliseconds(ahead), TimeDelta::milliseconds(round_trip)).verdict
+    fn clock_skew_is_evaluated_without_the_network_delay() {
+        let verdict = |ahead, round_trip| {
+            evaluate_clock_skew(TimeDelta::milliseconds(ahead), TimeDelta::milliseconds(round_trip)).verdict
         };
-        assert_eq!([judged(900, 1), judged(-900, 1), judged(1900, 2000)], [CheckVerdict::Pass; 3]);
-        assert_eq!([judged(1100, 1), judged(-59_000, 1)], [CheckVerdict::Warn; 2]);
-        assert_eq!([judged(61_000, 1), judged(-3_600_000, 1)], [CheckVerdict::Fail; 2]);
+        assert_eq!([verdict(900, 1), verdict(-900, 1), verdict(1900, 2000)], [CheckVerdict::Pass; 3]);
+        assert_eq!([verdict(1100, 1), verdict(-59_000, 1)], [CheckVerdict::Warn; 2]);
+        assert_eq!([verdict(61_000, 1), verdict(-3_600_000, 1)], [CheckVerdict::Fail; 2]);
     }
 }

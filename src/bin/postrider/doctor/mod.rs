@@ -12,15 +12,15 @@ use postrider::queue::has_identity_schema;
 use serde::Serialize;
 
 use self::check::{CheckResult, CheckVerdict};
-use super::Output;
-use super::arguments::Global;
-use super::connection::{ask, failed};
+use super::CommandOutput;
+use super::arguments::GlobalArguments;
+use super::connection::{query_failure, with_connection};
 use super::failure::{Exit, Failure};
 use super::json::to_json;
 use super::redaction::redact;
 use super::settings;
-use super::suggestions::completed;
-use super::tell::tell;
+use super::stderr::print_stderr;
+use super::suggestions::append_database_flags;
 
 #[derive(Debug, Args)]
 pub(super) struct DoctorArguments {
@@ -43,22 +43,22 @@ struct DoctorJson<'a> {
     checks: &'a [CheckResult],
 }
 
-pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<Output, Failure> {
-    let of_settings = run_checks(&arguments.serve, arguments.jwks_uri.as_deref());
-    let (mut checks, of_settings) = tokio::join!(database::examine(global, &arguments.serve), of_settings);
-    checks.extend(of_settings);
-    checks.extend(settings::unread_file().map(unread_settings));
+pub(super) async fn run(global: &GlobalArguments, arguments: &DoctorArguments) -> Result<CommandOutput, Failure> {
+    let settings_checks = run_checks(&arguments.serve, arguments.jwks_uri.as_deref());
+    let (mut checks, settings_checks) = tokio::join!(database::run_checks(global, &arguments.serve), settings_checks);
+    checks.extend(settings_checks);
+    checks.extend(settings::unreadable_default_file().map(unreadable_settings_warning));
     let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_pass());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
-        let checked = ask(global, "run the command again", async |connection| {
+        let checked = with_connection(global, "run the command again", async |connection| {
             // Clients and streams are in the identity schema. Logouts that name their own URI need neither.
-            if !has_identity_schema(&mut *connection).await.map_err(failed("looking for the identity schema"))? {
+            if !has_identity_schema(&mut *connection).await.map_err(query_failure("looking for the identity schema"))? {
                 return Ok(None);
             }
             receivers::check_signing_algorithms(connection, &keys, with_streams)
                 .await
                 .map(Some)
-                .map_err(failed("reading the receivers"))
+                .map_err(query_failure("reading the receivers"))
         });
         checks.extend(checked.await.unwrap_or_else(|failure| Some(CheckResult::from_failure("algorithms", &failure))));
     }
@@ -68,20 +68,20 @@ pub(super) async fn run(global: &Global, arguments: &DoctorArguments) -> Result<
         to_json(&DoctorJson { version: env!("CARGO_PKG_VERSION"), checks: &checks })?
     } else {
         let warnings = if warned == 1 { "warning" } else { "warnings" };
-        tell(format!("{} checks: {failed} failed, {warned} {warnings}", checks.len()));
-        checks.iter().map(line).collect()
+        print_stderr(format!("{} checks: {failed} failed, {warned} {warnings}", checks.len()));
+        checks.iter().map(format_check).collect()
     };
-    Ok(Output { text: redact(&text), exit: (failed > 0).then_some(Exit::ProblemFound) })
+    Ok(CommandOutput { text: redact(&text), exit: (failed > 0).then_some(Exit::ProblemFound) })
 }
 
 /// The other checks cannot tell a setting in this file from one that is missing.
-fn unread_settings(file: &str) -> CheckResult {
+fn unreadable_settings_warning(file: &str) -> CheckResult {
     let found = format!("this user may not read {file}, so the other checks do not know the settings in it");
     CheckResult::warn("settings", found, "run this command as root, or as a user who may read the file")
 }
 
-fn line(check: &CheckResult) -> String {
-    let CheckResult { name, verdict, found, mend, .. } = check;
-    let mend = mend.as_ref().map(|mend| format!("{:22}next: {}\n", "", completed(mend))).unwrap_or_default();
-    format!("{:6}{name:16}{found}\n{mend}", verdict.as_str())
+fn format_check(check: &CheckResult) -> String {
+    let CheckResult { name, verdict, found, mend: fix, .. } = check;
+    let fix = fix.as_ref().map(|fix| format!("{:22}next: {}\n", "", append_database_flags(fix))).unwrap_or_default();
+    format!("{:6}{name:16}{found}\n{fix}", verdict.as_str())
 }

@@ -3,22 +3,22 @@
 use clap::{CommandFactory, FromArgMatches};
 use postrider::{Postrider, Settings};
 
-use crate::arguments::{Arguments, Command, Global};
+use crate::arguments::{Arguments, Command, GlobalArguments};
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
 use crate::{logging, settings};
 
 /// `global` is that of the start.
-pub(super) async fn reload(post: &Postrider, global: &Global) {
-    if let Err(failure) = async { post.reload(read_again(global)?).await }.await {
+pub(super) async fn reload(post: &Postrider, global: &GlobalArguments) {
+    if let Err(failure) = async { post.reload(reread_settings(global)?).await }.await {
         let (cause, advice) = failure.told();
         tracing::error!(%cause, advice, "the old settings stay, because the new ones cannot be used");
     }
 }
 
-fn read_again(global: &Global) -> Result<Settings, Failure> {
-    let settings::Read { matches, warnings } =
-        settings::read_again(Arguments::command(), std::env::args_os().collect())?;
+fn reread_settings(global: &GlobalArguments) -> Result<Settings, Failure> {
+    let settings::ParsedArguments { matches, warnings } =
+        settings::reread(Arguments::command(), std::env::args_os().collect())?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let arguments = Arguments::from_arg_matches(&matches).or_exit(Exit::Usage)?;
     let Arguments { global: now, command: Command::Serve(mut settings) } = arguments else {

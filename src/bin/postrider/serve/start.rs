@@ -4,36 +4,36 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use crate::failure::Failure;
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 
 /// The longest wait for the last step of the start, which is a few short statements.
-const LAST_STEP: Duration = Duration::from_secs(10);
+const LAST_STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) enum Start<T> {
+pub(super) enum StartResult<T> {
     Done(T),
     /// A signal came during the last step, so the caller must drain.
     MustDrain(T),
     /// A signal came, and no actor has started.
-    GivenUp,
+    Aborted,
 }
 
 /// Runs `start`. A signal ends it at once, because it may wait long for the database or a migration. Once it has set
 /// `is_joining`, it may finish: only a drain takes this process off the list of replicas.
-pub(super) async fn unless_stopped<T>(
-    signals: &mut Signals,
+pub(super) async fn start_unless_interrupted<T>(
+    signals: &mut ShutdownSignals,
     is_joining: &Cell<bool>,
     mut start: impl Future<Output = Result<T, Failure>> + Unpin,
-) -> Result<Start<T>, Failure> {
+) -> Result<StartResult<T>, Failure> {
     tokio::select! {
-        started = &mut start => return started.map(Start::Done),
+        started = &mut start => return started.map(StartResult::Done),
         () = signals.next() => tracing::info!("stopping during the start"),
     }
     if !is_joining.get() {
-        return Ok(Start::GivenUp);
+        return Ok(StartResult::Aborted);
     }
     tokio::select! {
-        started = start => started.map(Start::MustDrain),
-        () = tokio::time::sleep(LAST_STEP) => Ok(Start::GivenUp),
+        started = start => started.map(StartResult::MustDrain),
+        () = tokio::time::sleep(LAST_STEP_TIMEOUT) => Ok(StartResult::Aborted),
         () = signals.next() => Err(Failure::interrupted()),
     }
 }

@@ -18,11 +18,11 @@ use crate::failure::{Exit, Failure};
 
 /// The variables that only repeated a line of the file when the process started, as under systemd's `EnvironmentFile`.
 /// They must not hide later changes of the file.
-static COPIES: OnceLock<HashSet<String>> = OnceLock::new();
+static VARIABLES_COPIED_FROM_FILE: OnceLock<HashSet<String>> = OnceLock::new();
 
 /// A line that cannot be used.
 #[derive(Debug, PartialEq, thiserror::Error)]
-enum Problem {
+enum ParseLineError {
     #[error("line {0} is not NAME=value")]
     NoName(usize),
     #[error("line {0} sets {1}, which is no setting of Postrider")]
@@ -33,97 +33,103 @@ enum Problem {
 
 /// How to treat the secrets of receivers. They have to be in the environment of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Secrets {
+pub(super) enum SecretLinePolicy {
     Refused,
     /// systemd reads the file too, and passes them on.
     Ignored,
 }
 
 #[derive(Debug, Default)]
-struct Settings {
+struct ParsedSettingsFile {
     /// By variable: the text after `=`.
-    typed: HashMap<String, String>,
+    raw_values: HashMap<String, String>,
     warnings: Vec<String>,
 }
 
 /// The result of reading the file, besides the defaults.
 #[derive(Debug, Default)]
-pub(super) struct Applied {
+pub(super) struct AppliedSettingsFile {
     /// By variable: the value of each line that no variable hides.
     pub(super) lines: HashMap<String, String>,
     pub(super) warnings: Vec<String>,
 }
 
 /// Makes each setting of the file a default. Variables and flags come first.
-pub(super) fn with_settings(command: Command, path: &Path, secrets: Secrets) -> Result<(Command, Applied), Failure> {
+pub(super) fn apply_as_defaults(
+    command: Command,
+    path: &Path,
+    secrets: SecretLinePolicy,
+) -> Result<(Command, AppliedSettingsFile), Failure> {
     let refused = || {
         let what = format!("cannot use the settings file {}", text_file::shown(path).display());
         Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
     let known = warnings::known_variables(&command);
-    let Settings { typed, mut warnings } =
+    let ParsedSettingsFile { raw_values, mut warnings } =
         parse(&text, &known, secrets).map_err(|problem| refused().because(&problem))?;
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let repeats = |name: &str| variable(name).is_some_and(|value| is_copy(&value, &typed[name]));
-    if let Some(copies) = COPIES.get() {
-        let hidden = typed.keys().filter(|name| !copies.contains(*name) && variable(name).is_some() && !repeats(name));
+    let repeats = |name: &str| variable(name).is_some_and(|value| is_same_value(&value, &raw_values[name]));
+    if let Some(copies) = VARIABLES_COPIED_FROM_FILE.get() {
+        let hidden =
+            raw_values.keys().filter(|name| !copies.contains(*name) && variable(name).is_some() && !repeats(name));
         warnings.extend(hidden.map(|name| format!("{name} has no effect, because the environment sets it too")));
     }
-    let copies = COPIES.get_or_init(|| typed.keys().filter(|name| repeats(name)).cloned().collect());
+    let copies =
+        VARIABLES_COPIED_FROM_FILE.get_or_init(|| raw_values.keys().filter(|name| repeats(name)).cloned().collect());
     let command = map_arguments(command, &|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
         let argument = if copies.contains(&name) { argument.env(Resettable::Reset) } else { argument };
-        match typed.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(without_comment(text)))) {
+        match raw_values.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(strip_comment(text)))) {
             Some(value) => with_default(argument, [value]),
             None => argument,
         }
     });
-    let lines = typed.iter().filter(|(name, _)| copies.contains(*name) || variable(name).is_none());
-    let lines = lines.map(|(name, text)| (name.clone(), without_comment(text).to_owned())).collect();
+    let lines = raw_values.iter().filter(|(name, _)| copies.contains(*name) || variable(name).is_none());
+    let lines = lines.map(|(name, text)| (name.clone(), strip_comment(text).to_owned())).collect();
     let warnings = warnings.iter().map(|warning| format!("{}: {warning}", path.display())).collect();
-    Ok((command, Applied { lines, warnings }))
+    Ok((command, AppliedSettingsFile { lines, warnings }))
 }
 
 /// Whether a variable has the text of a line. Readers of the file differ in what they do with quotes, backslashes, white
 /// space and comments.
-fn is_copy(variable: &str, typed: &str) -> bool {
+fn is_same_value(variable: &str, raw_value: &str) -> bool {
     let bare = |text: &str| text.replace(|c: char| c.is_whitespace() || "\"'\\".contains(c), "");
-    [typed, without_comment(typed)].into_iter().any(|text| bare(text) == bare(variable))
+    [raw_value, strip_comment(raw_value)].into_iter().any(|text| bare(text) == bare(variable))
 }
 
-fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Problem> {
-    let mut settings = Settings::default();
+fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<ParsedSettingsFile, ParseLineError> {
+    let mut settings = ParsedSettingsFile::default();
     let mut lines = (1..).zip(text.lines().map(str::trim));
     while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
         let mut line = line.to_owned();
-        while without_comment(&line).ends_with('\\') {
+        while strip_comment(&line).ends_with('\\') {
             let next = lines.next().map_or("", |(_, next)| next);
-            let start = without_comment(&line).trim_end_matches(|c: char| c == '\\' || c.is_whitespace());
+            let start = strip_comment(&line).trim_end_matches(|c: char| c == '\\' || c.is_whitespace());
             line = format!("{start} {next}");
         }
-        let (name, typed) = line.split_once('=').ok_or(Problem::NoName(number))?;
-        let name = variable_name(name).ok_or(Problem::NoName(number))?;
+        let (name, raw_value) = line.split_once('=').ok_or(ParseLineError::NoName(number))?;
+        let name = parse_variable_name(name).ok_or(ParseLineError::NoName(number))?;
         let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));
         if known.contains(&name) {
-            warnings::check_value(without_comment(typed)).into_iter().for_each(&mut warn);
-            let earlier = settings.typed.get(&name).map(|earlier| unquote(without_comment(earlier)));
-            if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquote(without_comment(typed))) {
+            warnings::check_value(strip_comment(raw_value)).into_iter().for_each(&mut warn);
+            let earlier = settings.raw_values.get(&name).map(|earlier| unquote(strip_comment(earlier)));
+            if earlier.is_some_and(|earlier| !earlier.is_empty() && earlier != unquote(strip_comment(raw_value))) {
                 warn("which replaces an earlier line");
             }
-            settings.typed.insert(name, typed.to_owned());
+            settings.raw_values.insert(name, raw_value.to_owned());
         } else if name.starts_with(SECRET_VARIABLE_PREFIX) {
-            if secrets == Secrets::Refused {
-                return Err(Problem::Secret(number, name));
+            if secrets == SecretLinePolicy::Refused {
+                return Err(ParseLineError::Secret(number, name));
             }
         } else if name.starts_with(VARIABLE_PREFIX) {
-            return Err(Problem::Unknown(number, name));
-        } else if let Some(meant) = known.iter().find(|known| resembles(&name, known)) {
+            return Err(ParseLineError::Unknown(number, name));
+        } else if let Some(meant) = known.iter().find(|known| is_misspelling_of(&name, known)) {
             warn(&format!("which is ignored; did you mean {meant}?"));
-        } else if is_for_libraries(&name) && std::env::var_os(&name).is_none() {
+        } else if is_library_variable(&name) && std::env::var_os(&name).is_none() {
             warn("which has no effect in this file; set it in the environment");
         }
     }
@@ -131,7 +137,7 @@ fn parse(text: &str, known: &[String], secrets: Secrets) -> Result<Settings, Pro
 }
 
 /// The variable that the text before `=` stands for, in any case and after a shell's `export` or `set`.
-fn variable_name(text: &str) -> Option<String> {
+fn parse_variable_name(text: &str) -> Option<String> {
     let name = match *text.split_whitespace().collect::<Vec<_>>() {
         [name] | ["export" | "set", name] => name.trim_start_matches('-').replace(['-', '.'], "_"),
         _ => return None,
@@ -142,18 +148,18 @@ fn variable_name(text: &str) -> Option<String> {
 
 /// Whether the database driver or TLS reads this variable. A key in base64 on a line of its own can look like one, with
 /// its padding as the `=`, but it is longer.
-fn is_for_libraries(name: &str) -> bool {
+fn is_library_variable(name: &str) -> bool {
     name.len() <= 24 && ["PG", "SSL_CERT_"].iter().any(|start| name.starts_with(start))
 }
 
 /// Whether `name` is the setting `known` without its prefix, or with a misspelt one.
-fn resembles(name: &str, known: &str) -> bool {
+fn is_misspelling_of(name: &str, known: &str) -> bool {
     let start = known.strip_prefix(VARIABLE_PREFIX).and_then(|rest| name.strip_suffix(rest));
     start.is_some_and(|start| start.is_empty() || start.starts_with("POS") && !start.starts_with("POSTGRES"))
 }
 
 /// Takes off a comment: all from a `#` after the closing quote, or from one with white space on both sides.
-fn without_comment(text: &str) -> &str {
+fn strip_comment(text: &str) -> &str {
     let starts_comment = |at: &usize| {
         let (before, after) = (&text[..*at], &text[at + 1..]);
         match before.trim() {
@@ -169,10 +175,10 @@ mod tests {
     use super::*;
 
     /// The value of `POSTRIDER_NAME` and the warnings, or the refusal.
-    fn read(text: &str) -> String {
-        match parse(text, &["POSTRIDER_NAME".to_owned()], Secrets::Refused) {
-            Ok(Settings { typed, warnings }) => {
-                let value = typed.get("POSTRIDER_NAME").map(|typed| unquote(without_comment(typed)));
+    fn describe_parsed(text: &str) -> String {
+        match parse(text, &["POSTRIDER_NAME".to_owned()], SecretLinePolicy::Refused) {
+            Ok(ParsedSettingsFile { raw_values: typed, warnings }) => {
+                let value = typed.get("POSTRIDER_NAME").map(|typed| unquote(strip_comment(typed)));
                 format!("[{}] {}", value.unwrap_or("unset"), warnings.concat())
             }
             Err(problem) => problem.to_string(),
@@ -180,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn these_ways_to_type_a_line_are_obeyed() {
+    fn common_line_syntaxes_are_accepted() {
         for text in [
             "# a\n; b\n\nexport POSTRIDER_NAME = Old Mill\nOTHER=a=b",
             "export\tPOSTRIDER_NAME='Old Mill'",
@@ -193,14 +199,14 @@ mod tests {
             "# a comment in C:\\\nPOSTRIDER_NAME=Old Mill",
             "POSTRIDER_NAME= # none yet\nPOSTRIDER_NAME=Old Mill",
         ] {
-            assert_eq!(read(text), "[Old Mill] ", "{text}");
+            assert_eq!(describe_parsed(text), "[Old Mill] ", "{text}");
         }
-        assert_eq!(read("POSTRIDER_NAME=\"Mill # 1\""), "[Mill # 1] ");
-        assert_eq!(read("POSTRIDER_NAME=C# Mill"), "[C# Mill] ");
+        assert_eq!(describe_parsed("POSTRIDER_NAME=\"Mill # 1\""), "[Mill # 1] ");
+        assert_eq!(describe_parsed("POSTRIDER_NAME=C# Mill"), "[C# Mill] ");
     }
 
     #[test]
-    fn a_line_that_is_not_obeyed_as_it_may_be_meant_is_named_without_its_value() {
+    fn a_suspicious_line_is_reported_without_its_value() {
         for (text, expected) in [
             ("POSTRIDER_NAME=Mill #1", "[Mill #1] line 1 sets POSTRIDER_NAME, and its # is"),
             ("POSTRIDER_NAME=\"Mill", "[\"Mill] line 1 sets POSTRIDER_NAME, and its quote"),
@@ -214,10 +220,10 @@ mod tests {
             ("postrider_nam=hunter2", "line 1 sets POSTRIDER_NAM, which is no setting"),
             ("POSTRIDER_SECRET_OKTA=hunter2", "line 1 sets POSTRIDER_SECRET_OKTA: the secret"),
         ] {
-            let found = read(text);
+            let found = describe_parsed(text);
             assert!(found.starts_with(expected) && !found.contains("hunter2"), "{text}: {found}");
         }
-        assert_eq!(read(&format!("pg{}=", "x".repeat(41))), "[unset] ");
-        assert!(parse("POSTRIDER_SECRET_OKTA=hunter2", &[], Secrets::Ignored).is_ok());
+        assert_eq!(describe_parsed(&format!("pg{}=", "x".repeat(41))), "[unset] ");
+        assert!(parse("POSTRIDER_SECRET_OKTA=hunter2", &[], SecretLinePolicy::Ignored).is_ok());
     }
 }

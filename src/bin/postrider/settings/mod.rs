@@ -12,7 +12,7 @@ pub(crate) use postrider::internal::settings::clean::{map_arguments, with_defaul
 use postrider::internal::settings::{clean, invalid_value, key_variables, secret_arguments, warnings};
 
 use self::clean::{clean_command_line, with_clean_variables};
-use self::file::Secrets;
+use self::file::SecretLinePolicy;
 use super::failure::{Exit, Failure};
 use super::or_fail::OrFail;
 use super::systemd;
@@ -21,77 +21,80 @@ use super::systemd;
 const FILE_FLAG: &str = "--settings";
 const FILE_VARIABLE: &str = "POSTRIDER_SETTINGS";
 /// The settings file of an installed service. Each command reads it, so that it finds the service's database.
-const INSTALLED: &str = "/etc/postrider/environment";
+const DEFAULT_FILE_PATH: &str = "/etc/postrider/environment";
 
 /// The settings of a call.
-pub(crate) struct Read {
+pub(crate) struct ParsedArguments {
     pub(crate) matches: ArgMatches,
     /// About the settings file and the environment. The caller logs them, because the log starts only after the settings are read.
     pub(crate) warnings: Vec<String>,
 }
 
 /// Reads all settings of a call. Ends the process for `--help` and for errors that clap explains by itself.
-pub(crate) fn read(command: Command, given: Vec<OsString>) -> Result<Read, Failure> {
-    parse(command, given)?.map_err(|error| error.exit())
+pub(crate) fn read(command: Command, argv: Vec<OsString>) -> Result<ParsedArguments, Failure> {
+    parse(command, argv)?.map_err(|error| error.exit())
 }
 
 /// Reads the settings of this process again. Never ends it.
-pub(crate) fn read_again(command: Command, given: Vec<OsString>) -> Result<Read, Failure> {
-    if let Some(file) = unread_file() {
+pub(crate) fn reread(command: Command, argv: Vec<OsString>) -> Result<ParsedArguments, Failure> {
+    if let Some(file) = unreadable_default_file() {
         tracing::warn!(file, "this process may not read the settings file, so changes to it need a restart");
     }
-    parse(command, given)?.or_exit(Exit::Usage)
+    parse(command, argv)?.or_exit(Exit::Usage)
 }
 
 /// The settings file of the installed service, if this process would use it but may not read it.
-pub(crate) fn unread_file() -> Option<&'static str> {
-    let is_closed = File::open(INSTALLED).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
-    (is_closed && settings_file(&Vec::from_iter(std::env::args_os())).is_none()).then_some(INSTALLED)
+pub(crate) fn unreadable_default_file() -> Option<&'static str> {
+    let is_closed =
+        File::open(DEFAULT_FILE_PATH).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
+    (is_closed && explicit_file_path(&Vec::from_iter(std::env::args_os())).is_none()).then_some(DEFAULT_FILE_PATH)
 }
 
 /// The inner error is one that clap explains by itself.
-fn parse(command: Command, given: Vec<OsString>) -> Result<Result<Read, clap::Error>, Failure> {
-    let given = clean_command_line(&command, given);
+fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments, clap::Error>, Failure> {
+    let argv = clean_command_line(&command, argv);
     let with_names = command.clone();
-    let named = settings_file(&given);
-    let installed =
-        || Some(PathBuf::from(INSTALLED)).filter(|file| File::open(file).is_ok() && !is_trial(&command, &given));
+    let named = explicit_file_path(&argv);
+    let installed = || {
+        Some(PathBuf::from(DEFAULT_FILE_PATH))
+            .filter(|file| File::open(file).is_ok() && !is_demo_or_dev(&command, &argv))
+    };
     let (file, secrets) = match named {
-        Some(file) => (Some(file), Secrets::Refused),
-        None => (installed(), Secrets::Ignored),
+        Some(file) => (Some(file), SecretLinePolicy::Refused),
+        None => (installed(), SecretLinePolicy::Ignored),
     };
     let mut warnings = Vec::new();
     let command = systemd::with_credentials(command, file.as_deref(), &mut warnings);
-    let (command, file::Applied { lines, warnings: of_file }) = match file {
-        Some(path) => file::with_settings(command, &path, secrets)?,
-        None => (command, file::Applied::default()),
+    let (command, file::AppliedSettingsFile { lines, warnings: file_warnings }) = match file {
+        Some(path) => file::apply_as_defaults(command, &path, secrets)?,
+        None => (command, file::AppliedSettingsFile::default()),
     };
-    warnings.extend(of_file);
+    warnings.extend(file_warnings);
     let command = key_variables::with_inline_keys(command, &lines);
-    let read = with_clean_variables(command).try_get_matches_from(&given);
+    let read = with_clean_variables(command).try_get_matches_from(&argv);
     match read {
         Ok(matches) => {
             secret_arguments::register_for_redaction(&with_names, &matches);
             if matches!(matches.subcommand_name(), Some("serve" | "doctor")) {
                 warnings.extend(warnings::check_environment(&with_names, |name| lines.contains_key(name)));
             }
-            Ok(Ok(Read { matches, warnings }))
+            Ok(Ok(ParsedArguments { matches, warnings }))
         }
-        Err(error) => invalid_value::explain(&with_names, &given, &error)
+        Err(error) => invalid_value::explain(&with_names, &argv, &error)
             .map_or_else(|| Ok(Err(secret_arguments::redact_error(error))), Err),
     }
 }
 
-fn settings_file(given: &[OsString]) -> Option<PathBuf> {
-    let flag = given.iter().enumerate().find_map(|(index, word)| match word.to_str()?.strip_prefix(FILE_FLAG)? {
-        "" => given.get(index + 1).map(PathBuf::from),
+fn explicit_file_path(argv: &[OsString]) -> Option<PathBuf> {
+    let flag = argv.iter().enumerate().find_map(|(index, word)| match word.to_str()?.strip_prefix(FILE_FLAG)? {
+        "" => argv.get(index + 1).map(PathBuf::from),
         rest => rest.strip_prefix('=').map(PathBuf::from),
     });
     flag.or_else(|| std::env::var_os(FILE_VARIABLE).map(PathBuf::from)).filter(|path| !path.as_os_str().is_empty())
 }
 
 /// `demo` and `dev` never work in the service's database.
-fn is_trial(command: &Command, given: &[OsString]) -> bool {
-    let matches = command.clone().ignore_errors(true).try_get_matches_from(given);
+fn is_demo_or_dev(command: &Command, argv: &[OsString]) -> bool {
+    let matches = command.clone().ignore_errors(true).try_get_matches_from(argv);
     matches.is_ok_and(|matches| matches!(matches.subcommand_name(), Some("demo" | "dev")))
 }

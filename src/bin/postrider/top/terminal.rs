@@ -6,52 +6,53 @@ use std::thread::{self, JoinHandle};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-use super::frame::{Line, Size};
+use super::frame::{ScreenLine, ScreenSize};
 use crate::failure::Failure;
 use crate::or_fail::OrFail;
 
 /// Switch to the alternate screen and hide the cursor; undo both.
-const ENTER: &str = "\x1b[?1049h\x1b[?25l";
-const LEAVE: &str = "\x1b[?25h\x1b[?1049l";
+const ENTER_ALTERNATE_SCREEN: &str = "\x1b[?1049h\x1b[?25l";
+const LEAVE_ALTERNATE_SCREEN: &str = "\x1b[?25h\x1b[?1049l";
 
 pub(super) struct Terminal {
     keys: Receiver<u8>,
     reader: Option<JoinHandle<()>>,
-    before: Termios,
+    original_modes: Termios,
     colour: bool,
 }
 
 impl Terminal {
     /// Takes over stdin and stdout, which must be a terminal.
-    pub(super) fn take(colour: bool) -> Result<Self, Failure> {
-        const REFUSED: &str = "cannot draw on this terminal";
-        let before = tcgetattr(io::stdin()).or_fail(REFUSED)?;
-        let mut modes = before.clone();
+    pub(super) fn enter_fullscreen(colour: bool) -> Result<Self, Failure> {
+        const SETUP_FAILED_MESSAGE: &str = "cannot draw on this terminal";
+        let original_modes = tcgetattr(io::stdin()).or_fail(SETUP_FAILED_MESSAGE)?;
+        let mut modes = original_modes.clone();
         // Keys arrive one by one and are not shown. A read waits for a tenth of a second at most. Ctrl-C still sends a
         // signal. Ctrl-Z does not, because it would leave the terminal with these settings.
         modes.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
         for (code, value) in [(SpecialCodeIndex::VMIN, 0), (SpecialCodeIndex::VTIME, 1), (SpecialCodeIndex::VSUSP, 0)] {
             modes.special_codes[code] = value;
         }
-        tcsetattr(io::stdin(), OptionalActions::Now, &modes).or_fail(REFUSED)?;
+        tcsetattr(io::stdin(), OptionalActions::Now, &modes).or_fail(SETUP_FAILED_MESSAGE)?;
         let (pressed, keys) = channel(16);
-        let terminal = Self { keys, reader: Some(thread::spawn(move || read(&pressed))), before, colour };
-        write(ENTER).or_fail(REFUSED)?;
+        let terminal =
+            Self { keys, reader: Some(thread::spawn(move || forward_keys(&pressed))), original_modes, colour };
+        write(ENTER_ALTERNATE_SCREEN).or_fail(SETUP_FAILED_MESSAGE)?;
         Ok(terminal)
     }
 
     /// The next key, or `None` if the terminal is gone.
-    pub(super) async fn key(&mut self) -> Option<u8> {
+    pub(super) async fn next_key(&mut self) -> Option<u8> {
         self.keys.recv().await
     }
 
-    pub(super) fn draw(&self, lines: &[Line]) -> Result<(), Failure> {
+    pub(super) fn draw(&self, lines: &[ScreenLine]) -> Result<(), Failure> {
         let mut text = "\x1b[H".to_owned();
         for (nth, line) in lines.iter().enumerate() {
             if nth > 0 {
                 text.push('\n');
             }
-            match line.bad && self.colour {
+            match line.is_problem && self.colour {
                 true => text.push_str(&format!("\x1b[1;31m{}\x1b[0m", line.text)),
                 false => text.push_str(&line.text),
             }
@@ -64,16 +65,16 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        let _ = write(LEAVE);
+        let _ = write(LEAVE_ALTERNATE_SCREEN);
         // Stop the reader before the shell returns, so that it takes no keys meant for the shell.
         self.keys.close();
         let _ = self.reader.take().map(JoinHandle::join);
-        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.original_modes);
     }
 }
 
 /// Passes on keys until the receiver is closed or the terminal is gone.
-fn read(pressed: &Sender<u8>) {
+fn forward_keys(pressed: &Sender<u8>) {
     let mut key = [0];
     while !pressed.is_closed() {
         match rustix::io::read(io::stdin(), &mut key) {
@@ -85,9 +86,9 @@ fn read(pressed: &Sender<u8>) {
 }
 
 /// The terminal's present size, or 80 by 24 if it is not known.
-pub(super) fn size() -> Size {
+pub(super) fn size() -> ScreenSize {
     let size = terminal_size::terminal_size();
-    size.map_or(Size { columns: 80, rows: 24 }, |(columns, rows)| Size {
+    size.map_or(ScreenSize { columns: 80, rows: 24 }, |(columns, rows)| ScreenSize {
         columns: columns.0.into(),
         rows: rows.0.into(),
     })

@@ -7,7 +7,7 @@ use support::TestDatabase;
 use support::program::Scratch;
 
 pub struct Scene {
-    /// The guide's `DATABASE_URL`.
+    /// The guide's `LAST_DATABASE_URL_FILE`.
     pub url: String,
     /// The program's words for this scene, and the guide's words for them.
     pub aliases: Vec<(String, String)>,

@@ -6,40 +6,41 @@ use postrider::queue::{self, OperateError};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
 
-use super::names::called;
-use super::remedy::command;
-use super::{failed, hold, operate};
+use super::names::owner_label;
+use super::remedy::format_command;
+use super::{hold, query_failure, single};
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
-use crate::shell::visible;
+use crate::shell::escape_controls;
 use crate::suggestions::database_flags;
 
 /// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this one
 /// waits for, are indented.
 pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Result<String, Failure> {
     let explained =
-        read_explanation(&mut *connection, id, &built_in()).await.map_err(failed("explaining the delivery"))?;
+        read_explanation(&mut *connection, id, &built_in()).await.map_err(query_failure("explaining the delivery"))?;
     let Explanation { mut diagnosis, lines, .. } =
-        explained.ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
+        explained.ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
     let (mut text, mut about) = (String::new(), id);
     for line in &lines {
-        text += &format!("{}{}\n", if line.is_about_other { "  " } else { "" }, visible(&line.text));
+        text += &format!("{}{}\n", if line.is_about_other { "  " } else { "" }, escape_controls(&line.text));
         about = line.other.unwrap_or(about);
     }
     // The wait ends with that of the other delivery.
     if about != id {
-        let its = diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(failed("explaining the delivery"))?;
-        diagnosis = its.into_values().next().unwrap_or(diagnosis);
+        let diagnoses =
+            diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(query_failure("explaining the delivery"))?;
+        diagnosis = diagnoses.into_values().next().unwrap_or(diagnosis);
     }
     text.extend(diagnosis.how_to_read_refusal().map(|how| format!("{how}\n")));
     text.extend(diagnosis.next_step.iter().map(|step| format!("next: {step}\n")));
-    let remedy = remedy(connection, &diagnosis, about).await?;
+    let remedy = suggest_command(connection, &diagnosis, about).await?;
     text.extend(remedy.map(|command| format!("then: {command}{}\n", database_flags())));
     Ok(text)
 }
 
 /// The command that ends the wait or the failure of `id`, if an operator can end it.
-async fn remedy(
+async fn suggest_command(
     connection: &mut PgConnection,
     diagnosis: &Diagnosis,
     id: DeliveryId,
@@ -50,14 +51,16 @@ async fn remedy(
         Remedy::Cancel => return Ok(Some(format!("postrider deliveries cancel {id}"))),
         Remedy::Send | Remedy::Release | Remedy::Resume => {}
     }
-    let Some(row) = queue::get(connection, id).await.map_err(failed("reading the delivery"))? else { return Ok(None) };
+    let Some(row) = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))? else {
+        return Ok(None);
+    };
     let channel: ChannelName = row.channel.parse().or_exit(Exit::Failed)?;
-    let of_owner = remedy != Remedy::Release
-        || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(failed("reading the hold"))?;
+    let is_owner_scoped = remedy != Remedy::Release
+        || queue::is_held(connection, &channel, Some(&row.owner)).await.map_err(query_failure("reading the hold"))?;
     // A release of the owner would not be enough.
-    if of_owner {
-        hold::tell_of_held_channels(connection, Some(&row.channel)).await?;
+    if is_owner_scoped {
+        hold::report_held_channels(connection, Some(&row.channel)).await?;
     }
-    let owner = called(connection, &row.channel, &row.owner).await;
-    Ok(Some(command(remedy, &row.channel, of_owner.then_some(&owner), diagnosis.error.as_deref())))
+    let owner = owner_label(connection, &row.channel, &row.owner).await;
+    Ok(Some(format_command(remedy, &row.channel, is_owner_scoped.then_some(&owner), diagnosis.error.as_deref())))
 }

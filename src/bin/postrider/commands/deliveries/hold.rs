@@ -10,23 +10,23 @@ use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use super::list::database_now;
-use super::names::{Names, called, choices};
+use super::names::{OwnerNames, owner_label, render_choices};
 use super::table::{Column, Table};
-use super::{failed, known};
+use super::{lookup, query_failure};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::shell::{quoted, visible};
-use crate::tell::tell;
+use crate::shell::{escape_controls, shell_quote};
+use crate::stderr::print_stderr;
 
 /// An owner in a channel, the whole channel, or all mail.
 #[derive(Debug, Args)]
-pub(crate) struct Whose {
+pub(crate) struct HoldTargetArguments {
     /// The channel.
     #[arg(long, required_unless_present = "all_mail")]
     channel: Option<ChannelName>,
     /// The owner, as `list` shows it, or a name that stands for all receivers with that name. For mail, also an address
     /// or the id of an account.
-    #[arg(long, value_parser = owner, required_unless_present_any = ["all", "all_mail"], conflicts_with = "all")]
+    #[arg(long, value_parser = parse_owner, required_unless_present_any = ["all", "all_mail"], conflicts_with = "all")]
     owner: Option<String>,
     /// All owners: the whole channel.
     #[arg(long)]
@@ -36,7 +36,7 @@ pub(crate) struct Whose {
     all_mail: bool,
 }
 
-fn owner(text: &str) -> Result<String, String> {
+fn parse_owner(text: &str) -> Result<String, String> {
     match text.len() {
         0 => Err("name an owner, as `postrider deliveries list` shows it".to_owned()),
         length if length > MAX_KEY_BYTES => Err(format!("it has {length} bytes; an owner has at most {MAX_KEY_BYTES}")),
@@ -45,36 +45,46 @@ fn owner(text: &str) -> Result<String, String> {
 }
 
 const COLUMNS: [Column; 6] = [
-    Column { heading: "CHANNEL", least: 18 },
-    Column { heading: "OWNER", least: 36 },
-    Column { heading: "WHY", least: 40 },
-    Column { heading: "FAILURES", least: 8 },
-    Column { heading: "NEXT TRY", least: 8 },
-    Column { heading: "NAME", least: 24 },
+    Column { heading: "CHANNEL", min_width: 18 },
+    Column { heading: "OWNER", min_width: 36 },
+    Column { heading: "WHY", min_width: 40 },
+    Column { heading: "FAILURES", min_width: 8 },
+    Column { heading: "NEXT TRY", min_width: 8 },
+    Column { heading: "NAME", min_width: 24 },
 ];
 
-pub(super) async fn hold(connection: &mut PgConnection, whose: &Whose, by: &Operator) -> Result<String, Failure> {
-    let Whose { channel: Some(channel), owner, .. } = whose else { return hold_all_mail(connection, by).await };
-    known::refuse_unknown(connection, "--channel", channel).await?;
+pub(super) async fn hold(
+    connection: &mut PgConnection,
+    target: &HoldTargetArguments,
+    by: &Operator,
+) -> Result<String, Failure> {
+    let HoldTargetArguments { channel: Some(channel), owner, .. } = target else {
+        return hold_all_mail(connection, by).await;
+    };
+    lookup::check_channel_exists(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
-    let owners = owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
-    if known::is_mail(channel) && owners != [owner.as_str()] {
+    let owners = owners_meant(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
+    if lookup::is_mail(channel) && owners != [owner.as_str()] {
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
-    tell_of_several(connection, channel, owner).await?;
+    warn_if_ambiguous(connection, channel, owner).await?;
     for owner in &owners {
         hold_owner(connection, channel, owner, by).await?;
     }
     Ok(String::new())
 }
 
-/// Lists the receivers that share `name`. The act applies to all of them, because scripts of earlier releases rely on that.
-async fn tell_of_several(connection: &mut PgConnection, channel: &ChannelName, name: &str) -> Result<(), Failure> {
-    let named = receivers_named(connection, Some(channel), name).await.map_err(failed("looking for the owner"))?;
+/// Lists the receivers that share `name`. The action applies to all of them, because scripts of earlier releases rely on that.
+async fn warn_if_ambiguous(connection: &mut PgConnection, channel: &ChannelName, name: &str) -> Result<(), Failure> {
+    let named =
+        receivers_named(connection, Some(channel), name).await.map_err(query_failure("looking for the owner"))?;
     if named.len() > 1 {
-        let (count, name) = (named.len(), quoted(name));
-        tell(format!("{name} means all of these {count}; to choose one, pass its id as --owner:\n{}", choices(&named)));
+        let (count, name) = (named.len(), shell_quote(name));
+        print_stderr(format!(
+            "{name} means all of these {count}; to choose one, pass its id as --owner:\n{}",
+            render_choices(&named)
+        ));
     }
     Ok(())
 }
@@ -88,19 +98,19 @@ async fn hold_person(
     by: &Operator,
 ) -> Result<(), Failure> {
     for owner in owners {
-        queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))?;
+        queue::hold(connection, channel, owner, by).await.map_err(query_failure("holding the owner"))?;
     }
-    let person = quoted(name);
-    if !is_known(connection, channel, owners).await? {
-        tell(format!("{person} has no deliveries in {channel} yet; check the spelling"));
+    let person = shell_quote(name);
+    if !is_any_owner_known(connection, channel, owners).await? {
+        print_stderr(format!("{person} has no deliveries in {channel} yet; check the spelling"));
     }
-    tell(format!(
+    print_stderr(format!(
         "held the mail of {person} in {channel} ({}), by {}; mail that is being sent may still arrive",
         owners.join(", "),
         by.name()
     ));
     if name.contains('@') {
-        tell(
+        print_stderr(
             "later mail to this address is not held if it is recorded under another account; hold that account by its id",
         );
     }
@@ -108,8 +118,8 @@ async fn hold_person(
         true => (Announcement::channel_name(), "announcements and bulk mail"),
         false => (Email::channel_name(), "all other mail"),
     };
-    tell(format!("to hold {kinds} too: `postrider deliveries hold --channel {other} --owner {person}`"));
-    tell(format!("to start again: `postrider deliveries release --channel {channel} --owner {person}`"));
+    print_stderr(format!("to hold {kinds} too: `postrider deliveries hold --channel {other} --owner {person}`"));
+    print_stderr(format!("to start again: `postrider deliveries release --channel {channel} --owner {person}`"));
     Ok(())
 }
 
@@ -119,59 +129,77 @@ async fn hold_owner(
     owner: &str,
     by: &Operator,
 ) -> Result<(), Failure> {
-    let is_new = queue::hold(connection, channel, owner, by).await.map_err(failed("holding the owner"))?;
-    let name = quoted(&called(connection, channel.as_str(), owner).await);
+    let is_new = queue::hold(connection, channel, owner, by).await.map_err(query_failure("holding the owner"))?;
+    let name = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
     let release = format!("`postrider deliveries release --channel {channel} --owner {name}`");
     // Scripts hold an owner before its first delivery, so this is no error.
-    if !is_known(connection, channel, &[owner.to_owned()]).await? {
-        tell(format!("nothing was stopped: {owner} has no deliveries in {channel}, and no receiver has this name"));
+    if !is_any_owner_known(connection, channel, &[owner.to_owned()]).await? {
+        print_stderr(format!(
+            "nothing was stopped: {owner} has no deliveries in {channel}, and no receiver has this name"
+        ));
         let similar =
-            holds::similar_names(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
-        tell(match similar.is_empty() {
+            holds::similar_names(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
+        print_stderr(match similar.is_empty() {
             true => format!("`postrider deliveries list --channel {channel}` shows the owners"),
-            false => visible(&format!("did you mean {}?", similar.join(" or "))),
+            false => escape_controls(&format!("did you mean {}?", similar.join(" or "))),
         });
-        tell(format!("later deliveries to an owner with exactly this name are held; {release} ends that"));
+        print_stderr(format!("later deliveries to an owner with exactly this name are held; {release} ends that"));
     } else if is_new {
-        tell(format!("held {name} in {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
-        tell(format!("to start again: {release}"));
+        print_stderr(format!(
+            "held {name} in {channel}, by {}; deliveries that are being sent may still arrive",
+            by.name()
+        ));
+        print_stderr(format!("to start again: {release}"));
     } else {
-        tell(format!("{name} is already held in {channel}; see `postrider deliveries held`"));
+        print_stderr(format!("{name} is already held in {channel}; see `postrider deliveries held`"));
     }
     Ok(())
 }
 
-async fn is_known(connection: &mut PgConnection, channel: &ChannelName, owners: &[String]) -> Result<bool, Failure> {
-    holds::any_is_known(connection, channel, owners).await.map_err(failed("looking for the owner"))
+async fn is_any_owner_known(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[String],
+) -> Result<bool, Failure> {
+    holds::any_is_known(connection, channel, owners).await.map_err(query_failure("looking for the owner"))
 }
 
 async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
-    tell(match holds::hold_all_mail(connection, by).await.map_err(failed("holding all mail"))?.is_empty() {
-        true => "all mail is already held".to_owned(),
-        false => format!("held all mail, by {}; mail that is being sent may still arrive", by.name()),
-    });
-    tell("to start again: `postrider deliveries release --all-mail`");
+    print_stderr(
+        match holds::hold_all_mail(connection, by).await.map_err(query_failure("holding all mail"))?.is_empty() {
+            true => "all mail is already held".to_owned(),
+            false => format!("held all mail, by {}; mail that is being sent may still arrive", by.name()),
+        },
+    );
+    print_stderr("to start again: `postrider deliveries release --all-mail`");
     Ok(String::new())
 }
 
 async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
-    let released = holds::release_all_mail(connection, by).await.map_err(failed("releasing all mail"))?;
+    let released = holds::release_all_mail(connection, by).await.map_err(query_failure("releasing all mail"))?;
     if released.is_empty() {
         return Err(
             Failure::new(Exit::NotFound, "no channel of mail is held").advise("see `postrider deliveries held`")
         );
     }
     let channels: Vec<&str> = released.iter().map(ChannelName::as_str).collect();
-    tell(format!("released all mail ({}), by {}; holds of single recipients stay", channels.join(", "), by.name()));
+    print_stderr(format!(
+        "released all mail ({}), by {}; holds of single recipients stay",
+        channels.join(", "),
+        by.name()
+    ));
     Ok(String::new())
 }
 
 async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: &Operator) -> Result<String, Failure> {
-    if queue::hold_channel(connection, channel, by).await.map_err(failed("holding the channel"))? {
-        tell(format!("held channel {channel}, by {}; deliveries that are being sent may still arrive", by.name()));
-        tell(format!("to start again: `postrider deliveries release --channel {channel} --all`"));
-    } else if queue::is_held(connection, channel, None).await.map_err(failed("reading the channel"))? {
-        tell(format!("channel {channel} is already held"));
+    if queue::hold_channel(connection, channel, by).await.map_err(query_failure("holding the channel"))? {
+        print_stderr(format!(
+            "held channel {channel}, by {}; deliveries that are being sent may still arrive",
+            by.name()
+        ));
+        print_stderr(format!("to start again: `postrider deliveries release --channel {channel} --all`"));
+    } else if queue::is_held(connection, channel, None).await.map_err(query_failure("reading the channel"))? {
+        print_stderr(format!("channel {channel} is already held"));
     } else {
         return Err(Failure::new(
             Exit::NotFound,
@@ -179,41 +207,47 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
         )
         .advise("hold it once a replica has started, or hold each of its owners now"));
     }
-    let held = queue::held_channels(connection).await.map_err(failed("listing held channels"))?;
+    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     if let Some(other) = holds::other_mail(channel.as_str())
         && holds::notices(&held).iter().all(|notice| notice.channel.is_some())
     {
-        tell(format!("{other} still go out; `postrider deliveries hold --all-mail` stops all mail"));
+        print_stderr(format!("{other} still go out; `postrider deliveries hold --all-mail` stops all mail"));
     }
     Ok(String::new())
 }
 
-pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &Operator) -> Result<String, Failure> {
-    let Whose { channel: Some(channel), owner, .. } = whose else { return release_all_mail(connection, by).await };
+pub(super) async fn release(
+    connection: &mut PgConnection,
+    target: &HoldTargetArguments,
+    by: &Operator,
+) -> Result<String, Failure> {
+    let HoldTargetArguments { channel: Some(channel), owner, .. } = target else {
+        return release_all_mail(connection, by).await;
+    };
     let Some(owner) = owner else {
-        if queue::release_channel(connection, channel, by).await.map_err(failed("releasing the channel"))? {
-            tell(format!("released channel {channel}, by {}", by.name()));
+        if queue::release_channel(connection, channel, by).await.map_err(query_failure("releasing the channel"))? {
+            print_stderr(format!("released channel {channel}, by {}", by.name()));
             if holds::is_mail(channel.as_str()) {
-                tell_of(connection, |notice| notice.channel.as_deref().is_some_and(holds::is_mail)).await?;
+                print_hold_notices(connection, |notice| notice.channel.as_deref().is_some_and(holds::is_mail)).await?;
             }
             return Ok(String::new());
         }
         return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
             .advise("see `postrider deliveries summary`"));
     };
-    let mut owners = owners_meant(connection, channel, owner).await.map_err(failed("looking for the owner"))?;
-    tell_of_several(connection, channel, owner).await?;
+    let mut owners = owners_meant(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
+    warn_if_ambiguous(connection, channel, owner).await?;
     // The name itself is held if it was held before a receiver had it.
     owners.push(owner.clone());
     let mut is_released = false;
     for owner in &owners {
-        if release_owner(connection, channel, owner, by).await.map_err(failed("releasing the owner"))? {
-            let name = quoted(&called(connection, channel.as_str(), owner).await);
-            tell(format!("released {name} in {channel}, by {}", by.name()));
+        if release_owner(connection, channel, owner, by).await.map_err(query_failure("releasing the owner"))? {
+            let name = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
+            print_stderr(format!("released {name} in {channel}, by {}", by.name()));
             is_released = true;
         }
     }
-    tell_of_held_channels(connection, Some(channel.as_str())).await?;
+    report_held_channels(connection, Some(channel.as_str())).await?;
     if is_released {
         return Ok(String::new());
     }
@@ -225,51 +259,56 @@ pub(super) async fn release(connection: &mut PgConnection, whose: &Whose, by: &O
         ))
 }
 
-pub(super) async fn held(
+pub(super) async fn list_held(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,
     limit: u32,
     json: bool,
 ) -> Result<String, Failure> {
     let now = database_now(connection).await?;
-    let owners = queue::holds(connection, channel, None, limit).await.map_err(failed("listing held owners"))?;
-    tell_of_held_channels(connection, channel.map(ChannelName::as_str)).await?;
+    let owners = queue::holds(connection, channel, None, limit).await.map_err(query_failure("listing held owners"))?;
+    report_held_channels(connection, channel.map(ChannelName::as_str)).await?;
     if json {
         return to_json(&owners);
     }
     if owners.is_empty() {
-        tell("no owner is held");
+        print_stderr("no owner is held");
         return Ok(String::new());
     }
     let listed: Vec<_> = owners.iter().map(|hold| (hold.held.channel.as_str(), hold.held.owner.as_str())).collect();
-    let names = Names::read(connection, &listed).await.map_err(failed("reading the owners' names"))?;
+    let names = OwnerNames::read(connection, &listed).await.map_err(query_failure("reading the owners' names"))?;
     let mut table = Table::new(COLUMNS);
     for hold in owners {
-        let (words, held) = (hold.words(), hold.held);
-        let why = held.held_since.map_or(words.clone(), |since| format!("{words}, {}", messages::ago(since, now)));
+        let (description, held) = (hold.words(), hold.held);
+        let why = held
+            .held_since
+            .map_or(description.clone(), |since| format!("{description}, {}", messages::ago(since, now)));
         let next = held.next_try_at.map(|at| messages::ago(at, now)).unwrap_or_default();
-        let (owner, name) = names.cells(&held.channel, &held.owner);
+        let (owner, name) = names.owner_and_name_cells(&held.channel, &held.owner);
         table.push([held.channel, owner, why, held.failures.to_string(), next, name]);
     }
-    Ok(table.fitted())
+    Ok(table.render_to_fit())
 }
 
 /// Says on stderr which channels are held, or whether the `only` one is. A list or a result would otherwise let an operator
 /// think that its deliveries go out.
-pub(crate) async fn tell_of_held_channels(connection: &mut PgConnection, only: Option<&str>) -> Result<(), Failure> {
+pub(crate) async fn report_held_channels(connection: &mut PgConnection, only: Option<&str>) -> Result<(), Failure> {
     let covers =
         |notice: &Notice, only: &str| notice.channel.as_deref().map_or(holds::is_mail(only), |held| held == only);
-    tell_of(connection, |notice| only.is_none_or(|only| covers(notice, only))).await
+    print_hold_notices(connection, |notice| only.is_none_or(|only| covers(notice, only))).await
 }
 
-pub(super) async fn tell_of(connection: &mut PgConnection, is_wanted: impl Fn(&Notice) -> bool) -> Result<(), Failure> {
-    let held = queue::held_channels(connection).await.map_err(failed("listing held channels"))?;
+pub(super) async fn print_hold_notices(
+    connection: &mut PgConnection,
+    is_wanted: impl Fn(&Notice) -> bool,
+) -> Result<(), Failure> {
+    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     for Notice { channel, what, details, .. } in holds::notices(&held).into_iter().filter(is_wanted) {
         let release = match channel {
             Some(channel) => format!("`postrider deliveries release --channel {channel} --all`"),
             None => "`postrider deliveries release --all-mail`".to_owned(),
         };
-        tell(format!("{what} {}; {release} ends that", visible(&details)));
+        print_stderr(format!("{what} {}; {release} ends that", escape_controls(&details)));
     }
     Ok(())
 }

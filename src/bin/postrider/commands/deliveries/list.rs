@@ -10,36 +10,35 @@ use postrider::internal::search::{Criteria, interpret};
 use postrider::queue::{Counted, DeliverySearch, messages};
 use sqlx::PgConnection;
 
-use super::listed::Listed;
-use super::names::called;
+use super::filters::{FilterArguments, FilterPurpose};
+use super::names::owner_label;
 use super::table::{Column, Table, terminal_width};
-use super::which::{FilterArguments, Purpose};
-use super::{failed, known};
+use super::view::DeliveryView;
+use super::{lookup, query_failure};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
-use crate::shell::visible;
-use crate::tell::tell;
+use crate::shell::escape_controls;
+use crate::stderr::print_stderr;
 
 /// How long a search goes on if no index finds its deliveries.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// The count of the matches stops at this number.
-const COUNTED: u32 = 10_000;
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_COUNTED_MATCHES: u32 = 10_000;
 
-/// The columns on a terminal. The least widths leave whole what an operator types into the next command.
-const FOR_PEOPLE: [Column; 9] = [
-    Column { heading: "ID", least: 36 },
-    Column { heading: "STATE", least: 10 },
-    Column { heading: "ERROR", least: 24 },
-    Column { heading: "WHEN", least: 12 },
-    Column { heading: "ATTEMPTS", least: 8 },
-    Column { heading: "OWNER", least: 36 },
-    Column { heading: "CHANNEL", least: 18 },
-    Column { heading: "MESSAGE", least: 24 },
-    Column { heading: "DESTINATION", least: 24 },
+/// The minimum widths leave whole what an operator types into the next command.
+const TERMINAL_COLUMNS: [Column; 9] = [
+    Column { heading: "ID", min_width: 36 },
+    Column { heading: "STATE", min_width: 10 },
+    Column { heading: "ERROR", min_width: 24 },
+    Column { heading: "WHEN", min_width: 12 },
+    Column { heading: "ATTEMPTS", min_width: 8 },
+    Column { heading: "OWNER", min_width: 36 },
+    Column { heading: "CHANNEL", min_width: 18 },
+    Column { heading: "MESSAGE", min_width: 24 },
+    Column { heading: "DESTINATION", min_width: 24 },
 ];
 
-/// The columns in a pipe. Scripts read them by their place, so a new one goes to the end.
-const FOR_SCRIPTS: [&str; 11] =
+/// Scripts read the columns by their position, so a new one goes to the end.
+const PIPE_COLUMNS: [&str; 11] =
     ["ID", "CHANNEL", "STATUS", "ATTEMPTS", "WHEN", "LAST ERROR", "OWNER", "DESTINATION", "MESSAGE", "NAME", "REASON"];
 
 pub(super) async fn list(
@@ -49,17 +48,17 @@ pub(super) async fn list(
     limit: u32,
     json: bool,
 ) -> Result<String, Failure> {
-    let mut criteria = arguments.criteria(connection, Purpose::List).await?;
-    known::refuse_unknown_in(connection, &criteria.filter).await?;
+    let mut criteria = arguments.criteria(connection, FilterPurpose::List).await?;
+    lookup::check_filter(connection, &criteria.filter).await?;
     if let Some(text) = text {
-        criteria = with_text(connection, criteria, text).await.map_err(failed("reading the text"))?;
+        criteria = apply_search_text(connection, criteria, text).await.map_err(query_failure("reading the text"))?;
     }
-    super::hold::tell_of_held_channels(connection, criteria.filter.channel.as_ref().map(|name| name.as_str())).await?;
-    let is_partial = tell_if_partial(connection, &criteria).await?;
+    super::hold::report_held_channels(connection, criteria.filter.channel.as_ref().map(|name| name.as_str())).await?;
+    let is_partial = warn_if_search_is_partial(connection, &criteria).await?;
     let now = database_now(connection).await?;
-    let rows = search(connection, &criteria, limit).await.map_err(failed("listing deliveries"))?;
+    let rows = search(connection, &criteria, limit).await.map_err(query_failure("listing deliveries"))?;
     if let Some(to) = arguments.to.as_ref().filter(|_| rows.is_empty())
-        && owner_of_mail(connection, to).await.map_err(failed("looking for the recipient"))?.is_none()
+        && owner_of_mail(connection, to).await.map_err(query_failure("looking for the recipient"))?.is_none()
     {
         if is_partial {
             return Err(Failure::new(Exit::NotFound, format!("found no matching e-mail to {to:?}"))
@@ -75,49 +74,56 @@ pub(super) async fn list(
         return to_json(&rows);
     }
     if rows.is_empty() {
-        tell("no deliveries match");
+        print_stderr("no deliveries match");
         return Ok(String::new());
     }
-    Ok(if terminal_width().is_some() { for_people(connection, &rows, now).await } else { for_scripts(&rows, now) })
+    Ok(if terminal_width().is_some() {
+        render_for_terminal(connection, &rows, now).await
+    } else {
+        render_for_pipe(&rows, now)
+    })
 }
 
 /// Warns if the search cannot see all recipients, and returns whether it has warned.
-pub(super) async fn tell_if_partial(connection: &mut PgConnection, criteria: &Criteria) -> Result<bool, Failure> {
-    let note = criteria.partial_search_warning(connection).await.map_err(failed("looking for the recipient"))?;
+pub(super) async fn warn_if_search_is_partial(
+    connection: &mut PgConnection,
+    criteria: &Criteria,
+) -> Result<bool, Failure> {
+    let note = criteria.partial_search_warning(connection).await.map_err(query_failure("looking for the recipient"))?;
     if let Some(note) = note {
-        tell(format!("warning: {note}"));
+        print_stderr(format!("warning: {note}"));
     }
     Ok(note.is_some())
 }
 
-async fn for_people(connection: &mut PgConnection, rows: &[Listed], now: DateTime<Utc>) -> String {
-    let (mut table, mut names) = (Table::new(FOR_PEOPLE), HashMap::new());
-    for listed @ Listed { row, reason, .. } in rows {
-        let place = (row.channel.as_str(), row.owner.as_str());
-        if let Some(name) = listed.receiver.as_ref().filter(|_| !names.contains_key(&place)) {
-            let is_removed = receiver_names(connection, &[place]).await.is_ok_and(|known| known.is_empty());
-            let shown =
-                if is_removed { format!("{name} (removed)") } else { called(connection, place.0, place.1).await };
-            names.insert(place, shown);
+async fn render_for_terminal(connection: &mut PgConnection, rows: &[DeliveryView], now: DateTime<Utc>) -> String {
+    let (mut table, mut names) = (Table::new(TERMINAL_COLUMNS), HashMap::new());
+    for listed @ DeliveryView { row, reason, .. } in rows {
+        let key = (row.channel.as_str(), row.owner.as_str());
+        if let Some(name) = listed.receiver.as_ref().filter(|_| !names.contains_key(&key)) {
+            let is_removed = receiver_names(connection, &[key]).await.is_ok_and(|known| known.is_empty());
+            let label =
+                if is_removed { format!("{name} (removed)") } else { owner_label(connection, key.0, key.1).await };
+            names.insert(key, label);
         }
         table.push([
             row.id.to_string(),
             reason.label.as_str().to_owned(),
             reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
-            listed.when(now),
+            listed.format_timing(now),
             row.attempts.to_string(),
-            names.get(&place).map_or(listed.owner(), String::as_str).to_owned(),
+            names.get(&key).map_or(listed.owner(), String::as_str).to_owned(),
             row.channel.clone(),
-            listed.message(),
+            listed.message_summary(),
             listed.destination(),
         ]);
     }
-    table.fitted()
+    table.render_to_fit()
 }
 
-fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
-    let mut table = Table::new(FOR_SCRIPTS.map(|heading| Column { heading, least: 0 }));
-    for listed @ Listed { row, reason, .. } in rows {
+fn render_for_pipe(rows: &[DeliveryView], now: DateTime<Utc>) -> String {
+    let mut table = Table::new(PIPE_COLUMNS.map(|heading| Column { heading, min_width: 0 }));
+    for listed @ DeliveryView { row, reason, .. } in rows {
         table.push([
             row.id.to_string(),
             row.channel.clone(),
@@ -127,7 +133,7 @@ fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
             row.last_error.clone().unwrap_or_default(),
             listed.owner().to_owned(),
             listed.destination(),
-            listed.message(),
+            listed.message_summary(),
             listed.receiver.clone().unwrap_or_default(),
             reason.label.as_str().to_owned(),
         ]);
@@ -136,20 +142,28 @@ fn for_scripts(rows: &[Listed], now: DateTime<Utc>) -> String {
 }
 
 /// Adds the most likely meaning of a text to the filters, and names the others.
-async fn with_text(connection: &mut PgConnection, criteria: Criteria, text: &str) -> Result<Criteria, sqlx::Error> {
+async fn apply_search_text(
+    connection: &mut PgConnection,
+    criteria: Criteria,
+    text: &str,
+) -> Result<Criteria, sqlx::Error> {
     let readings = interpret(connection, text).await?;
     let Some((chosen, others)) = readings.split_first() else { return Ok(criteria) };
     let others: String = others.iter().map(|other| format!("; it may also mean {other}")).collect();
-    tell(visible(&format!("searching by {chosen}{others}")));
+    print_stderr(escape_controls(&format!("searching by {chosen}{others}")));
     Ok(criteria.with(chosen.filters().iter().map(|(criterion, value)| (*criterion, Some(value)))))
 }
 
-async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) -> Result<Vec<Listed>, sqlx::Error> {
+async fn search(
+    connection: &mut PgConnection,
+    criteria: &Criteria,
+    limit: u32,
+) -> Result<Vec<DeliveryView>, sqlx::Error> {
     let search = criteria.build_search(connection).await?;
-    let mut page = search.clone().for_up_to(PATIENCE).first(connection, limit).await?;
+    let mut page = search.clone().for_up_to(SEARCH_TIMEOUT).first(connection, limit).await?;
     let mut searches = vec![search];
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
-        for owner in known::other_owners(connection, criteria.filter.channel.as_ref(), name).await? {
+        for owner in lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await? {
             let mut theirs = criteria.clone();
             theirs.filter.owner = Some(owner);
             let search = theirs.build_search(connection).await?;
@@ -162,34 +176,34 @@ async fn search(connection: &mut PgConnection, criteria: &Criteria, limit: u32) 
         page.rows.truncate(limit as usize);
     }
     if page.rows.len() == limit as usize {
-        tell_of_more(connection, &searches, limit).await?;
+        warn_if_truncated(connection, &searches, limit).await?;
     }
     if let Some(back_to) = page.back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
-        tell(format!(
+        print_stderr(format!(
             "searched the deliveries recorded since {back_to}; older ones may match too; to search further back, \
              pass --until, which selects by the time of the last status change"
         ));
     }
-    Listed::read(connection, page.rows).await
+    DeliveryView::read(connection, page.rows).await
 }
 
 /// Says so if a full list lacks matches, because `retry` and `cancel` would change those too.
-async fn tell_of_more(
+async fn warn_if_truncated(
     connection: &mut PgConnection,
     searches: &[DeliverySearch],
     limit: u32,
 ) -> Result<(), sqlx::Error> {
     let mut matches = Counted::default();
     for search in searches {
-        let count = search.count(connection, COUNTED).await?;
+        let count = search.count(connection, MAX_COUNTED_MATCHES).await?;
         matches = Counted { least: matches.least + count.least, more: matches.more || count.more };
     }
     let advice = "raise --limit, or add a filter";
     if matches.least > u64::from(limit) {
-        tell(format!("listed the newest {limit} of {matches} matches; {advice}"));
+        print_stderr(format!("listed the newest {limit} of {matches} matches; {advice}"));
     } else if matches.more {
-        tell(format!("listed the newest {limit}, and more may match; {advice}"));
+        print_stderr(format!("listed the newest {limit}, and more may match; {advice}"));
     }
     Ok(())
 }
@@ -197,5 +211,5 @@ async fn tell_of_more(
 /// Reads the database's clock. All times in rows come from it, so ages are computed with it too.
 pub(super) async fn database_now(connection: &mut PgConnection) -> Result<DateTime<Utc>, Failure> {
     let now = sqlx::query_scalar("select pg_catalog.statement_timestamp()").fetch_one(connection).await;
-    now.map_err(failed("reading the database's clock"))
+    now.map_err(query_failure("reading the database's clock"))
 }

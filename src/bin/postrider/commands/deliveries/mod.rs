@@ -2,37 +2,39 @@
 
 pub(crate) mod bulk;
 mod explain;
+pub(crate) mod filters;
 pub(crate) mod hold;
-mod known;
 mod list;
-mod listed;
+mod lookup;
 pub(crate) mod names;
-mod operate;
 mod owners;
 mod relocate;
 mod remedy;
 mod show;
+mod single;
 mod summary;
 pub(crate) mod table;
-pub(crate) mod which;
+mod view;
 
 use clap::Subcommand;
 use postrider::queue::{BulkAction, ShortId, find_by_ending};
 use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use self::bulk::{BulkArguments, DoubtfulArguments};
-use self::hold::Whose;
+use self::bulk::{BulkArguments, RetryKindArguments};
+use self::filters::FilterArguments;
+use self::hold::HoldTargetArguments;
 use self::relocate::MoveArguments;
-use self::which::FilterArguments;
-use crate::arguments::Global;
-use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, Session, ask, change_for, failed};
+use crate::arguments::GlobalArguments;
+use crate::connection::{
+    BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_connection, with_locking_session,
+};
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
-use crate::signals::Signals;
-use crate::unless_interrupted;
+use crate::operator::OperatorArgument;
+use crate::run_until_interrupted;
+use crate::signals::ShutdownSignals;
 
-const HINT: &str = "a long transaction may lock the delivery's row; `postrider doctor` names it";
+const TIMEOUT_HINT: &str = "a long transaction may lock the delivery's row; `postrider doctor` names it";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeliveriesCommand {
@@ -74,7 +76,7 @@ pub(crate) enum DeliveriesCommand {
         #[command(flatten)]
         arguments: BulkArguments,
         #[command(flatten)]
-        doubtful: DoubtfulArguments,
+        doubtful: RetryKindArguments,
     },
     /// Cancel pending or failed deliveries. Sealed mail and deliveries with an ordering key cannot be retried
     /// afterwards.
@@ -92,7 +94,7 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long, value_name = "CODE|KIND", value_parser = Reason::stored)]
         error: Option<Reason>,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// Count the deliveries of each owner that has pending, failed or cancelled ones.
     Owners {
@@ -112,16 +114,16 @@ pub(crate) enum DeliveriesCommand {
     /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and do not expire meanwhile.
     Hold {
         #[command(flatten)]
-        whose: Whose,
+        whose: HoldTargetArguments,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// Start sending to a held owner or in a held channel again, oldest deliveries first.
     Release {
         #[command(flatten)]
-        whose: Whose,
+        whose: HoldTargetArguments,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// List the owners that are held, or whose receivers asked for a wait.
     Held {
@@ -142,80 +144,86 @@ pub(crate) enum DeliveriesCommand {
 /// Performs the command over one connection. A signal ends it; `retry` and `cancel` of many deliveries first finish the
 /// current batch.
 pub(crate) async fn run(
-    global: &Global,
+    global: &GlobalArguments,
     command: &DeliveriesCommand,
-    signals: &mut Signals,
+    signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
     match command {
         DeliveriesCommand::List { text, filter, limit, json } => {
             let work = async |connection: &mut PgConnection| {
                 list::list(connection, text.as_deref(), filter, *limit, *json).await
             };
-            ask_briefly(global, signals, work).await
+            with_interruptible_connection(global, signals, work).await
         }
         DeliveriesCommand::Summary { json } => {
-            ask_briefly(global, signals, async |connection| summary::summary(connection, *json).await).await
+            with_interruptible_connection(global, signals, async |connection| summary::summary(connection, *json).await)
+                .await
         }
         DeliveriesCommand::Show { id, json } => {
-            ask_briefly(global, signals, async |connection| {
-                let id = whole(connection, id).await?;
+            with_interruptible_connection(global, signals, async |connection| {
+                let id = resolve_short_id(connection, id).await?;
                 show::show(connection, id, *json).await
             })
             .await
         }
         DeliveriesCommand::Explain { id } => {
-            ask_briefly(global, signals, async |connection| {
-                let id = whole(connection, id).await?;
+            with_interruptible_connection(global, signals, async |connection| {
+                let id = resolve_short_id(connection, id).await?;
                 explain::explain(connection, id).await
             })
             .await
         }
-        DeliveriesCommand::Retry { arguments, doubtful } => {
-            one_or_many(global, BulkAction::Retry, arguments, doubtful, signals).await
+        DeliveriesCommand::Retry { arguments, doubtful: kinds } => {
+            retry_or_cancel(global, BulkAction::Retry, arguments, kinds, signals).await
         }
         DeliveriesCommand::Cancel(arguments) => {
-            one_or_many(global, BulkAction::Cancel, arguments, &DoubtfulArguments::default(), signals).await
+            retry_or_cancel(global, BulkAction::Cancel, arguments, &RetryKindArguments::default(), signals).await
         }
         DeliveriesCommand::MakeDue { channel, owner, error, by } => {
             let (by, owner) = (by.operator()?, owner.as_deref());
-            let work = async |connection: &mut Session<'_>| {
-                hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
+            let work = async |connection: &mut ReconnectingSession<'_>| {
+                hold::report_held_channels(connection, Some(channel.as_str())).await?;
                 owners::make_due(connection, channel, owner, *error, &by).await
             };
-            unless_interrupted(signals, change_for(COMMAND_TIMEOUT, global, HINT, work)).await
+            run_until_interrupted(signals, with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, work)).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
             let work = async |connection: &mut PgConnection| {
-                hold::tell_of_held_channels(connection, Some(channel.as_str())).await?;
+                hold::report_held_channels(connection, Some(channel.as_str())).await?;
                 owners::list(connection, channel, page, *json).await
             };
-            ask_briefly(global, signals, work).await
+            with_interruptible_connection(global, signals, work).await
         }
-        DeliveriesCommand::Hold { whose, by } => {
+        DeliveriesCommand::Hold { whose: target, by } => {
             let by = by.operator()?;
-            ask_briefly(global, signals, async |connection| hold::hold(connection, whose, &by).await).await
+            with_interruptible_connection(global, signals, async |connection| hold::hold(connection, target, &by).await)
+                .await
         }
-        DeliveriesCommand::Release { whose, by } => {
+        DeliveriesCommand::Release { whose: target, by } => {
             let by = by.operator()?;
-            ask_briefly(global, signals, async |connection| hold::release(connection, whose, &by).await).await
+            with_interruptible_connection(global, signals, async |connection| {
+                hold::release(connection, target, &by).await
+            })
+            .await
         }
         DeliveriesCommand::Held { channel, limit, json } => {
-            let work =
-                async |connection: &mut PgConnection| hold::held(connection, channel.as_ref(), *limit, *json).await;
-            ask_briefly(global, signals, work).await
+            let work = async |connection: &mut PgConnection| {
+                hold::list_held(connection, channel.as_ref(), *limit, *json).await
+            };
+            with_interruptible_connection(global, signals, work).await
         }
         DeliveriesCommand::Move(arguments) => relocate::run(global, arguments, signals).await,
     }
 }
 
 /// Finds the delivery that an operator named by its last digits.
-async fn whole(connection: &mut PgConnection, id: &ShortId) -> Result<DeliveryId, Failure> {
+async fn resolve_short_id(connection: &mut PgConnection, id: &ShortId) -> Result<DeliveryId, Failure> {
     let ending = match id {
         ShortId::Whole(id) => return Ok(*id),
         ShortId::Ending(ending) => ending,
     };
-    match find_by_ending(connection, ending).await.map_err(failed("looking for the delivery"))?.as_slice() {
+    match find_by_ending(connection, ending).await.map_err(query_failure("looking for the delivery"))?.as_slice() {
         [id] => Ok(*id),
         [] => Err(Failure::new(Exit::NotFound, format!("no recent delivery has an id that ends with {ending}"))
             .advise("pass the whole id")),
@@ -224,33 +232,34 @@ async fn whole(connection: &mut PgConnection, id: &ShortId) -> Result<DeliveryId
     }
 }
 
-/// Does `work` that normally takes a moment. A signal or the timeout of [`ask`] ends it.
-async fn ask_briefly(
-    global: &Global,
-    signals: &mut Signals,
+/// Does `work` that normally takes a moment. A signal or the timeout of [`with_connection`] ends it.
+async fn with_interruptible_connection(
+    global: &GlobalArguments,
+    signals: &mut ShutdownSignals,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<String, Failure>,
 ) -> Result<String, Failure> {
-    unless_interrupted(signals, ask(global, HINT, work)).await
+    run_until_interrupted(signals, with_connection(global, TIMEOUT_HINT, work)).await
 }
 
-async fn one_or_many(
-    global: &Global,
-    act: BulkAction,
+async fn retry_or_cancel(
+    global: &GlobalArguments,
+    action: BulkAction,
     arguments: &BulkArguments,
-    doubtful: &DoubtfulArguments,
-    signals: &mut Signals,
+    kinds: &RetryKindArguments,
+    signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
-    let Some(id) = arguments.only_id().filter(|_| !doubtful.is_given()) else {
-        return bulk::run(global, act, arguments, doubtful, signals).await;
+    let Some(id) = arguments.single_id().filter(|_| !kinds.is_given()) else {
+        return bulk::run(global, action, arguments, kinds, signals).await;
     };
     let by = arguments.by.operator()?;
-    let work = async |connection: &mut Session<'_>| match act {
+    let work = async |connection: &mut ReconnectingSession<'_>| match action {
         BulkAction::Retry => {
-            hold::tell_of_held_channels(connection, None).await?;
-            operate::retry(connection, id, arguments.is_asked(), &by).await
+            hold::report_held_channels(connection, None).await?;
+            single::retry(connection, id, arguments.is_interactive(), &by).await
         }
-        BulkAction::Cancel => operate::cancel(connection, id, &by).await,
+        BulkAction::Cancel => single::cancel(connection, id, &by).await,
     };
-    let patience = if act == BulkAction::Retry && arguments.is_asked() { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
-    unless_interrupted(signals, change_for(patience, global, HINT, work)).await
+    let timeout =
+        if action == BulkAction::Retry && arguments.is_interactive() { BULK_TIMEOUT } else { COMMAND_TIMEOUT };
+    run_until_interrupted(signals, with_locking_session(timeout, global, TIMEOUT_HINT, work)).await
 }

@@ -10,17 +10,20 @@ use uuid::Uuid;
 
 use super::table::{Column, Table, terminal_width};
 
-const CHOICES: [Column; 3] =
-    [Column { heading: "ID", least: 36 }, Column { heading: "NAME", least: 24 }, Column { heading: "URL", least: 40 }];
+const CHOICE_COLUMNS: [Column; 3] = [
+    Column { heading: "ID", min_width: 36 },
+    Column { heading: "NAME", min_width: 24 },
+    Column { heading: "URL", min_width: 40 },
+];
 
 /// The names of owners, by channel and owner.
-pub(super) struct Names {
+pub(super) struct OwnerNames {
     names: HashMap<(String, String), String>,
     /// How many owners each name means, by channel and name.
-    bearers: HashMap<(String, String), usize>,
+    owner_counts: HashMap<(String, String), usize>,
 }
 
-impl Names {
+impl OwnerNames {
     /// Reads the name of each owner's receiver or account, or else the address of one of its mails.
     pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Result<Self, sqlx::Error> {
         let addresses = sqlx::query_as(
@@ -38,26 +41,26 @@ impl Names {
         // A role that may only use the queue cannot read the receivers.
         let registered = receiver_names(connection, owners).await.unwrap_or_default();
         let addresses = addresses.into_iter().map(|(channel, owner, address)| ((channel, owner), address));
-        let (names, mut bearers): (HashMap<_, _>, _) = (addresses.chain(registered).collect(), HashMap::new());
+        let (names, mut owner_counts): (HashMap<_, _>, _) = (addresses.chain(registered).collect(), HashMap::new());
         for ((channel, _), name) in &names {
-            *bearers.entry((channel.clone(), name.clone())).or_insert(0) += 1;
+            *owner_counts.entry((channel.clone(), name.clone())).or_insert(0) += 1;
         }
         // `acme` also means `acme (billing)`, which may not be among these owners.
         for ((channel, owner), name) in
             names.iter().filter(|((channel, _), _)| !is_mail(channel) && terminal_width().is_some())
         {
-            if called(connection, channel, owner).await != *name {
-                bearers.remove(&(channel.clone(), name.clone()));
+            if owner_label(connection, channel, owner).await != *name {
+                owner_counts.remove(&(channel.clone(), name.clone()));
             }
         }
-        Ok(Self { names, bearers })
+        Ok(Self { names, owner_counts })
     }
 
     /// The cells OWNER and NAME. On a terminal, the name replaces a UUID unless it means another owner too. A pipe
     /// always gets the id, because scripts read it.
-    pub(super) fn cells(&self, channel: &str, owner: &str) -> (String, String) {
+    pub(super) fn owner_and_name_cells(&self, channel: &str, owner: &str) -> (String, String) {
         let name = self.names.get(&(channel.to_owned(), owner.to_owned())).cloned().unwrap_or_default();
-        let is_unique = self.bearers.get(&(channel.to_owned(), name.clone())) == Some(&1);
+        let is_unique = self.owner_counts.get(&(channel.to_owned(), name.clone())) == Some(&1);
         if is_unique && is_uuid(owner) && terminal_width().is_some() {
             return (name, String::new());
         }
@@ -70,7 +73,7 @@ fn is_uuid(owner: &str) -> bool {
 }
 
 /// The word for exactly this owner in a message or a suggested command: the owner's name if possible, or else the id.
-pub(crate) async fn called(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
+pub(crate) async fn owner_label(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
     // A person's handle also stands for the owners of her addresses.
     if !is_uuid(owner) || is_mail(channel) {
         return owner.to_owned();
@@ -85,12 +88,12 @@ pub(crate) async fn called(connection: &mut PgConnection, channel: &str, owner: 
 }
 
 /// Lists receivers that share a name, so that an operator can choose one.
-pub(crate) fn choices(receivers: &[Receiver]) -> String {
-    let mut table = Table::new(CHOICES);
+pub(crate) fn render_choices(receivers: &[Receiver]) -> String {
+    let mut table = Table::new(CHOICE_COLUMNS);
     for Receiver { id, name, url, .. } in receivers {
         // Errors end up in logs, and a query may hold a token.
         let url = url.as_deref().and_then(|url| url.split('?').next()).unwrap_or_default();
         table.push([id.clone(), name.clone(), url.to_owned()]);
     }
-    table.fitted().trim_end().to_owned()
+    table.render_to_fit().trim_end().to_owned()
 }

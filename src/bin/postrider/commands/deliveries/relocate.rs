@@ -4,19 +4,19 @@ use clap::Args;
 use postrider::queue::{self, Filter, Operator, Relocation};
 use postrider_actors::{ChannelName, Status};
 
-use super::bulk::{confirm, counted};
-use super::{failed, hold, known};
-use crate::arguments::Global;
-use crate::connection::{BULK_TIMEOUT, Session, change_for};
+use super::bulk::{confirm, format_delivery_count};
+use super::{hold, lookup, query_failure};
+use crate::arguments::GlobalArguments;
+use crate::connection::{BULK_TIMEOUT, ReconnectingSession, with_locking_session};
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
-use crate::signals::Signals;
-use crate::tell::tell;
-use crate::unless_interrupted;
+use crate::operator::OperatorArgument;
+use crate::run_until_interrupted;
+use crate::signals::ShutdownSignals;
+use crate::stderr::print_stderr;
 
 /// The most deliveries that are counted before the confirmation.
-const COUNTED: u32 = 1_000_000;
-const UNFINISHED: [Status; 2] = [Status::Pending, Status::Failed];
+const MAX_COUNTED_DELIVERIES: u32 = 1_000_000;
+const UNFINISHED_STATUSES: [Status; 2] = [Status::Pending, Status::Failed];
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArguments {
@@ -31,72 +31,81 @@ pub(crate) struct MoveArguments {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
-pub(super) async fn run(global: &Global, arguments: &MoveArguments, signals: &mut Signals) -> Result<String, Failure> {
+pub(super) async fn run(
+    global: &GlobalArguments,
+    arguments: &MoveArguments,
+    signals: &mut ShutdownSignals,
+) -> Result<String, Failure> {
     let by = arguments.by.operator()?;
     let MoveArguments { from, to, dry_run, yes, .. } = arguments;
     if from == to {
         return Err(Failure::new(Exit::Usage, format!("FROM and TO are the same channel, {from}: use two channels")));
     }
-    change_for(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
+    with_locking_session(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let counting = async {
-            known::refuse_unknown(connection, "FROM", from).await?;
-            if !known::is_known(connection, to).await? {
-                tell(format!(
+            lookup::check_channel_exists(connection, "FROM", from).await?;
+            if !lookup::is_known_channel(connection, to).await? {
+                print_stderr(format!(
                     "channel {to} is not registered here and has no deliveries; make sure that a program serves it"
                 ));
             }
             let filter = Filter { channel: Some(from.clone()), ..Filter::default() };
-            queue::select(connection, &filter, &UNFINISHED, COUNTED).await.map_err(failed("counting deliveries"))
+            queue::select(connection, &filter, &UNFINISHED_STATUSES, MAX_COUNTED_DELIVERIES)
+                .await
+                .map_err(query_failure("counting deliveries"))
         };
-        let selected = unless_interrupted(signals, counting).await?;
-        hold::tell_of_held_channels(connection, Some(to.as_str())).await?;
-        let what = format!("move {} from {from} to {to}", counted(selected.ids.len(), selected.more));
+        let selected = run_until_interrupted(signals, counting).await?;
+        hold::report_held_channels(connection, Some(to.as_str())).await?;
+        let what = format!("move {} from {from} to {to}", format_delivery_count(selected.ids.len(), selected.more));
         if *dry_run {
             return Ok(format!("would {what}\n"));
         }
         if selected.ids.is_empty() {
-            tell(format!("{from} has no pending or failed deliveries"));
+            print_stderr(format!("{from} has no pending or failed deliveries"));
             return Ok(String::new());
         }
-        unless_interrupted(signals, confirm(&format!("M{}?", &what[1..]), *yes)).await?;
+        run_until_interrupted(signals, confirm(&format!("M{}?", &what[1..]), *yes)).await?;
         // A script has confirmed no number, and expects to empty the channel.
         let start = if *yes { Relocation::default() } else { Relocation::only(&selected.ids) };
-        in_steps(connection, (from, to), start, &by, signals).await
+        move_in_batches(connection, (from, to), start, &by, signals).await
     })
     .await
 }
 
-async fn in_steps(
-    connection: &mut Session<'_>,
+async fn move_in_batches(
+    connection: &mut ReconnectingSession<'_>,
     (from, to): (&ChannelName, &ChannelName),
-    mut so_far: Relocation,
+    mut progress: Relocation,
     by: &Operator,
-    signals: &mut Signals,
+    signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
-    while !so_far.done {
-        let moved = so_far.moved;
+    while !progress.done {
+        let moved = progress.moved;
         let stopped = |failure: Failure| {
             failure.advise(format!("{moved} were moved before that; run the command again to continue"))
         };
         let step = async {
             let step = connection
-                .transact(async |connection| queue::relocate(connection, (from, to), so_far.clone(), by).await)
+                .run_with_retry(async |connection| queue::relocate(connection, (from, to), progress.clone(), by).await)
                 .await;
-            step.map_err(failed("moving deliveries"))
+            step.map_err(query_failure("moving deliveries"))
         };
         // Each step is one transaction, so an interrupted step changes nothing.
-        so_far = unless_interrupted(signals, step).await.map_err(stopped)?;
+        progress = run_until_interrupted(signals, step).await.map_err(stopped)?;
     }
-    if so_far.keys_left > 0 {
-        tell(format!(
+    if progress.keys_left > 0 {
+        print_stderr(format!(
             "{} ordering keys stay in {from}: each has a delivery that is being sent or changed, that was recorded \
              after this command counted the deliveries, or that has failed while {to} has deliveries with the same \
              key; run the command again later",
-            so_far.keys_left
+            progress.keys_left
         ));
     }
-    Ok(format!("moved {} from {from} to {to}\n", counted(usize::try_from(so_far.moved).unwrap_or(usize::MAX), false)))
+    Ok(format!(
+        "moved {} from {from} to {to}\n",
+        format_delivery_count(usize::try_from(progress.moved).unwrap_or(usize::MAX), false)
+    ))
 }

@@ -9,51 +9,52 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::list::database_now;
-use super::listed::{Listed, is_webhook};
-use super::table::{Column, Table, terminal_width, wrapped};
-use super::{failed, hold, operate};
+use super::table::{Column, Table, terminal_width, wrap};
+use super::view::{DeliveryView, is_webhook};
+use super::{hold, query_failure, single};
 use crate::failure::Failure;
 use crate::json::to_json;
-use crate::shell::visible;
+use crate::shell::escape_controls;
 
-const COLUMNS: [Column; 7] = [
-    Column { heading: "ATTEMPT", least: 7 },
-    Column { heading: "BEGAN", least: 24 },
-    Column { heading: "TOOK", least: 8 },
-    Column { heading: "OUTCOME", least: 24 },
-    Column { heading: "CODE", least: 4 },
-    Column { heading: "ERROR", least: 24 },
-    Column { heading: "REPLICA", least: 8 },
+const ATTEMPT_COLUMNS: [Column; 7] = [
+    Column { heading: "ATTEMPT", min_width: 7 },
+    Column { heading: "BEGAN", min_width: 24 },
+    Column { heading: "TOOK", min_width: 8 },
+    Column { heading: "OUTCOME", min_width: 24 },
+    Column { heading: "CODE", min_width: 4 },
+    Column { heading: "ERROR", min_width: 24 },
+    Column { heading: "REPLICA", min_width: 8 },
 ];
 
 pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bool) -> Result<String, Failure> {
     let now = database_now(connection).await?;
-    let found = queue::get(connection, id).await.map_err(failed("reading the delivery"))?;
-    let mut listed =
-        Listed::read(connection, found.into_iter().collect()).await.map_err(failed("reading its details"))?;
-    let listed = listed.pop().ok_or_else(|| operate::failure(&OperateError::NotFound(id)))?;
-    let attempts = queue::attempt_log(connection, id).await.map_err(failed("reading its attempts"))?;
-    hold::tell_of_held_channels(connection, Some(&listed.row.channel)).await?;
+    let found = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))?;
+    let mut listed = DeliveryView::read(connection, found.into_iter().collect())
+        .await
+        .map_err(query_failure("reading its details"))?;
+    let listed = listed.pop().ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
+    let attempts = queue::attempt_log(connection, id).await.map_err(query_failure("reading its attempts"))?;
+    hold::report_held_channels(connection, Some(&listed.row.channel)).await?;
     if json {
-        return to_json(&Shown { listed: &listed, history: &attempts });
+        return to_json(&DeliveryJson { listed: &listed, history: &attempts });
     }
-    Ok(text(listed, now) + &timeline(&attempts))
+    Ok(render_delivery(listed, now) + &render_attempts(&attempts))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct DeliveryJson<'a> {
     #[serde(flatten)]
-    listed: &'a Listed,
+    listed: &'a DeliveryView,
     history: &'a [Attempt],
 }
 
 /// Prints a line for each attempt, or nothing if there was none.
-fn timeline(attempts: &[Attempt]) -> String {
+fn render_attempts(attempts: &[Attempt]) -> String {
     if attempts.is_empty() {
         return String::new();
     }
-    let mut table = Table::new(COLUMNS);
+    let mut table = Table::new(ATTEMPT_COLUMNS);
     let time = |at: Option<DateTime<Utc>>| at.map(|at| at.to_rfc3339_opts(SecondsFormat::Millis, true));
     for attempt in attempts {
         table.push([
@@ -66,12 +67,12 @@ fn timeline(attempts: &[Attempt]) -> String {
             attempt.replica.clone().unwrap_or_default(),
         ]);
     }
-    format!("\n{}", table.fitted())
+    format!("\n{}", table.render_to_fit())
 }
 
-fn text(listed: Listed, now: DateTime<Utc>) -> String {
-    let when = listed.when(now);
-    let Listed { row, reason, event_type, address, handle, receiver, metadata } = listed;
+fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
+    let when = listed.format_timing(now);
+    let DeliveryView { row, reason, event_type, address, handle, receiver, metadata } = listed;
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
@@ -101,10 +102,10 @@ fn text(listed: Listed, now: DateTime<Utc>) -> String {
         ("metadata", metadata.map(|metadata| metadata.to_string())),
     ];
     // A pipe keeps each value on one line, at the place where scripts expect it.
-    let (indent, room) = terminal_width().map_or((22, usize::MAX), |width| (14, width.saturating_sub(14)));
+    let (indent, value_width) = terminal_width().map_or((22, usize::MAX), |width| (14, width.saturating_sub(14)));
     let mut text = String::new();
     for (mut name, value) in lines {
-        for line in value.iter().flat_map(|value| wrapped(&visible(value), room)) {
+        for line in value.iter().flat_map(|value| wrap(&escape_controls(value), value_width)) {
             // Writing to a String never fails.
             let _ = writeln!(text, "{:<indent$}{line}", std::mem::take(&mut name));
         }

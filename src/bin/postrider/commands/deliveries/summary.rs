@@ -12,19 +12,19 @@ use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ag
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::names::called;
-use super::remedy::command;
+use super::names::owner_label;
+use super::remedy::format_command;
 use super::table::{self, terminal_width};
-use super::{failed, hold};
+use super::{hold, query_failure};
 use crate::failure::Failure;
 use crate::json::to_json;
-use crate::shell::{quoted, visible};
+use crate::shell::{escape_controls, shell_quote};
+use crate::stderr::print_stderr;
 use crate::suggestions::database_flags;
-use crate::tell::tell;
 
 /// The output of `--json`. docs/cli.md documents its fields.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct ProblemJson<'a> {
     #[serde(flatten)]
     problem: &'a Problem,
     /// The command that helps once the cause is gone.
@@ -33,83 +33,92 @@ struct Shown<'a> {
 
 pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result<String, Failure> {
     // A fault shows among the problems only when deliveries are late and no other replica sends them.
-    let faults = queue::replicas(connection).await.map_err(failed("reading the replicas"))?.faults();
-    faults.iter().for_each(|fault| tell(visible(fault)));
+    let faults = queue::replicas(connection).await.map_err(query_failure("reading the replicas"))?.faults();
+    faults.iter().for_each(|fault| print_stderr(escape_controls(fault)));
     // Each held channel is among the problems, but no command there releases all mail.
-    hold::tell_of(connection, |notice| notice.channel.is_none()).await?;
+    hold::print_hold_notices(connection, |notice| notice.channel.is_none()).await?;
     if json {
-        return as_json(connection).await;
+        return render_json(connection).await;
     }
-    let status = read_status(connection, None, None).await.map_err(failed("looking for problems"))?;
-    let announcements = announcements_in_progress(connection).await.map_err(failed("reading the announcements"))?;
+    let status = read_status(connection, None, None).await.map_err(query_failure("looking for problems"))?;
+    let announcements =
+        announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
     if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
-        tell(&status.headline.text);
-        let is_well = faults.is_empty() && status.headline.severity == Severity::Notice;
-        tell(format!(
+        print_stderr(&status.headline.text);
+        let is_healthy = faults.is_empty() && status.headline.severity == Severity::Notice;
+        print_stderr(format!(
             "{}no delivery is retried, failed, held or late",
-            if is_well { "nothing is wrong: " } else { "" }
+            if is_healthy { "nothing is wrong: " } else { "" }
         ));
-        announcements.iter().for_each(|one| tell(announcement_lines(one).trim_end()));
+        announcements.iter().for_each(|announcement| print_stderr(render_announcement(announcement).trim_end()));
         return Ok(String::new());
     }
     let mut blocks = vec![format!("{}\n", status.headline.text)];
     for incident in status.incidents.iter().chain(&status.old) {
-        blocks.push(lines(connection, incident, &status).await);
+        blocks.push(render_incident(connection, incident, &status).await);
     }
     let after_critical = 1 + status.incidents.partition_point(|incident| incident.severity == Severity::Critical);
     blocks.splice(
         after_critical..after_critical,
-        status.replicas.iter().map(|(short, one)| replica_lines(Some(short), one)),
+        status.replicas.iter().map(|(short, replica)| render_replica(Some(short), replica)),
     );
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
     blocks.extend(reasons.find_map(|reason| reason.diagnosis.how_to_read_refusal()).map(|how| format!("{how}\n")));
-    blocks.extend(announcements.iter().map(announcement_lines));
+    blocks.extend(announcements.iter().map(render_announcement));
     Ok(blocks.join("\n"))
 }
 
-fn announcement_lines(SentAnnouncement { id, subject, created_by, .. }: &SentAnnouncement) -> String {
-    let about =
-        wrapped("", &visible(&format!("{created_by} has sent “{subject}”, and some of its e-mails still wait.")));
+fn render_announcement(SentAnnouncement { id, subject, created_by, .. }: &SentAnnouncement) -> String {
+    let about = wrap_indented(
+        "",
+        &escape_controls(&format!("{created_by} has sent “{subject}”, and some of its e-mails still wait.")),
+    );
     let command = format!("postrider deliveries cancel --announcement {id}{}", database_flags());
     format!("an announcement is going out:\n{about}  if it is wrong, withdraw it:\n  {command}\n")
 }
 
-async fn as_json(connection: &mut PgConnection) -> Result<String, Failure> {
-    let mut problems = queue::problems(connection).await.map_err(failed("looking for problems"))?;
+async fn render_json(connection: &mut PgConnection) -> Result<String, Failure> {
+    let mut problems = queue::problems(connection).await.map_err(query_failure("looking for problems"))?;
     if let Err(error) = name_receivers(connection, &mut problems).await {
-        tell(format!("receivers are shown by their ids, because their names could not be read: {error}"));
+        print_stderr(format!("receivers are shown by their ids, because their names could not be read: {error}"));
     }
     // Scripts rely on a channel in each element of the array, and a replica has none.
-    let troubles = queue::replicas_in_trouble(connection).await.map_err(failed("reading the replicas"))?;
-    troubles.iter().for_each(|trouble| tell(replica_lines(None, trouble).trim_end()));
-    to_json(&problems.iter().map(|problem| Shown { problem, command: command_in_json(problem) }).collect::<Vec<_>>())
+    let unhealthy = queue::replicas_in_trouble(connection).await.map_err(query_failure("reading the replicas"))?;
+    unhealthy.iter().for_each(|replica| print_stderr(render_replica(None, replica).trim_end()));
+    to_json(
+        &problems
+            .iter()
+            .map(|problem| ProblemJson { problem, command: suggest_command_for_json(problem) })
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Scripts expect a command for every problem, also if none helps.
-fn command_in_json(problem: &Problem) -> String {
+fn suggest_command_for_json(problem: &Problem) -> String {
     let (channel, owner) = (&problem.channel, problem.owner.as_deref());
     match remedy_of(problem) {
-        Some(remedy) => command(remedy, channel, owner, problem.error.as_deref()),
+        Some(remedy) => format_command(remedy, channel, owner, problem.error.as_deref()),
         None if problem.state == ProblemState::Disagreeing => "postrider doctor".to_owned(),
         None => {
-            let whose = owner.map(|owner| format!(" --owner {}", quoted(owner))).unwrap_or_default();
-            format!("postrider deliveries list --status pending --channel {channel}{whose}")
+            let owner_flag = owner.map(|owner| format!(" --owner {}", shell_quote(owner))).unwrap_or_default();
+            format!("postrider deliveries list --status pending --channel {channel}{owner_flag}")
         }
     }
 }
 
-fn replica_lines(sentence: Option<&str>, trouble: &ReplicaTrouble) -> String {
-    let problems = sentence.into_iter().chain(trouble.problems.iter().map(String::as_str));
-    let problems: String = problems.map(|problem| format!("  {}\n", visible(problem))).collect();
-    format!("{}:\n{problems}  next: {}\n", visible(&trouble.name), trouble.next_step)
+fn render_replica(sentence: Option<&str>, replica: &ReplicaTrouble) -> String {
+    let problems = sentence.into_iter().chain(replica.problems.iter().map(String::as_str));
+    let problems: String = problems.map(|problem| format!("  {}\n", escape_controls(problem))).collect();
+    format!("{}:\n{problems}  next: {}\n", escape_controls(&replica.name), replica.next_step)
 }
 
-async fn lines(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
+async fn render_incident(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
     let (now, recent) = (status.now, status.recent.to_rfc3339_opts(SecondsFormat::Secs, true));
-    let has_old = status.incidents.iter().chain(&status.old).flat_map(|one| &one.reasons).any(IncidentReason::is_old);
+    let has_old =
+        status.incidents.iter().chain(&status.old).flat_map(|other| &other.reasons).any(IncidentReason::is_old);
     let Incident { channel, owner, affected: whom, role, .. } = incident;
-    let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", visible(whom)));
+    let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", escape_controls(whom)));
     let urgency = match incident.severity {
         Severity::Critical => " (DOWN)",
         _ if incident.reasons.iter().all(|reason| reason.is_old() && reason.problem.blocked == 0) => " (old)",
@@ -117,7 +126,7 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
         _ => "",
     };
     let owner = match owner {
-        Some(owner) => Some(called(connection, channel, owner).await),
+        Some(owner) => Some(owner_label(connection, channel, owner).await),
         None => None,
     };
     let mut text = format!("{channel}: {whom}{urgency}\n");
@@ -125,11 +134,11 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
         let (diagnosis, (event, when)) = (&reason.diagnosis, reason.labelled_time());
         let next = reason.problem.next_attempt.filter(|next| *next > now);
         let next = next.map(|next| format!(" The next attempt is {}.", ago(next, now))).unwrap_or_default();
-        text += &wrapped("", &visible(&diagnosis.sentence));
-        text += &wrapped("", &format!("{} {event} {}.{next}", reason.count_message, ago(when, now)));
-        text.extend(diagnosis.next_step.iter().map(|step| wrapped("next: ", step)));
+        text += &wrap_indented("", &escape_controls(&diagnosis.sentence));
+        text += &wrap_indented("", &format!("{} {event} {}.{next}", reason.count_message, ago(when, now)));
+        text.extend(diagnosis.next_step.iter().map(|step| wrap_indented("next: ", step)));
         if let Some(remedy) = diagnosis.advised_remedy() {
-            let command = command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());
+            let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());
             // A command must take no more than its row counts.
             let period = match remedy {
                 Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent}"),
@@ -147,8 +156,8 @@ async fn lines(connection: &mut PgConnection, incident: &Incident, status: &Stat
 }
 
 /// Indents `text` below a heading, after `label`. A pipe gets one line.
-fn wrapped(label: &str, text: &str) -> String {
+fn wrap_indented(label: &str, text: &str) -> String {
     let indent = 2 + label.len();
-    let lines = table::wrapped(text.trim(), terminal_width().unwrap_or(usize::MAX).saturating_sub(indent));
+    let lines = table::wrap(text.trim(), terminal_width().unwrap_or(usize::MAX).saturating_sub(indent));
     format!("  {label}{}\n", lines.join(&format!("\n{:indent$}", "")))
 }

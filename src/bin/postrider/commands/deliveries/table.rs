@@ -2,18 +2,18 @@
 
 use std::io::{self, IsTerminal};
 
-use crate::shell::visible;
+use crate::shell::escape_controls;
 
-/// A column's heading, and the least width at which its cells are still of use.
+/// A column's heading, and the minimum width at which its cells are still of use.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
     pub(crate) heading: &'static str,
-    pub(crate) least: usize,
+    pub(crate) min_width: usize,
 }
 
-const GAP: &str = "  ";
+const COLUMN_GAP: &str = "  ";
 /// Stands before each further line of a row.
-const INDENT: &str = "  ";
+const CONTINUATION_INDENT: &str = "  ";
 
 /// A table whose rows have a cell for each column.
 #[derive(Debug)]
@@ -36,18 +36,18 @@ impl<const N: usize> Table<N> {
     }
 
     pub(crate) fn push(&mut self, cells: [String; N]) {
-        self.rows.push(cells.map(|cell| visible(&cell)));
+        self.rows.push(cells.map(|cell| escape_controls(&cell)));
     }
 
     /// Returns the lines, fitted to the terminal. Without a terminal, nothing is cut.
-    pub(crate) fn fitted(&self) -> String {
+    pub(crate) fn render_to_fit(&self) -> String {
         self.render(terminal_width())
     }
 
     /// Returns the lines, headings first. If `width` is given, no line is longer, and empty columns are left out.
     pub(crate) fn render(&self, width: Option<usize>) -> String {
         let whole = (0..N).filter_map(|column| {
-            let widest = self.rows.iter().map(|row| length(&row[column])).max().unwrap_or(0);
+            let widest = self.rows.iter().map(|row| display_width(&row[column])).max().unwrap_or(0);
             (widest > 0 || width.is_none()).then(|| (column, widest.max(self.columns[column].heading.len())))
         });
         let lines = self.lay_out(whole.collect(), width.unwrap_or(usize::MAX));
@@ -55,8 +55,10 @@ impl<const N: usize> Table<N> {
         let mut text = String::new();
         for row in std::iter::once(&headings).chain(&self.rows) {
             for (nth, line) in lines.iter().enumerate() {
-                let cells: Vec<String> = line.iter().map(|&(column, width)| padded(&row[column], width)).collect();
-                text.push_str(format!("{}{}", if nth > 0 { INDENT } else { "" }, cells.join(GAP)).trim_end());
+                let cells: Vec<String> = line.iter().map(|&(column, width)| pad(&row[column], width)).collect();
+                text.push_str(
+                    format!("{}{}", if nth > 0 { CONTINUATION_INDENT } else { "" }, cells.join(COLUMN_GAP)).trim_end(),
+                );
                 text.push('\n');
             }
         }
@@ -65,24 +67,24 @@ impl<const N: usize> Table<N> {
 
     /// Spreads the columns over the lines of a row. If they cannot shrink enough for one line, that line takes those that
     /// fit whole, and the others go to the next.
-    fn lay_out(&self, mut rest: Line, width: usize) -> Vec<Line> {
-        let (mut lines, mut room) = (Vec::new(), width);
+    fn lay_out(&self, mut rest: LineLayout, width: usize) -> Vec<LineLayout> {
+        let (mut lines, mut max_width) = (Vec::new(), width);
         while !rest.is_empty() {
-            let line = self.shrunk(rest.clone(), room).unwrap_or_else(|| {
-                let count = (1..=rest.len()).take_while(|&count| span(&rest[..count]) <= room).count();
-                rest[..count.max(1)].iter().map(|&(column, width)| (column, width.min(room))).collect()
+            let line = self.shrink_to_fit(rest.clone(), max_width).unwrap_or_else(|| {
+                let count = (1..=rest.len()).take_while(|&count| line_width(&rest[..count]) <= max_width).count();
+                rest[..count.max(1)].iter().map(|&(column, width)| (column, width.min(max_width))).collect()
             });
             rest.drain(..line.len());
             lines.push(line);
-            room = width.saturating_sub(INDENT.len());
+            max_width = width.saturating_sub(CONTINUATION_INDENT.len());
         }
         lines
     }
 
-    /// Shrinks the column with the most to spare until the line fits. Returns `None` if the least widths do not fit.
-    fn shrunk(&self, mut line: Line, room: usize) -> Option<Line> {
-        let spare = |&(column, width): &(usize, usize)| width.saturating_sub(self.columns[column].least);
-        while span(&line) > room {
+    /// Shrinks the column with the most to spare until the line fits. Returns `None` if the minimum widths do not fit.
+    fn shrink_to_fit(&self, mut line: LineLayout, max_width: usize) -> Option<LineLayout> {
+        let spare = |&(column, width): &(usize, usize)| width.saturating_sub(self.columns[column].min_width);
+        while line_width(&line) > max_width {
             line.iter_mut().filter(|cell| spare(cell) > 0).max_by_key(|cell| spare(cell))?.1 -= 1;
         }
         Some(line)
@@ -90,47 +92,47 @@ impl<const N: usize> Table<N> {
 }
 
 /// The index and the width of each column on one line of a row.
-type Line = Vec<(usize, usize)>;
+type LineLayout = Vec<(usize, usize)>;
 
-fn span(line: &[(usize, usize)]) -> usize {
-    line.iter().map(|(_, width)| width + GAP.len()).sum::<usize>().saturating_sub(GAP.len())
+fn line_width(line: &[(usize, usize)]) -> usize {
+    line.iter().map(|(_, width)| width + COLUMN_GAP.len()).sum::<usize>().saturating_sub(COLUMN_GAP.len())
 }
 
 /// East Asian scripts and emoji take two columns of a terminal.
-fn columns_of(character: char) -> usize {
+fn char_width(character: char) -> usize {
     match u32::from(character) {
         0x1100..=0x115F | 0x2E80..=0xD7A3 | 0xF900..=0xFAFF | 0xFE30..=0xFF60 | 0x1F300..=0x3FFFF => 2,
         _ => 1,
     }
 }
 
-fn length(text: &str) -> usize {
-    text.chars().map(columns_of).sum()
+fn display_width(text: &str) -> usize {
+    text.chars().map(char_width).sum()
 }
 
-fn padded(text: &str, width: usize) -> String {
-    let text = cut(text, width);
-    format!("{text}{}", " ".repeat(width.saturating_sub(length(&text))))
+fn pad(text: &str, width: usize) -> String {
+    let text = truncate(text, width);
+    format!("{text}{}", " ".repeat(width.saturating_sub(display_width(&text))))
 }
 
 /// Shortens a text to `width` columns. An ellipsis marks the cut.
-pub(crate) fn cut(text: &str, width: usize) -> String {
-    if length(text) <= width {
+pub(crate) fn truncate(text: &str, width: usize) -> String {
+    if display_width(text) <= width {
         return text.to_owned();
     }
     let mut used = 0;
     let kept = text.chars().take_while(|&character| {
-        used += columns_of(character);
+        used += char_width(character);
         used < width
     });
     kept.chain(['…']).collect()
 }
 
 /// Breaks a text into lines of `width` columns. A longer word stays whole, so that a URL can be copied.
-pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
+pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
-        match lines.last_mut().filter(|line| length(line) + length(word) < width) {
+        match lines.last_mut().filter(|line| display_width(line) + display_width(word) < width) {
             Some(line) => line.extend([" ", word]),
             None => lines.push(word.to_owned()),
         }
@@ -142,11 +144,11 @@ pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn table() -> Table<3> {
+    fn sample_table() -> Table<3> {
         let mut table = Table::new([
-            Column { heading: "ID", least: 3 },
-            Column { heading: "NOTE", least: 4 },
-            Column { heading: "URL", least: 15 },
+            Column { heading: "ID", min_width: 3 },
+            Column { heading: "NOTE", min_width: 4 },
+            Column { heading: "URL", min_width: 15 },
         ]);
         table.push(["1", "", "https://client.example/backchannel"].map(str::to_owned));
         table.push(["222", "", "https://b.example/\u{1b}[2J"].map(str::to_owned));
@@ -157,22 +159,22 @@ mod tests {
     fn columns_are_aligned_and_nothing_is_cut_without_a_terminal() {
         let expected =
             "ID   NOTE  URL\n1          https://client.example/backchannel\n222        https://b.example/\\u{1b}[2J\n";
-        assert_eq!(table().render(None), expected);
+        assert_eq!(sample_table().render(None), expected);
     }
 
     #[test]
     fn a_terminal_gets_no_empty_column_and_the_widest_one_is_cut() {
-        assert_eq!(table().render(Some(20)), "ID   URL\n1    https://client…\n222  https://b.exam…\n");
+        assert_eq!(sample_table().render(Some(20)), "ID   URL\n1    https://client…\n222  https://b.exam…\n");
     }
 
     #[test]
-    fn a_row_takes_a_further_line_if_the_least_widths_do_not_fit() {
-        assert_eq!(table().render(Some(19)), "ID\n  URL\n1\n  https://client.e…\n222\n  https://b.exampl…\n");
+    fn a_row_wraps_if_the_minimum_widths_do_not_fit() {
+        assert_eq!(sample_table().render(Some(19)), "ID\n  URL\n1\n  https://client.e…\n222\n  https://b.exampl…\n");
     }
 
     #[test]
     fn no_line_is_longer_than_the_terminal() {
-        let mut table = table();
+        let mut table = sample_table();
         table.push(["3", "株式会社の請求書", "https://c.example/"].map(str::to_owned));
         for width in 3..70 {
             let text = table.render(Some(width));
@@ -184,6 +186,6 @@ mod tests {
 
     #[test]
     fn a_text_breaks_between_its_words() {
-        assert_eq!(wrapped("see it at https://a.example now", 6), ["see it", "at", "https://a.example", "now"]);
+        assert_eq!(wrap("see it at https://a.example now", 6), ["see it", "at", "https://a.example", "now"]);
     }
 }

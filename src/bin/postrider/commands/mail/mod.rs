@@ -13,7 +13,7 @@ use postrider::internal::build_renderer;
 
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MailCommand {
@@ -24,7 +24,7 @@ pub(crate) enum MailCommand {
 #[derive(Debug, Args)]
 pub(crate) struct PreviewArguments {
     /// The names of the e-mails to write.
-    #[arg(value_name = "NAME", value_parser = AnyName, hide_possible_values = true)]
+    #[arg(value_name = "NAME", value_parser = TemplateNameParser, hide_possible_values = true)]
     names: Vec<String>,
 
     /// Write all e-mails.
@@ -54,9 +54,9 @@ pub(crate) struct PreviewArguments {
 
 /// Takes any name, because a folder may add it. Shells complete the built-in ones.
 #[derive(Clone)]
-struct AnyName;
+struct TemplateNameParser;
 
-impl TypedValueParser for AnyName {
+impl TypedValueParser for TemplateNameParser {
     type Value = String;
 
     fn parse_ref(&self, command: &Command, argument: Option<&Arg>, value: &OsStr) -> Result<String, clap::Error> {
@@ -70,40 +70,41 @@ impl TypedValueParser for AnyName {
 
 /// A rendered sample. If an e-mail has several samples, the second is called `name-2`.
 struct Preview {
-    content: String,
+    template: String,
     name: String,
     rendered: Rendered,
 }
 
-pub(crate) async fn run(command: &MailCommand, signals: &mut Signals) -> Result<String, Failure> {
+pub(crate) async fn run(command: &MailCommand, signals: &mut ShutdownSignals) -> Result<String, Failure> {
     let MailCommand::Preview(arguments) = command;
-    let mut previews = previews(arguments)?;
+    let mut previews = render_previews(arguments)?;
     if arguments.serve {
         return page::serve(previews, signals).await.map(|()| String::new());
     }
     if arguments.names.is_empty() && !arguments.all {
-        let first = previews.iter().filter(|preview| preview.name == preview.content);
+        let first = previews.iter().filter(|preview| preview.name == preview.template);
         return Ok(first.flat_map(|preview| [preview.name.as_str(), "\n"]).collect());
     }
-    if let Some(unknown) = arguments.names.iter().find(|name| previews.iter().all(|one| one.content != **name)) {
+    if let Some(unknown) = arguments.names.iter().find(|name| previews.iter().all(|preview| preview.template != **name))
+    {
         return Err(Failure::new(Exit::Usage, format!("there is no e-mail {unknown}"))
             .advise("run `postrider mail preview` without names to list them; for your own, pass --mail-templates"));
     }
-    previews.retain(|preview| arguments.all || arguments.names.contains(&preview.content));
+    previews.retain(|preview| arguments.all || arguments.names.contains(&preview.template));
     files::write(&arguments.out, &previews)
 }
 
-fn previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {
+fn render_previews(arguments: &PreviewArguments) -> Result<Vec<Preview>, Failure> {
     let letterhead = Letterhead { service: arguments.service.clone(), home: "https://id.example.com/".to_owned() };
     let renderer = build_renderer(&letterhead, arguments.mail_templates.as_deref())?;
     let all = renderer.previews(arguments.language.as_deref().unwrap_or_default());
     let mut previews: Vec<Preview> = Vec::new();
-    for (content, rendered) in all.or_exit(Exit::Failed)? {
-        let name = match previews.iter().filter(|preview| preview.content == content).count() {
-            0 => content.clone(),
-            earlier => format!("{content}-{}", earlier + 1),
+    for (template, rendered) in all.or_exit(Exit::Failed)? {
+        let name = match previews.iter().filter(|preview| preview.template == template).count() {
+            0 => template.clone(),
+            earlier => format!("{template}-{}", earlier + 1),
         };
-        previews.push(Preview { content, name, rendered });
+        previews.push(Preview { template, name, rendered });
     }
     Ok(previews)
 }

@@ -17,28 +17,28 @@ use tokio::net::TcpListener;
 use super::Preview;
 use crate::failure::Failure;
 use crate::or_fail::OrFail;
-use crate::signals::Signals;
-use crate::tell::tell;
+use crate::signals::ShutdownSignals;
+use crate::stderr::print_stderr;
 
 /// Allows only inline styles, and frames from this server. Mail clients allow as much or more.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-src 'self'; frame-ancestors 'self'";
+const PREVIEW_CSP: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-src 'self'; frame-ancestors 'self'";
 
 /// All pages by path, rendered before the server starts.
-type Pages = Arc<HashMap<String, String>>;
+type PagesByPath = Arc<HashMap<String, String>>;
 
 /// Serves the previews on a port that the system chooses, until a signal comes.
-pub(super) async fn serve(previews: Vec<Preview>, signals: &mut Signals) -> Result<(), Failure> {
-    let router = Router::new().route("/", get(index)).route("/{page}", get(page)).with_state(pages(previews)?);
+pub(super) async fn serve(previews: Vec<Preview>, signals: &mut ShutdownSignals) -> Result<(), Failure> {
+    let router = Router::new().route("/", get(index)).route("/{page}", get(page)).with_state(render_pages(previews)?);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.or_fail("cannot listen")?;
     let address = listener.local_addr().or_fail("cannot listen")?;
-    tell(format!("listening on http://{address}: open it to see the e-mails, and press Ctrl-C to stop"));
+    print_stderr(format!("listening on http://{address}: open it to see the e-mails, and press Ctrl-C to stop"));
     tokio::select! {
         served = axum::serve(listener, router) => served.or_fail("the preview server stopped"),
         () = signals.next() => Ok(()),
     }
 }
 
-fn pages(previews: Vec<Preview>) -> Result<Pages, Failure> {
+fn render_pages(previews: Vec<Preview>) -> Result<PagesByPath, Failure> {
     let mut registry = Handlebars::new();
     registry.set_strict_mode(true);
     let all = previews.iter().map(|preview| json!({ "name": preview.name, "subject": preview.rendered.subject }));
@@ -58,16 +58,16 @@ fn pages(previews: Vec<Preview>) -> Result<Pages, Failure> {
     Ok(Arc::new(pages))
 }
 
-async fn index(State(pages): State<Pages>) -> Response {
-    answer(&pages, "")
+async fn index(State(pages): State<PagesByPath>) -> Response {
+    page_response(&pages, "")
 }
 
-async fn page(State(pages): State<Pages>, Path(path): Path<String>) -> Response {
-    answer(&pages, &path)
+async fn page(State(pages): State<PagesByPath>, Path(path): Path<String>) -> Response {
+    page_response(&pages, &path)
 }
 
-fn answer(pages: &Pages, path: &str) -> Response {
-    let headers = [(CACHE_CONTROL, "no-store"), (CONTENT_SECURITY_POLICY, POLICY)];
+fn page_response(pages: &PagesByPath, path: &str) -> Response {
+    let headers = [(CACHE_CONTROL, "no-store"), (CONTENT_SECURITY_POLICY, PREVIEW_CSP)];
     match pages.get(path) {
         Some(page) => (headers, Html(page.clone())).into_response(),
         None => (StatusCode::NOT_FOUND, headers, "there is no such preview\n").into_response(),

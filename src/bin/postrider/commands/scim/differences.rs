@@ -3,13 +3,13 @@
 use postrider::channels::scim::{Action, Comparison, Difference, Repaired};
 use serde::Serialize;
 
-use crate::shell::visible;
+use crate::shell::escape_controls;
 
 /// The most members that a line names. `--json` has all.
-const NAMED_MEMBERS: usize = 20;
+const MAX_LISTED_MEMBERS: usize = 20;
 
 #[derive(Serialize)]
-pub(super) struct Report {
+pub(super) struct SyncReport {
     pub(super) name: String,
     #[serde(flatten)]
     pub(super) comparison: Comparison,
@@ -17,8 +17,8 @@ pub(super) struct Report {
     pub(super) repaired: Option<Repaired>,
 }
 
-impl Report {
-    pub(super) fn text(&self) -> String {
+impl SyncReport {
+    pub(super) fn render(&self) -> String {
         let Comparison { compared, differences, gaps, .. } = &self.comparison;
         let unmanaged = self.comparison.count(Action::Unmanaged);
         let end = match self.repaired {
@@ -33,8 +33,9 @@ impl Report {
             "{}: compared {compared} accounts and groups; unmanaged: {unmanaged}{not_compared}; {end}",
             self.name
         );
-        let lines = differences.iter().map(line).chain(gaps.iter().map(|gap| format!("not compared: {gap}")));
-        lines.chain([summary]).map(|line| visible(&line) + "\n").collect()
+        let lines =
+            differences.iter().map(format_difference).chain(gaps.iter().map(|gap| format!("not compared: {gap}")));
+        lines.chain([summary]).map(|line| escape_controls(&line) + "\n").collect()
     }
 
     /// The next steps for differences that a repair leaves.
@@ -49,12 +50,12 @@ impl Report {
         ];
         next.into_iter().filter_map(|(action, which, next)| {
             let count = self.comparison.count(action);
-            (count > 0).then(|| format!("{}: users and groups {which}: {count}; {next}", visible(&self.name)))
+            (count > 0).then(|| format!("{}: users and groups {which}: {count}; {next}", escape_controls(&self.name)))
         })
     }
 }
 
-fn line(difference: &Difference) -> String {
+fn format_difference(difference: &Difference) -> String {
     let Difference { action, kind, name, attributes, joining, leaving, .. } = difference;
     let (verb, why) = match action {
         Action::Create => ("create", None),
@@ -71,13 +72,14 @@ fn line(difference: &Difference) -> String {
         _ => ("unmanaged", None),
     };
     let attributes = (!attributes.is_empty()).then(|| attributes.join(", "));
-    let details = [why.map(str::to_owned), attributes, members("add", joining), members("remove", leaving)];
+    let details =
+        [why.map(str::to_owned), attributes, format_members("add", joining), format_members("remove", leaving)];
     let details: Vec<String> = details.into_iter().flatten().collect();
     format!("{verb:<9}  {kind:<5}  {name}{}{}", if details.is_empty() { "" } else { ": " }, details.join("; "))
 }
 
-fn members(verb: &str, names: &[String]) -> Option<String> {
-    let (named, others) = names.split_at(names.len().min(NAMED_MEMBERS));
+fn format_members(verb: &str, names: &[String]) -> Option<String> {
+    let (named, others) = names.split_at(names.len().min(MAX_LISTED_MEMBERS));
     let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     (!named.is_empty()).then(|| format!("{verb} {}{others}", named.join(", ")))
 }

@@ -1,7 +1,7 @@
 //! `postrider scim`: manages the destinations that receive accounts and groups.
 
+mod client;
 mod differences;
-mod reading;
 mod sync;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -9,18 +9,18 @@ use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSet
 use postrider::keys::secrets::SecretRef;
 
 use self::sync::SyncArguments;
-use super::receivers::{self, Flags, Nothing, Verb};
-use crate::Output;
-use crate::arguments::Global;
+use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags};
+use crate::CommandOutput;
+use crate::arguments::GlobalArguments;
 use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScimCommand {
     #[command(flatten)]
-    Shared(Verb<DestinationFlags>),
+    Shared(ReceiverCommand<DestinationFlags>),
     /// An alias for the verbs of `scim` itself.
     #[command(subcommand, hide = true)]
-    Destinations(Verb<DestinationFlags>),
+    Destinations(ReceiverCommand<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
     /// or failed are cancelled, because this replaces them.
     Sync(Box<SyncArguments>),
@@ -38,51 +38,52 @@ pub(crate) struct DestinationFlags {
     /// The HTTP method that changes accounts and groups there. auto uses the one that the destination declares, and tries
     /// the other if that one is refused.
     #[arg(long, value_name = "auto|patch|put", hide_possible_values = true)]
-    method: Option<Method>,
+    method: Option<ChangeMethodArgument>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Method {
+enum ChangeMethodArgument {
     Auto,
     Patch,
     Put,
 }
 
-impl Flags for DestinationFlags {
+impl ReceiverFlags for DestinationFlags {
     type Kind = Destinations;
-    type OnlyAdd = Nothing;
-    const COMMAND: &'static str = "scim";
-    const LOGIN: Option<&'static str> = Some("name the secret with the Authorization header in --authorization");
+    type AddArguments = NoArguments;
+    const COMMAND_NAME: &'static str = "scim";
+    const CREDENTIALS_HINT: Option<&'static str> =
+        Some("name the secret with the Authorization header in --authorization");
     const HOLD_ALIASES: &'static [&'static str] = &["pause"];
     const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
 
-    fn settings(&self, _: Option<&Nothing>) -> DestinationSettings {
+    fn settings(&self, _: Option<&NoArguments>) -> DestinationSettings {
         let mut settings = DestinationSettings::default();
         settings.name = self.name.clone();
         settings.authorization = self.authorization.clone();
         settings.method = self.method.map(|method| match method {
-            Method::Auto => ChangeMethod::Automatic,
-            Method::Patch => ChangeMethod::Patch,
-            Method::Put => ChangeMethod::Put,
+            ChangeMethodArgument::Auto => ChangeMethod::Automatic,
+            ChangeMethodArgument::Patch => ChangeMethod::Patch,
+            ChangeMethodArgument::Put => ChangeMethod::Put,
         });
         settings
     }
 
-    fn cells(destination: &DestinationDetails) -> (String, String) {
+    fn state_and_settings_cells(destination: &DestinationDetails) -> (String, String) {
         let DestinationDetails { status, method, unfinished, failed, last_error, .. } = destination;
         let error = last_error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
         (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
     }
 
-    fn after_add(&self, name: &str) -> String {
+    fn hint_after_add(&self, name: &str) -> String {
         format!("`postrider scim sync {name}` sends the existing accounts and groups")
     }
 }
 
-pub(crate) async fn run(global: &Global, command: &ScimCommand) -> Result<Output, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, command: &ScimCommand) -> Result<CommandOutput, Failure> {
     match command {
         ScimCommand::Shared(verb) | ScimCommand::Destinations(verb) => {
-            receivers::run(global, verb).await.map(Output::from)
+            receivers::run(global, verb).await.map(CommandOutput::from)
         }
         ScimCommand::Sync(arguments) => sync::run(global, arguments).await,
     }

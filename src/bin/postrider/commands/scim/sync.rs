@@ -15,25 +15,24 @@ use postrider::identity::ReferenceDirectory;
 use sqlx::PgConnection;
 
 use super::DestinationFlags;
-use super::differences::Report;
-use super::reading::{Reading, failure};
-use crate::Output;
-use crate::arguments::Global;
+use super::client::{ScimClientArguments, comparison_failure};
+use super::differences::SyncReport;
+use crate::CommandOutput;
+use crate::arguments::GlobalArguments;
+use crate::commands::build_recorder;
 use crate::commands::deliveries::bulk::confirm;
-use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::commands::receivers::known;
-use crate::commands::recorder_of;
-use crate::connection::{BULK_TIMEOUT, ask_for, failed};
+use crate::commands::deliveries::hold::report_held_channels;
+use crate::commands::receivers::find_receiver;
+use crate::connection::{BULK_TIMEOUT, query_failure, with_connection_within};
 use crate::failure::{Exit, Failure, exit_code_for};
 use crate::json::to_json;
-use crate::operator::By;
-use crate::shell::visible;
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::shell::escape_controls;
+use crate::stderr::print_stderr;
 
 /// The limit if the command reads a destination, which may allow few requests.
-const READING_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// The time between two lines of progress.
-const TELL_EVERY: Duration = Duration::from_secs(2);
+const DESTINATION_READ_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("reads").multiple(true)))]
@@ -62,55 +61,66 @@ pub(crate) struct SyncArguments {
     #[arg(long, requires = "reads")]
     json: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
     #[command(flatten)]
-    reading: Reading,
+    reading: ScimClientArguments,
 }
 
-pub(super) async fn run(global: &Global, arguments: &SyncArguments) -> Result<Output, Failure> {
-    let recorder = recorder_of(Scim::recording(Arc::new(ReferenceDirectory)))?;
+pub(super) async fn run(global: &GlobalArguments, arguments: &SyncArguments) -> Result<CommandOutput, Failure> {
+    let recorder = build_recorder(Scim::recording(Arc::new(ReferenceDirectory)))?;
     let reads = arguments.read || arguments.dry_run || arguments.take_over;
-    let patience = if reads { READING_TIMEOUT } else { BULK_TIMEOUT };
-    ask_for(patience, global, "the changes recorded so far are sent; run the command again", async |connection| {
-        let found = chosen(connection, arguments.id.as_deref()).await?;
-        if !arguments.dry_run {
-            pass_on_addresses(connection).await?;
-        }
-        let output = match reads {
-            true => read_all(connection, &recorder, &found, arguments).await?,
-            false => send_differences(connection, &recorder, &found, arguments.resend).await?.into(),
-        };
-        for held in found.iter().filter(|destination| destination.is_paused) {
-            tell(format!("{} is held, so nothing is sent until it is released", visible(&held.name)));
-        }
-        tell_of_held_channels(connection, Some(Scim::channel_name().as_str())).await?;
-        Ok(output)
-    })
+    let timeout = if reads { DESTINATION_READ_TIMEOUT } else { BULK_TIMEOUT };
+    with_connection_within(
+        timeout,
+        global,
+        "the changes recorded so far are sent; run the command again",
+        async |connection| {
+            let found = select_destinations(connection, arguments.id.as_deref()).await?;
+            if !arguments.dry_run {
+                reassign_free_addresses(connection).await?;
+            }
+            let output = match reads {
+                true => read_and_repair_all(connection, &recorder, &found, arguments).await?,
+                false => record_differences(connection, &recorder, &found, arguments.resend).await?.into(),
+            };
+            for held in found.iter().filter(|destination| destination.is_paused) {
+                print_stderr(format!(
+                    "{} is held, so nothing is sent until it is released",
+                    escape_controls(&held.name)
+                ));
+            }
+            report_held_channels(connection, Some(Scim::channel_name().as_str())).await?;
+            Ok(output)
+        },
+    )
     .await
 }
 
-async fn chosen(connection: &mut PgConnection, only: Option<&str>) -> Result<Vec<ScimDestination>, Failure> {
-    let mut found = destinations(connection).await.map_err(failed("reading the destinations"))?;
+async fn select_destinations(
+    connection: &mut PgConnection,
+    only: Option<&str>,
+) -> Result<Vec<ScimDestination>, Failure> {
+    let mut found = destinations(connection).await.map_err(query_failure("reading the destinations"))?;
     if let Some(only) = only {
-        let only = known::<DestinationFlags>(connection, only).await?;
+        let only = find_receiver::<DestinationFlags>(connection, only).await?;
         found.retain(|destination| destination.id.to_string() == only.id);
     }
     if found.is_empty() {
-        tell("no destinations; `postrider scim add --help` says how to add one");
+        print_stderr("no destinations; `postrider scim add --help` says how to add one");
     }
     Ok(found)
 }
 
 /// The host's call passes an address on, unless the account that wants it is being changed at that moment.
-async fn pass_on_addresses(connection: &mut PgConnection) -> Result<(), Failure> {
+async fn reassign_free_addresses(connection: &mut PgConnection) -> Result<(), Failure> {
     let pass_on = "select postrider_identity.pass_on_address(a.wanted_address)
                      from postrider_identity.accounts a
                     where a.wanted_address is not null";
-    sqlx::query(pass_on).execute(connection).await.map(drop).map_err(failed("passing on free addresses"))
+    sqlx::query(pass_on).execute(connection).await.map(drop).map_err(query_failure("passing on free addresses"))
 }
 
 /// Sends no request itself. With `resends`, everything counts as different.
-async fn send_differences(
+async fn record_differences(
     connection: &mut PgConnection,
     recorder: &Recorder,
     destinations: &[ScimDestination],
@@ -118,9 +128,9 @@ async fn send_differences(
 ) -> Result<String, Failure> {
     let mut text = String::new();
     for ScimDestination { id, name, .. } in destinations {
-        let (name, mut told) = (visible(name), Instant::now());
+        let (name, mut last_printed) = (escape_controls(name), Instant::now());
         let mut progress = |Synchronised { compared, recorded, .. }| {
-            now_and_then(&mut told, || format!("{name}: compared {compared}, found {recorded} differences"));
+            print_throttled(&mut last_printed, || format!("{name}: compared {compared}, found {recorded} differences"));
         };
         let done = match resends {
             true => resend(connection, recorder, &ReferenceDirectory, *id, &mut progress).await,
@@ -139,33 +149,33 @@ async fn send_differences(
         ));
     }
     if !resends && !destinations.is_empty() {
-        tell("compared with what was last sent; --read also finds what was changed at the destination");
+        print_stderr("compared with what was last sent; --read also finds what was changed at the destination");
     }
     Ok(text)
 }
 
 /// A destination that fails does not keep the others from being repaired.
-async fn read_all(
+async fn read_and_repair_all(
     connection: &mut PgConnection,
     recorder: &Recorder,
     destinations: &[ScimDestination],
     arguments: &SyncArguments,
-) -> Result<Output, Failure> {
-    let scim = arguments.reading.channel(connection).await?;
+) -> Result<CommandOutput, Failure> {
+    let scim = arguments.reading.build_channel(connection).await?;
     let (mut reports, mut exit) = (Vec::new(), None);
     for destination in destinations {
         match read_and_repair(connection, recorder, &scim, destination, arguments).await {
             Ok(report) => reports.push(report),
             Err(failure) if destinations.len() == 1 => return Err(failure),
             Err(failure) => {
-                tell(format!("error: {failure}"));
+                print_stderr(format!("error: {failure}"));
                 exit = Some(failure.exit());
             }
         }
     }
-    reports.iter().flat_map(Report::advice).for_each(tell);
-    let text = if arguments.json { to_json(&reports)? } else { reports.iter().map(Report::text).collect() };
-    Ok(Output { text, exit })
+    reports.iter().flat_map(SyncReport::advice).for_each(print_stderr);
+    let text = if arguments.json { to_json(&reports)? } else { reports.iter().map(SyncReport::render).collect() };
+    Ok(CommandOutput { text, exit })
 }
 
 async fn read_and_repair(
@@ -174,16 +184,16 @@ async fn read_and_repair(
     scim: &Scim,
     destination: &ScimDestination,
     arguments: &SyncArguments,
-) -> Result<Report, Failure> {
-    let takeover_by = arguments.take_over.then(|| arguments.by.or_user()).transpose()?;
-    let (name, mut told) = (visible(&destination.name), Instant::now());
+) -> Result<SyncReport, Failure> {
+    let takeover_by = arguments.take_over.then(|| arguments.by.operator_or_uid()).transpose()?;
+    let (name, mut last_printed) = (escape_controls(&destination.name), Instant::now());
     let mut progress = |ComparisonProgress { read, compared, .. }| {
-        now_and_then(&mut told, || format!("{name}: read {read} users and groups, compared {compared}"));
+        print_throttled(&mut last_printed, || format!("{name}: read {read} users and groups, compared {compared}"));
     };
     let compared = scim.compare(connection, destination.id, takeover_by, &mut progress).await;
-    let comparison =
-        compared.map_err(|error| failure(&format!("cannot read {name}, so nothing was repaired there"), &error))?;
-    let mut report = Report { name: destination.name.clone(), comparison, repaired: None };
+    let comparison = compared
+        .map_err(|error| comparison_failure(&format!("cannot read {name}, so nothing was repaired there"), &error))?;
+    let mut report = SyncReport { name: destination.name.clone(), comparison, repaired: None };
     if arguments.dry_run {
         return Ok(report);
     }
@@ -194,19 +204,20 @@ async fn read_and_repair(
         confirm(&format!("Take over {count} {what} at {name}? {warning}"), arguments.yes).await?;
     }
     let mut progress = |Repaired { recorded, taken_over, .. }| {
-        now_and_then(&mut told, || match recorded {
+        print_throttled(&mut last_printed, || match recorded {
             0 if taken_over > 0 => format!("{name}: took over {taken_over} of {count}"),
             _ => format!("{name}: recorded {recorded} changes"),
         });
     };
     let repaired = scim.repair(connection, recorder, &report.comparison, &mut progress).await;
-    report.repaired = Some(repaired.map_err(|error| failure(&format!("the repair of {name} has stopped"), &error))?);
+    report.repaired =
+        Some(repaired.map_err(|error| comparison_failure(&format!("the repair of {name} has stopped"), &error))?);
     Ok(report)
 }
 
-fn now_and_then(told: &mut Instant, line: impl FnOnce() -> String) {
-    if told.elapsed() >= TELL_EVERY {
-        *told = Instant::now();
-        tell(line());
+fn print_throttled(last_printed: &mut Instant, line: impl FnOnce() -> String) {
+    if last_printed.elapsed() >= PROGRESS_INTERVAL {
+        *last_printed = Instant::now();
+        print_stderr(line());
     }
 }

@@ -16,19 +16,19 @@ use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
 
 use self::replay::ReplayArguments;
-use self::sealed::SealedFlags;
-use super::receivers::{self, Flags, HINT, Nothing, Verb, unknown};
-use crate::arguments::Global;
-use crate::connection::{BULK_TIMEOUT, ask, ask_for, failed};
+use self::sealed::HeaderAndSecretFlags;
+use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags, TIMEOUT_HINT, not_found_failure};
+use crate::arguments::GlobalArguments;
+use crate::connection::{BULK_TIMEOUT, query_failure, with_connection, with_connection_within};
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
-use crate::shell::quoted;
-use crate::tell::tell;
+use crate::operator::OperatorArgument;
+use crate::shell::shell_quote;
+use crate::stderr::print_stderr;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WebhooksCommand {
     #[command(flatten)]
-    Shared(Verb<EndpointFlags>),
+    Shared(ReceiverCommand<EndpointFlags>),
     /// Print the secret with which an endpoint verifies messages.
     Secret(SecretArguments),
     /// Give an endpoint a new secret and print it. For a day, messages are signed with the old one too.
@@ -36,14 +36,14 @@ pub(crate) enum WebhooksCommand {
         #[command(flatten)]
         of: SecretArguments,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// Seal the secrets and headers of all endpoints under the first key, so that the other keys can be removed.
     Reseal {
         #[command(flatten)]
-        keys: KeyFiles,
+        keys: WebhookKeyArguments,
         #[command(flatten)]
-        by: By,
+        by: OperatorArgument,
     },
     /// Resend an endpoint's failed messages from a period of time.
     Replay(ReplayArguments),
@@ -54,21 +54,21 @@ pub(crate) struct SecretArguments {
     /// The endpoint's id, or its customer.
     id: String,
     #[command(flatten)]
-    keys: KeyFiles,
+    keys: WebhookKeyArguments,
     /// Print the secret even if the running replicas have another key, to prepare a change of the key.
     #[arg(long)]
     new_key: bool,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct KeyFiles {
+pub(crate) struct WebhookKeyArguments {
     /// The file with the key that `serve` has too. Repeat it if `serve` has several, in the same order.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
     webhook_key: Vec<Key>,
 }
 
-impl KeyFiles {
-    fn required(&self) -> Result<WebhookKey, Failure> {
+impl WebhookKeyArguments {
+    fn read_required(&self) -> Result<WebhookKey, Failure> {
         webhook_key(&self.webhook_key)?.ok_or_else(|| {
             Failure::new(Exit::Usage, "--webhook-key (POSTRIDER_WEBHOOK_KEY) is missing")
                 .advise("pass the same --webhook-key file as to `serve`")
@@ -99,19 +99,19 @@ pub(crate) struct EndpointFlags {
     #[arg(long, value_name = "N")]
     per_second: Option<u32>,
     #[command(flatten)]
-    sealed: SealedFlags,
+    sealed: HeaderAndSecretFlags,
     #[command(flatten)]
-    keys: KeyFiles,
+    keys: WebhookKeyArguments,
 }
 
-impl Flags for EndpointFlags {
+impl ReceiverFlags for EndpointFlags {
     type Kind = Endpoints;
-    type OnlyAdd = Nothing;
-    const COMMAND: &'static str = "webhooks";
-    const LOGIN: Option<&'static str> = Some("write user:password into a file, and pass --basic-file FILE");
+    type AddArguments = NoArguments;
+    const COMMAND_NAME: &'static str = "webhooks";
+    const CREDENTIALS_HINT: Option<&'static str> = Some("write user:password into a file, and pass --basic-file FILE");
     const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
 
-    fn settings(&self, _: Option<&Nothing>) -> EndpointSettings {
+    fn settings(&self, _: Option<&NoArguments>) -> EndpointSettings {
         let mut settings = EndpointSettings::default();
         settings.customer = self.owner.clone();
         settings.event_types = self.events.clone();
@@ -129,7 +129,7 @@ impl Flags for EndpointFlags {
         Ok(())
     }
 
-    fn cells(EndpointDetails { endpoint, header_names, .. }: &EndpointDetails) -> (String, String) {
+    fn state_and_settings_cells(EndpointDetails { endpoint, header_names, .. }: &EndpointDetails) -> (String, String) {
         let since = endpoint.failing_since.map(|since| since.to_rfc3339_opts(SecondsFormat::Secs, true));
         let mut settings = endpoint.event_types.join(" ");
         if !header_names.is_empty() {
@@ -138,11 +138,11 @@ impl Flags for EndpointFlags {
         (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), settings)
     }
 
-    fn after_add(&self, name: &str) -> String {
+    fn hint_after_add(&self, name: &str) -> String {
         if self.keys.webhook_key.iter().any(Key::is_text) {
             return format!("`postrider webhooks secret {name}` prints the secret for its receiver");
         }
-        let flag = |key: &Key| format!(" --webhook-key {}", quoted(&shown(key.name()).to_string_lossy()));
+        let flag = |key: &Key| format!(" --webhook-key {}", shell_quote(&shown(key.name()).to_string_lossy()));
         match self.keys.webhook_key.iter().map(flag).collect::<String>().as_str() {
             "" => format!(
                 "with the file that `serve` has, `postrider webhooks secret {name} --webhook-key FILE` prints its secret"
@@ -152,29 +152,37 @@ impl Flags for EndpointFlags {
     }
 }
 
-pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<String, Failure> {
+pub(crate) async fn run(global: &GlobalArguments, command: &WebhooksCommand) -> Result<String, Failure> {
     match command {
         WebhooksCommand::Shared(verb) => receivers::run(global, verb).await,
         WebhooksCommand::Secret(of) => {
-            let key = of.keys.required()?;
-            ask(global, HINT, async |connection| secret(connection, of, &key, None).await).await
+            let key = of.keys.read_required()?;
+            with_connection(global, TIMEOUT_HINT, async |connection| {
+                show_or_rotate_secret(connection, of, &key, None).await
+            })
+            .await
         }
         WebhooksCommand::Rotate { of, by } => {
-            let (key, by) = (of.keys.required()?, by.or_user()?);
-            ask(global, HINT, async |connection| secret(connection, of, &key, Some(&by)).await).await
+            let (key, by) = (of.keys.read_required()?, by.operator_or_uid()?);
+            with_connection(global, TIMEOUT_HINT, async |connection| {
+                show_or_rotate_secret(connection, of, &key, Some(&by)).await
+            })
+            .await
         }
         WebhooksCommand::Reseal { keys, by } => {
-            let (key, by) = (keys.required()?, by.or_user()?);
-            ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
+            let (key, by) = (keys.read_required()?, by.operator_or_uid()?);
+            with_connection_within(BULK_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
                 let count = reseal(connection, &key, &by).await?;
-                tell(format!("endpoints resealed: {count}; they need none of these keys but the first any more"));
+                print_stderr(format!(
+                    "endpoints resealed: {count}; they need none of these keys but the first any more"
+                ));
                 Ok(String::new())
             })
             .await
         }
         WebhooksCommand::Replay(arguments) => {
-            ask_for(BULK_TIMEOUT, global, HINT, async |connection| {
-                let id = known(connection, &arguments.id).await?;
+            with_connection_within(BULK_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
+                let id = find_endpoint(connection, &arguments.id).await?;
                 replay::replay(connection, id, arguments).await
             })
             .await
@@ -183,14 +191,14 @@ pub(crate) async fn run(global: &Global, command: &WebhooksCommand) -> Result<St
 }
 
 /// Prints an endpoint's secret, after a rotation if there is an operator who asks for one.
-async fn secret(
+async fn show_or_rotate_secret(
     connection: &mut PgConnection,
     arguments: &SecretArguments,
     key: &WebhookKey,
     rotated_by: Option<&Operator>,
 ) -> Result<String, Failure> {
-    let id = known(connection, &arguments.id).await?;
-    let replicas = replicas(connection).await.map_err(failed("reading the replicas"))?;
+    let id = find_endpoint(connection, &arguments.id).await?;
+    let replicas = replicas(connection).await.map_err(query_failure("reading the replicas"))?;
     if key.is_used_by(&replicas) == Some(false) && !arguments.new_key {
         let what = "a running replica signs with another --webhook-key, so this secret would not verify its messages";
         return Err(Failure::new(Exit::Usage, what)
@@ -200,14 +208,16 @@ async fn secret(
         Some(by) => rotate_endpoint_secret(connection, key, id, by).await?,
         None => endpoint_secret(connection, key, id).await?,
     };
-    let secret = secret.ok_or_else(|| unknown::<EndpointFlags>(&id.to_string()))?;
+    let secret = secret.ok_or_else(|| not_found_failure::<EndpointFlags>(&id.to_string()))?;
     if rotated_by.is_some() {
-        tell("give the receiver this secret within a day; until then, messages are signed with the old one too");
+        print_stderr(
+            "give the receiver this secret within a day; until then, messages are signed with the old one too",
+        );
     }
     Ok(format!("{}\n", secret.to_text()))
 }
 
-async fn known(connection: &mut PgConnection, text: &str) -> Result<EndpointId, Failure> {
-    let receiver = receivers::known::<EndpointFlags>(connection, text).await?;
-    receiver.id.parse().map(EndpointId).map_err(|_| unknown::<EndpointFlags>(text))
+async fn find_endpoint(connection: &mut PgConnection, text: &str) -> Result<EndpointId, Failure> {
+    let receiver = receivers::find_receiver::<EndpointFlags>(connection, text).await?;
+    receiver.id.parse().map(EndpointId).map_err(|_| not_found_failure::<EndpointFlags>(text))
 }

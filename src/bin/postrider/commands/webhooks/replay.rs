@@ -5,12 +5,12 @@ use postrider::channels::webhook::{EndpointId, Replay, Webhook};
 use sqlx::PgConnection;
 
 use super::EndpointFlags;
-use crate::commands::deliveries::hold::tell_of_held_channels;
-use crate::commands::deliveries::which::{PeriodArguments, Purpose};
-use crate::commands::receivers::tell_of_old_url;
-use crate::connection::failed;
+use crate::commands::deliveries::filters::{FilterPurpose, PeriodArguments};
+use crate::commands::deliveries::hold::report_held_channels;
+use crate::commands::receivers::warn_of_old_url;
+use crate::connection::query_failure;
 use crate::failure::{Exit, Failure};
-use crate::operator::By;
+use crate::operator::OperatorArgument;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
@@ -25,7 +25,7 @@ pub(crate) struct ReplayArguments {
     #[arg(long)]
     cancelled: bool,
     #[command(flatten)]
-    by: By,
+    by: OperatorArgument,
 }
 
 pub(super) async fn replay(
@@ -39,10 +39,10 @@ pub(super) async fn replay(
             Failure::new(Exit::Usage, "--since is missing").advise("pass the start of the period, such as --since 3h")
         );
     }
-    let mut replay = Replay::of(arguments.period.resolve(&mut *connection, Purpose::Change).await?);
+    let mut replay = Replay::of(arguments.period.resolve(&mut *connection, FilterPurpose::Change).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
-    let sent = replay.send(connection, endpoint, &by).await.map_err(failed("sending messages again"))?;
-    tell_of_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
-    tell_of_old_url::<EndpointFlags>(connection, &endpoint.to_string()).await?;
+    let sent = replay.send(connection, endpoint, &by).await.map_err(query_failure("sending messages again"))?;
+    report_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
+    warn_of_old_url::<EndpointFlags>(connection, &endpoint.to_string()).await?;
     Ok(format!("{sent} messages are sent again\n"))
 }

@@ -6,11 +6,11 @@ use clap::Args;
 use postrider::channels::webhook::{EndpointSecret, HeaderChanges};
 use postrider::keys::text_file::{self, SMALL, TextProblem};
 
-use crate::commands::{STANDARD_INPUT, read_text};
+use crate::commands::{STDIN_PATH, read_text};
 use crate::failure::{Exit, Failure};
 
 #[derive(Debug, Args)]
-pub(super) struct SealedFlags {
+pub(super) struct HeaderAndSecretFlags {
     /// Send the headers in this file with each message: one `Name: value` in each line. The endpoint keeps its other
     /// headers. This flag, --basic-file, --bearer-file and --secret-file need --webhook-key, and read standard input if
     /// FILE is -.
@@ -30,35 +30,35 @@ pub(super) struct SealedFlags {
     remove_header: Vec<String>,
 }
 
-impl SealedFlags {
+impl HeaderAndSecretFlags {
     pub(super) fn read(&self) -> Result<(HeaderChanges, Option<EndpointSecret>), Failure> {
         let files = [&self.headers_file, &self.basic_file, &self.bearer_file, &self.secret_file];
-        if files.into_iter().flatten().filter(|file| file.as_os_str() == STANDARD_INPUT).count() > 1 {
+        if files.into_iter().flatten().filter(|file| file.as_os_str() == STDIN_PATH).count() > 1 {
             return Err(Failure::new(Exit::Usage, "only one flag can read standard input").advise("name a file"));
         }
         let mut changes = HeaderChanges::default();
-        if let Some(login) = line("--basic-file", self.basic_file.as_deref())? {
+        if let Some(login) = read_single_line("--basic-file", self.basic_file.as_deref())? {
             let no_colon = || Failure::new(Exit::Usage, "--basic-file has no colon").advise("write user:password");
             let (user, password) = login.split_once(':').ok_or_else(no_colon)?;
             changes.set_basic(user, password)?;
         }
-        if let Some(token) = line("--bearer-file", self.bearer_file.as_deref())? {
+        if let Some(token) = read_single_line("--bearer-file", self.bearer_file.as_deref())? {
             changes.set_bearer(&token)?;
         }
         if let Some(file) = &self.headers_file {
-            add_headers(&mut changes, &read_text(file, SMALL).map_err(unusable("--headers-file"))?)?;
+            add_headers(&mut changes, &read_text(file, SMALL).map_err(file_failure("--headers-file"))?)?;
         }
         for name in &self.remove_header {
             changes.name_once(name, None)?;
         }
-        let secret = line("--secret-file", self.secret_file.as_deref())?;
+        let secret = read_single_line("--secret-file", self.secret_file.as_deref())?;
         Ok((changes, secret.map(|secret| secret.parse::<EndpointSecret>()).transpose()?))
     }
 }
 
 fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
     if text.trim().is_empty() {
-        return Err(unusable("--headers-file")(TextProblem::Empty));
+        return Err(file_failure("--headers-file")(TextProblem::Empty));
     }
     for (number, line) in text_file::lines(text) {
         let advice = format!("correct line {number} of --headers-file");
@@ -67,13 +67,13 @@ fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
+fn read_single_line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
     let read = |file: &Path| read_text(file, SMALL).and_then(|text| text_file::only_line(&text).map(str::to_owned));
-    file.map(read).transpose().map_err(unusable(flag))
+    file.map(read).transpose().map_err(file_failure(flag))
 }
 
 /// The failure does not show the path, which may be a secret that was typed in its place.
-fn unusable(flag: &'static str) -> impl Fn(TextProblem) -> Failure {
+fn file_failure(flag: &'static str) -> impl Fn(TextProblem) -> Failure {
     move |problem| {
         Failure::new(Exit::Usage, format!("cannot use {flag}"))
             .because(&problem)

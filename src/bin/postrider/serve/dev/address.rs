@@ -9,7 +9,7 @@ use postrider::internal::is_local_request;
 use crate::failure::{Exit, Failure};
 
 /// Accepts this machine, and in a container also all addresses, because a published port does not reach its loopback.
-pub(super) fn check(listen: SocketAddr, in_container: bool) -> Result<(), Failure> {
+pub(super) fn check_listen_address(listen: SocketAddr, in_container: bool) -> Result<(), Failure> {
     if listen.ip().is_loopback() || in_container && listen.ip().is_unspecified() {
         return Ok(());
     }
@@ -21,7 +21,7 @@ pub(super) fn check(listen: SocketAddr, in_container: bool) -> Result<(), Failur
 }
 
 /// Other containers call this one by a name without a dot. A foreign page that rebinds its own name has a dot in it.
-pub(super) fn may_read(headers: &HeaderMap, in_container: bool) -> bool {
+pub(super) fn can_read_inbox(headers: &HeaderMap, in_container: bool) -> bool {
     let is_plain = |host: &str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte));
     let is_proxied = headers.keys().any(|name| name.as_str().contains("forwarded"));
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
@@ -32,7 +32,7 @@ pub(super) fn may_read(headers: &HeaderMap, in_container: bool) -> bool {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::served::for_urls;
+    use crate::serve_client::connectable_address;
 
     #[test]
     fn only_a_container_may_listen_on_all_addresses() {
@@ -43,8 +43,12 @@ mod tests {
             ("192.0.2.1:1", false, false, "192.0.2.1:1"),
         ] {
             let listen = listen.parse().unwrap();
-            assert_eq!((check(listen, false).is_ok(), check(listen, true).is_ok()), (outside, inside), "{listen}");
-            assert_eq!(for_urls(listen).to_string(), in_urls);
+            assert_eq!(
+                (check_listen_address(listen, false).is_ok(), check_listen_address(listen, true).is_ok()),
+                (outside, inside),
+                "{listen}"
+            );
+            assert_eq!(connectable_address(listen).to_string(), in_urls);
         }
     }
 }

@@ -10,23 +10,23 @@ use postrider::telemetry::observers::{Observer, Transition};
 use postrider_actors::{Reason, Status};
 use sqlx::PgPool;
 
-use super::caught::{Caught, Kind};
+use super::entry::{DevInboxEntry, EntryKind};
 use super::inbox::Inbox;
-use crate::tell::tell;
+use crate::stderr::print_stderr;
 
-const OFF_MACHINE: &str = "`postrider dev` sends nothing off this machine. Give the receiver a URL on localhost, or one \
+const REMOTE_RECEIVER_MESSAGE: &str = "`postrider dev` sends nothing off this machine. Give the receiver a URL on localhost, or one \
                            of the inbox that begins with /hooks/.";
-const OTHER_KEY: &str = "the mail is sealed with another key. Give your application the POSTRIDER_SEAL_KEY that \
+const WRONG_SEAL_KEY_MESSAGE: &str = "the mail is sealed with another key. Give your application the POSTRIDER_SEAL_KEY that \
                          `postrider dev` printed, or start `postrider dev` with your application's.";
 
-pub(super) struct Failures {
+pub(super) struct FailureObserver {
     pub(super) inbox: Arc<Inbox>,
     /// Set before the actors start.
     pub(super) pool: Arc<OnceLock<PgPool>>,
 }
 
 #[async_trait]
-impl Observer for Failures {
+impl Observer for FailureObserver {
     fn name(&self) -> &'static str {
         "dev_inbox"
     }
@@ -36,46 +36,55 @@ impl Observer for Failures {
         let (kind, reason) = match (transition.status, transition.reason) {
             // A receiver that polls has not failed.
             (_, Some(Reason::Unfetched)) => return Ok(()),
-            (Status::Failed | Status::Pending, Some(reason @ Reason::RefusedDestination)) => (Kind::Refused, reason),
-            (Status::Failed, Some(reason)) => (Kind::Failed, reason),
-            (Status::Pending, Some(reason)) => (Kind::Retrying, reason),
+            (Status::Failed | Status::Pending, Some(reason @ Reason::RefusedDestination)) => {
+                (EntryKind::Refused, reason)
+            }
+            (Status::Failed, Some(reason)) => (EntryKind::Failed, reason),
+            (Status::Pending, Some(reason)) => (EntryKind::Retrying, reason),
             (status, reason) => {
                 let had_failed = self.inbox.take_failure(delivery).is_some();
                 if let (Status::Succeeded, Some(why)) = (status, reason) {
-                    tell(format!("delivery {delivery} was not sent: {}", error_in_words(&why.to_string())));
+                    print_stderr(format!("delivery {delivery} was not sent: {}", error_in_words(&why.to_string())));
                 } else if had_failed && status == Status::Succeeded {
-                    tell(format!("delivery {delivery} has arrived now"));
+                    print_stderr(format!("delivery {delivery} has arrived now"));
                 }
                 return Ok(());
             }
         };
-        let Topic { event_type, address, .. } = self.topic(transition).await.unwrap_or_default();
+        let Topic { event_type, address, .. } = self.read_topic(transition).await.unwrap_or_default();
         let channel = transition.channel.as_str();
         let subject = match event_type.filter(|kind| kind != "mail") {
-            _ if kind == Kind::Refused => format!("{channel} to another machine"),
+            _ if kind == EntryKind::Refused => format!("{channel} to another machine"),
             Some(event_type) => format!("{channel} {event_type}"),
             None => channel.to_owned(),
         };
         let to = address.unwrap_or_else(|| transition.owner.clone());
-        self.inbox.add_failure(Caught::failure(kind, delivery, to, subject, reason, in_words(reason)));
+        self.inbox.add_failure(DevInboxEntry::from_failure(
+            kind,
+            delivery,
+            to,
+            subject,
+            reason,
+            describe_reason(reason),
+        ));
         Ok(())
     }
 }
 
-impl Failures {
+impl FailureObserver {
     /// `None` if the database fails. The failure is then shown by its channel and owner.
-    async fn topic(&self, transition: &Transition) -> Option<Topic> {
+    async fn read_topic(&self, transition: &Transition) -> Option<Topic> {
         let (mut connection, id) = (self.pool.get()?.acquire().await.ok()?, transition.delivery.as_uuid());
         topics(&mut connection, &[id]).await.ok()?.remove(&id)
     }
 }
 
-/// Some of the usual words name flags that only `serve` has.
-fn in_words(reason: Reason) -> String {
+/// Some of the usual descriptions name flags that only `serve` has.
+fn describe_reason(reason: Reason) -> String {
     let declared = if let Reason::Code(code) = reason { code.kind() } else { None };
     match declared {
-        _ if reason == Reason::RefusedDestination => OFF_MACHINE.to_owned(),
-        Some(kind) if kind.name() == "missing_seal_key" => OTHER_KEY.to_owned(),
+        _ if reason == Reason::RefusedDestination => REMOTE_RECEIVER_MESSAGE.to_owned(),
+        Some(kind) if kind.name() == "missing_seal_key" => WRONG_SEAL_KEY_MESSAGE.to_owned(),
         Some(kind) => kind.meaning().to_owned(),
         None => error_in_words(&reason.to_string()),
     }

@@ -2,13 +2,13 @@
 //! this machine.
 
 mod address;
-mod caught;
+mod database_lock;
+mod entry;
 mod failures;
 mod folder;
 mod inbox;
 mod pages;
 mod settings;
-mod tenancy;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -24,23 +24,23 @@ use postrider::local::mailbox::Mailbox;
 use postrider::queue;
 use tokio::task::JoinSet;
 
-use self::failures::Failures;
-use self::folder::Folder;
+use self::database_lock::DevDatabaseLock;
+use self::failures::FailureObserver;
+use self::folder::DevFolder;
 use self::inbox::Inbox;
-use self::tenancy::Tenancy;
-use super::start::{Start, unless_stopped};
-use super::{Running, builder};
-use crate::arguments::{Global, addresses};
-use crate::database::Database;
+use super::start::{StartResult, start_unless_interrupted};
+use super::{RunningService, standalone_builder};
+use crate::arguments::{GlobalArguments, addresses};
+use crate::database::CommandDatabase;
 use crate::failure::Failure;
 use crate::or_fail::OrFail;
-use crate::served::for_urls;
-use crate::shell::quoted;
-use crate::signals::Signals;
-use crate::tell::tell;
+use crate::serve_client::connectable_address;
+use crate::shell::shell_quote;
+use crate::signals::ShutdownSignals;
+use crate::stderr::print_stderr;
 
 /// The longest wait for the recipient and the type of a delivery that failed.
-const TOPIC_TIMEOUT: Duration = Duration::from_secs(2);
+const TOPIC_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct DevArguments {
@@ -97,92 +97,100 @@ pub(crate) struct DevArguments {
 }
 
 /// The parts of a running `dev` besides those of `serve`.
-struct Beside {
-    tenancy: Tenancy,
-    _catching: JoinSet<()>,
+struct DevResources {
+    database_lock: DevDatabaseLock,
+    _mail_catcher: JoinSet<()>,
 }
 
 /// Serves until a signal comes, or until a real service starts on the same database.
-pub(crate) async fn run(global: &Global, arguments: &DevArguments, signals: &mut Signals) -> Result<(), Failure> {
+pub(crate) async fn run(
+    global: &GlobalArguments,
+    arguments: &DevArguments,
+    signals: &mut ShutdownSignals,
+) -> Result<(), Failure> {
     let is_joining = Cell::new(false);
     let starting = Box::pin(start(global, arguments, &is_joining));
-    let (running, mut beside) = match unless_stopped(signals, &is_joining, starting).await? {
-        Start::Done(started) => started,
-        Start::MustDrain((running, _beside)) => return running.drain(signals).await,
-        Start::GivenUp => return Ok(()),
+    let (running, mut resources) = match start_unless_interrupted(signals, &is_joining, starting).await? {
+        StartResult::Done(started) => started,
+        StartResult::MustDrain((running, _resources)) => return running.drain(signals).await,
+        StartResult::Aborted => return Ok(()),
     };
     let end = tokio::select! {
         () = signals.next() => Ok(()),
-        failure = running.failed() => return Err(failure),
-        failure = beside.tenancy.lost() => Err(failure),
+        failure = running.wait_for_failure() => return Err(failure),
+        failure = resources.database_lock.wait_for_real_service() => Err(failure),
     };
     running.drain(signals).await.and(end)
 }
 
-async fn start(global: &Global, dev: &DevArguments, is_joining: &Cell<bool>) -> Result<(Running, Beside), Failure> {
-    address::check(dev.listen, dev.in_container)?;
+async fn start(
+    global: &GlobalArguments,
+    dev: &DevArguments,
+    is_joining: &Cell<bool>,
+) -> Result<(RunningService, DevResources), Failure> {
+    address::check_listen_address(dev.listen, dev.in_container)?;
     let (listener, bound) = bind(dev.listen).await?;
-    let listen = for_urls(bound);
-    let folder = Folder::open(&dev.folder)?;
+    let listen = connectable_address(bound);
+    let folder = DevFolder::open(&dev.folder)?;
     let mailbox = Mailbox::start(None).await;
     let mailbox = mailbox.or_fail("cannot start the mailbox")?;
-    let settings = settings::of_serve(dev, &folder, listen, mailbox.address());
+    let settings = settings::build_serve_settings(dev, &folder, listen, mailbox.address());
     let issuer = settings.issuer.clone();
 
     let inbox = Arc::new(Inbox::default());
-    let commands = first_commands(&folder, listen);
+    let commands = example_commands(&folder, listen);
     let pages = pages::router(Arc::clone(&inbox), &commands, dev.in_container);
     let pool = Arc::new(OnceLock::new());
-    let failures = Failures { inbox: Arc::clone(&inbox), pool: Arc::clone(&pool) };
-    let prepared = builder(settings).listener(listener).pages(pages).observer(failures).prepare().await?;
-    let mut catching = JoinSet::new();
-    catching.spawn(inbox.catch_mail(mailbox));
+    let failures = FailureObserver { inbox: Arc::clone(&inbox), pool: Arc::clone(&pool) };
+    let prepared = standalone_builder(settings).listener(listener).pages(pages).observer(failures).prepare().await?;
+    let mut mail_catcher = JoinSet::new();
+    mail_catcher.spawn(inbox.catch_mail(mailbox));
 
-    let global = folder.with_database(global);
-    let database = Database::existing_or_new(&global).await?;
-    let mut tenancy = Tenancy::take(&database, dev.take_over).await?;
+    let global = folder.apply_database_defaults(global);
+    let database = CommandDatabase::open_or_create(&global).await?;
+    let mut database_lock = DevDatabaseLock::acquire(&database, dev.take_over).await?;
     migrate(&database, false).await?;
     folder.write_settings(&global, database.private_url().as_deref(), listen)?;
     let url = database.private_url().or_else(|| global.database_url.clone()).unwrap_or_default();
-    let seal_key = folder.write_variables(&url)?;
-    pool.get_or_init(|| queue::pool(&database.primary, TOPIC_TIMEOUT, 1));
-    tenancy.before_start().await?;
+    let seal_key = folder.write_env_file(&url)?;
+    pool.get_or_init(|| queue::pool(&database.primary, TOPIC_QUERY_TIMEOUT, 1));
+    database_lock.mark_starting().await?;
     let post = prepared.start_on(&database, || is_joining.set(true)).await;
-    let marked = tenancy.after_start().await;
-    let running = Running { post: post?, database };
+    let marked = database_lock.mark_started().await;
+    let running = RunningService { post: post?, database };
     marked?;
     let seal_key = dev.seal_keys.is_empty().then_some(seal_key.as_str());
-    announce(&running.database, &folder, &issuer, bound, seal_key, &commands);
-    Ok((running, Beside { tenancy, _catching: catching }))
+    print_banner(&running.database, &folder, &issuer, bound, seal_key, &commands);
+    Ok((running, DevResources { database_lock, _mail_catcher: mail_catcher }))
 }
 
 /// Commands that put an e-mail and a webhook into the inbox.
-fn first_commands(folder: &Folder, listen: SocketAddr) -> [String; 3] {
-    let url = quoted(&format!("http://{listen}/hooks/acme"));
+fn example_commands(folder: &DevFolder, listen: SocketAddr) -> [String; 3] {
+    let url = shell_quote(&format!("http://{listen}/hooks/acme"));
     [
-        format!("export POSTRIDER_SETTINGS={}", quoted(&folder.path(folder::SETTINGS).to_string_lossy())),
+        format!("export POSTRIDER_SETTINGS={}", shell_quote(&folder.path(folder::SETTINGS_FILE).to_string_lossy())),
         "postrider test email --to ada@example.com".to_owned(),
         format!("postrider webhooks test $(postrider webhooks add --customer acme --url {url})"),
     ]
 }
 
 /// `seal_key` is `None` if the application has its own, which may be a real secret.
-fn announce(
-    database: &Database,
-    folder: &Folder,
+fn print_banner(
+    database: &CommandDatabase,
+    folder: &DevFolder,
     issuer: &str,
     bound: SocketAddr,
     seal_key: Option<&str>,
     commands: &[String],
 ) {
-    let listen = for_urls(bound);
+    let listen = connectable_address(bound);
     let seal_key = seal_key.map_or_else(|| " stays as it is".to_owned(), |key| format!("={key}"));
-    let path = |name| quoted(&folder.path(name).to_string_lossy());
+    let path = |name| shell_quote(&folder.path(name).to_string_lossy());
     let database = match database.private_url() {
-        Some(url) => format!("DATABASE_URL={}", quoted(&url)),
+        Some(url) => format!("DATABASE_URL={}", shell_quote(&url)),
         None => format!("DATABASE_URL stays as it is: {}", database.describe()),
     };
-    tell(format!(
+    print_stderr(format!(
         "postrider dev {version} catches all e-mail, and sends nothing off this machine.
 
   Inbox       http://{listen}/
@@ -201,7 +209,7 @@ Try it in another terminal:
 listening on http://{bound}: Ctrl-C stops",
         version = env!("CARGO_PKG_VERSION"),
         root = path(""),
-        variables = path(folder::VARIABLES),
+        variables = path(folder::ENV_FILE),
         commands = commands.join("\n  "),
     ));
 }

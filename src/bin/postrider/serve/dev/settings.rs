@@ -8,17 +8,22 @@ use postrider::internal::settings::parse_max_age;
 use postrider::{Key, Settings};
 
 use super::DevArguments;
-use super::folder::{Folder, LINK_KEY, SEAL_KEY, SECRETS, SIGNING_KEYS, WEBHOOK_KEY};
+use super::folder::{DevFolder, LINK_KEY_FILE, SEAL_KEY_FILE, SECRETS_FOLDER, SIGNING_KEY_FILES, WEBHOOK_KEY_FILE};
 
 /// Switches all channels on. Only the arguments of `dev` count, so no variable can name a real relay.
-pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, mailbox: SocketAddr) -> Settings {
+pub(super) fn build_serve_settings(
+    dev: &DevArguments,
+    folder: &DevFolder,
+    listen: SocketAddr,
+    mailbox: SocketAddr,
+) -> Settings {
     let own = |name| Key::file(folder.path(name));
     let given = |name: &PathBuf| Key::from(name.clone().into_os_string());
     let mut settings = Settings::default().named_as_flags();
     settings.listen = Some(listen);
     settings.issuer = dev.issuer.clone().unwrap_or_else(|| format!("http://{listen}"));
     settings.signing_keys = match dev.issuer_keys.as_slice() {
-        [] => SIGNING_KEYS.map(|(name, _)| own(name)).into(),
+        [] => SIGNING_KEY_FILES.map(|(name, _)| own(name)).into(),
         files => files.iter().map(given).collect(),
     };
     settings.smtp_urls = vec![format!("smtp+plain://{mailbox}")];
@@ -34,10 +39,10 @@ pub(super) fn of_serve(dev: &DevArguments, folder: &Folder, listen: SocketAddr, 
         }
     }
     settings.allows_any_domain = true;
-    settings.seal_keys = [own(SEAL_KEY)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
-    settings.link_keys = vec![own(LINK_KEY)];
-    settings.webhook_key = vec![own(WEBHOOK_KEY)];
-    settings.secrets = Some(folder.path(SECRETS));
+    settings.seal_keys = [own(SEAL_KEY_FILE)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
+    settings.link_keys = vec![own(LINK_KEY_FILE)];
+    settings.webhook_key = vec![own(WEBHOOK_KEY_FILE)];
+    settings.secrets = Some(folder.path(SECRETS_FOLDER));
     (settings.ssf, settings.scim) = (true, true);
     settings.networks.is_confined = true;
     // A developer who restarts a receiver should not wait for an hour.

@@ -7,31 +7,31 @@ use std::time::Instant;
 use serde::Deserialize;
 
 use crate::failure::{Exit, Failure};
-use crate::served::Served;
+use crate::serve_client::ServeClient;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Tree {
+pub(super) struct HealthJson {
     pub(super) version: String,
     pub(super) uptime_seconds: u64,
     pub(super) ready: bool,
     pub(super) reasons: Vec<String>,
-    pub(super) connections: Connections,
-    pub(super) actors: Vec<Actor>,
-    pub(super) channels: Vec<Channel>,
+    pub(super) connections: ConnectionsJson,
+    pub(super) actors: Vec<ActorJson>,
+    pub(super) channels: Vec<ChannelJson>,
     pub(super) hears_other_processes: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Connections {
+pub(super) struct ConnectionsJson {
     pub(super) in_use: u32,
     pub(super) most: u32,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Actor {
+pub(super) struct ActorJson {
     pub(super) name: String,
     pub(super) kind: String,
     pub(super) channel: Option<String>,
@@ -46,7 +46,7 @@ pub(super) struct Actor {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Channel {
+pub(super) struct ChannelJson {
     pub(super) name: String,
     pub(super) state: String,
     pub(super) pending: Option<u64>,
@@ -55,7 +55,7 @@ pub(super) struct Channel {
 
 /// Attempts since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Attempts {
+pub(super) struct AttemptMetrics {
     pub(super) succeeded: f64,
     /// Retried or failed.
     pub(super) unsuccessful: f64,
@@ -63,7 +63,7 @@ pub(super) struct Attempts {
 
 /// Deliveries of one channel that are retried, have failed or are held.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Trouble {
+pub(super) struct ChannelProblem {
     pub(super) channel: String,
     pub(super) state: String,
     pub(super) error: String,
@@ -73,32 +73,32 @@ pub(super) struct Trouble {
 
 /// The state of `serve` at one moment.
 #[derive(Debug, Clone)]
-pub(super) struct Look {
+pub(super) struct ServeSnapshot {
     pub(super) at: Instant,
-    pub(super) tree: Tree,
-    pub(super) attempts: BTreeMap<String, Attempts>,
-    pub(super) troubles: Vec<Trouble>,
+    pub(super) tree: HealthJson,
+    pub(super) attempts: BTreeMap<String, AttemptMetrics>,
+    pub(super) problems: Vec<ChannelProblem>,
 }
 
-impl Look {
-    pub(super) async fn take(served: &Served) -> Result<Self, Failure> {
-        let (_, tree) = served.get("/health/actors").await?;
-        let (_, metrics) = served.get("/metrics").await?;
+impl ServeSnapshot {
+    pub(super) async fn fetch(client: &ServeClient) -> Result<Self, Failure> {
+        let (_, tree) = client.get("/health/actors").await?;
+        let (_, metrics) = client.get("/metrics").await?;
         let tree = serde_json::from_str(&tree).map_err(|error| {
-            let what = format!("the server on {} is not `postrider serve`, or is still starting", served.address());
+            let what = format!("the server on {} is not `postrider serve`, or is still starting", client.address());
             Failure::new(Exit::Failed, what).because(&error)
         })?;
-        Ok(Self { at: Instant::now(), tree, attempts: attempts(&metrics), troubles: troubles(&metrics) })
+        Ok(Self { at: Instant::now(), tree, attempts: parse_attempts(&metrics), problems: parse_problems(&metrics) })
     }
 
     /// Attempts per second since `before`, or since the last start if the counters began again. `None` if the channel
     /// has made no attempt or no time has passed.
-    pub(super) fn rates(&self, before: &Self, channel: &str) -> Option<Attempts> {
+    pub(super) fn attempt_rates(&self, before: &Self, channel: &str) -> Option<AttemptMetrics> {
         let seconds = self.at.duration_since(before.at).as_secs_f64();
         let now = self.attempts.get(channel).copied()?;
         let then = before.attempts.get(channel).copied().unwrap_or_default();
         let rate = |now: f64, then: f64| (if now < then { now } else { now - then }) / seconds;
-        (seconds > 0.0).then(|| Attempts {
+        (seconds > 0.0).then(|| AttemptMetrics {
             succeeded: rate(now.succeeded, then.succeeded),
             unsuccessful: rate(now.unsuccessful, then.unsuccessful),
         })
@@ -106,25 +106,25 @@ impl Look {
 }
 
 /// The samples of a metric in the text of /metrics: labels and value.
-fn samples<'a>(metrics: &'a str, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
+fn parse_samples<'a>(metrics: &'a str, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
     let of_metric = metrics.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('{'));
     of_metric.filter_map(|line| line.split_once("} ")).filter_map(|(labels, value)| Some((labels, value.parse().ok()?)))
 }
 
-fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
+fn label_value<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     let value = labels.split(',').find_map(|label| label.strip_prefix(name)?.strip_prefix("=\""));
     value.and_then(|value| value.strip_suffix('"'))
 }
 
 /// Reads what is wrong now, the most deliveries first.
-fn troubles(metrics: &str) -> Vec<Trouble> {
-    let ages: BTreeMap<&str, f64> = samples(metrics, "postrider_deliveries_in_trouble_age_seconds").collect();
-    let trouble = |(labels, deliveries): (&str, f64)| {
-        let word = |name| label(labels, name).map(str::to_owned);
+fn parse_problems(metrics: &str) -> Vec<ChannelProblem> {
+    let ages: BTreeMap<&str, f64> = parse_samples(metrics, "postrider_deliveries_in_trouble_age_seconds").collect();
+    let problem = |(labels, deliveries): (&str, f64)| {
+        let word = |name| label_value(labels, name).map(str::to_owned);
         let (channel, state, error) = (word("channel")?, word("state")?, word("error")?);
         let age_seconds = ages.get(labels).copied().unwrap_or_default();
         // A hold shows before any delivery waits for it.
-        (deliveries > 0.0 || (state == "held" && age_seconds > 0.0)).then_some(Trouble {
+        (deliveries > 0.0 || (state == "held" && age_seconds > 0.0)).then_some(ChannelProblem {
             channel,
             state,
             error,
@@ -132,20 +132,23 @@ fn troubles(metrics: &str) -> Vec<Trouble> {
             age_seconds,
         })
     };
-    let mut troubles: Vec<Trouble> = samples(metrics, "postrider_deliveries_in_trouble").filter_map(trouble).collect();
-    troubles.sort_by(|one, next| next.deliveries.total_cmp(&one.deliveries));
-    troubles
+    let mut problems: Vec<ChannelProblem> =
+        parse_samples(metrics, "postrider_deliveries_in_trouble").filter_map(problem).collect();
+    problems.sort_by(|left, right| right.deliveries.total_cmp(&left.deliveries));
+    problems
 }
 
 /// Reads the attempts of each channel from the text of /metrics.
-fn attempts(metrics: &str) -> BTreeMap<String, Attempts> {
-    let mut attempts: BTreeMap<String, Attempts> = BTreeMap::new();
-    for (labels, value) in samples(metrics, "postrider_deliveries_attempts_total") {
-        let (Some(channel), Some(outcome)) = (label(labels, "channel"), label(labels, "outcome")) else { continue };
-        let of_channel = attempts.entry(channel.to_owned()).or_default();
+fn parse_attempts(metrics: &str) -> BTreeMap<String, AttemptMetrics> {
+    let mut attempts: BTreeMap<String, AttemptMetrics> = BTreeMap::new();
+    for (labels, value) in parse_samples(metrics, "postrider_deliveries_attempts_total") {
+        let (Some(channel), Some(outcome)) = (label_value(labels, "channel"), label_value(labels, "outcome")) else {
+            continue;
+        };
+        let totals = attempts.entry(channel.to_owned()).or_default();
         match outcome {
-            "succeeded" => of_channel.succeeded += value,
-            "retried" | "failed" => of_channel.unsuccessful += value,
+            "succeeded" => totals.succeeded += value,
+            "retried" | "failed" => totals.unsuccessful += value,
             _ => {}
         }
     }
@@ -157,13 +160,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn troubles_are_read_out_of_the_metrics() {
+    fn problems_are_parsed_from_the_metrics() {
         let text = "postrider_deliveries_in_trouble{channel=\"email\",state=\"retrying\",error=\"535\"} 7\n\
                     postrider_deliveries_in_trouble{channel=\"email\",state=\"failed\",error=\"550\"} 0\n\
                     postrider_deliveries_in_trouble_age_seconds{channel=\"email\",state=\"retrying\",error=\"535\"} 90\n";
         let [channel, state, error] = ["email", "retrying", "535"].map(str::to_owned);
-        let expected = Trouble { channel, state, error, deliveries: 7.0, age_seconds: 90.0 };
-        assert_eq!(troubles(text), [expected]);
+        let expected = ChannelProblem { channel, state, error, deliveries: 7.0, age_seconds: 90.0 };
+        assert_eq!(parse_problems(text), [expected]);
     }
 
     #[test]
@@ -173,7 +176,7 @@ mod tests {
                     postrider_deliveries_attempts_total{channel=\"email\",outcome=\"retried\"} 2\n\
                     postrider_deliveries_attempts_total{channel=\"email\",outcome=\"failed\"} 1\n\
                     postrider_deliveries_attempts_total{channel=\"email\",outcome=\"deferred\"} 9\n";
-        let expected = Attempts { succeeded: 7.0, unsuccessful: 3.0 };
-        assert_eq!(attempts(text), BTreeMap::from([("email".to_owned(), expected)]));
+        let expected = AttemptMetrics { succeeded: 7.0, unsuccessful: 3.0 };
+        assert_eq!(parse_attempts(text), BTreeMap::from([("email".to_owned(), expected)]));
     }
 }

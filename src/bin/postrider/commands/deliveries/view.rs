@@ -14,7 +14,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-pub(super) struct Listed {
+pub(super) struct DeliveryView {
     pub(super) row: DeliveryRow,
     pub(super) reason: Diagnosis,
     pub(super) event_type: Option<String>,
@@ -28,7 +28,7 @@ pub(super) struct Listed {
     pub(super) metadata: Option<Box<RawValue>>,
 }
 
-impl Listed {
+impl DeliveryView {
     pub(super) async fn read(connection: &mut PgConnection, rows: Vec<DeliveryRow>) -> Result<Vec<Self>, sqlx::Error> {
         let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
         let mut topics = topics(connection, &ids).await?;
@@ -67,7 +67,7 @@ impl Listed {
     }
 
     /// The time of the next attempt if there is one, or else how long the delivery has had its status.
-    pub(super) fn when(&self, now: DateTime<Utc>) -> String {
+    pub(super) fn format_timing(&self, now: DateTime<Utc>) -> String {
         let DeliveryRow { status, due_at, leased_until, in_lane, status_since, .. } = &self.row;
         // A hold or a lane decides when the delivery goes out, whatever its due time says.
         let is_kept = *in_lane || self.reason.remedy == Some(Remedy::Release);
@@ -84,7 +84,7 @@ impl Listed {
     }
 
     /// The event type and the reference.
-    pub(super) fn message(&self) -> String {
+    pub(super) fn message_summary(&self) -> String {
         let parts: Vec<&str> = self.event_type.as_deref().into_iter().chain(self.row.reference()).collect();
         parts.join(": ")
     }
@@ -94,16 +94,16 @@ pub(super) fn is_webhook(row: &DeliveryRow) -> bool {
     row.channel == Webhook::channel_name().as_str()
 }
 
-impl Serialize for Listed {
+impl Serialize for DeliveryView {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
-        macro_rules! of_row {
+        macro_rules! serialize_row_fields {
             ($($field:ident)+) => {
                 let DeliveryRow { $($field,)+ metadata: _ } = &self.row;
                 $(map.serialize_entry(stringify!($field), $field)?;)+
             };
         }
-        of_row!(id channel status status_since owner subject ordering_key ordinal destination claimable in_lane due_at
+        serialize_row_fields!(id channel status status_since owner subject ordering_key ordinal destination claimable in_lane due_at
                 leased_until attempts last_error created_at dedup_key);
         map.serialize_entry("metadata", &self.metadata)?;
         map.serialize_entry("event_type", &self.event_type)?;

@@ -8,29 +8,29 @@ use postrider::queue::{self, Filter, channels_with_rows, declared};
 use postrider_actors::{ChannelName, Reason};
 use sqlx::PgConnection;
 
-use super::names::choices;
+use super::names::render_choices;
 use crate::failure::{Exit, Failure};
-use crate::shell::quoted;
+use crate::shell::shell_quote;
 
-/// The channels that this program registers.
-fn registered() -> impl Iterator<Item = ChannelName> {
+fn built_in_channels() -> impl Iterator<Item = ChannelName> {
     built_in().into_iter().map(|policy| policy.name)
 }
 
 /// The channels that this program registers or that have deliveries.
-async fn known(connection: &mut PgConnection) -> Result<BTreeSet<String>, Failure> {
-    let rows = channels_with_rows(connection).await.map_err(super::failed("listing channels"))?;
-    Ok(rows.into_iter().chain(registered().map(|name| name.to_string())).collect())
+async fn known_channels(connection: &mut PgConnection) -> Result<BTreeSet<String>, Failure> {
+    let rows = channels_with_rows(connection).await.map_err(super::query_failure("listing channels"))?;
+    Ok(rows.into_iter().chain(built_in_channels().map(|name| name.to_string())).collect())
 }
 
-pub(super) async fn is_known(connection: &mut PgConnection, channel: &ChannelName) -> Result<bool, Failure> {
-    Ok(registered().any(|known| known == *channel) || known(connection).await?.contains(channel.as_str()))
+pub(super) async fn is_known_channel(connection: &mut PgConnection, channel: &ChannelName) -> Result<bool, Failure> {
+    Ok(built_in_channels().any(|known| known == *channel)
+        || known_channels(connection).await?.contains(channel.as_str()))
 }
 
 /// Refuses a filter by a channel or an error that does not exist.
-pub(super) async fn refuse_unknown_in(connection: &mut PgConnection, filter: &Filter) -> Result<(), Failure> {
+pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter) -> Result<(), Failure> {
     if let Some(channel) = &filter.channel {
-        refuse_unknown(connection, "--channel", channel).await?;
+        check_channel_exists(connection, "--channel", channel).await?;
     }
     let Some(Reason::Code(code)) =
         filter.error.filter(|error| ![Reason::SENDER_DIED, Reason::EFFECT_FAILED].contains(error))
@@ -38,7 +38,7 @@ pub(super) async fn refuse_unknown_in(connection: &mut PgConnection, filter: &Fi
         return Ok(());
     };
     let Some(kind) = code.kind() else { return Ok(()) };
-    let kinds = declared::error_kinds(connection).await.map_err(super::failed("listing error kinds"))?;
+    let kinds = declared::error_kinds(connection).await.map_err(super::query_failure("listing error kinds"))?;
     if kinds.iter().any(|known| known == kind.name()) {
         return Ok(());
     }
@@ -48,15 +48,15 @@ pub(super) async fn refuse_unknown_in(connection: &mut PgConnection, filter: &Fi
 
 /// Refuses a channel that is neither registered nor has deliveries, because its name is probably mistyped. `argument`
 /// is the flag or argument that named it.
-pub(super) async fn refuse_unknown(
+pub(super) async fn check_channel_exists(
     connection: &mut PgConnection,
     argument: &str,
     channel: &ChannelName,
 ) -> Result<(), Failure> {
-    if is_known(connection, channel).await? {
+    if is_known_channel(connection, channel).await? {
         return Ok(());
     }
-    let known: Vec<String> = known(connection).await?.into_iter().collect();
+    let known: Vec<String> = known_channels(connection).await?.into_iter().collect();
     Err(Failure::new(Exit::Usage, format!("{argument} {channel}: there is no such channel"))
         .advise(format!("use one of: {}", known.join(", "))))
 }
@@ -70,13 +70,13 @@ pub(super) async fn has_deliveries(
     channel: &ChannelName,
     owner: &str,
 ) -> Result<bool, Failure> {
-    let theirs = Filter { channel: Some(channel.clone()), owner: Some(owner.to_owned()), ..Filter::default() };
-    let known = queue::search(connection, &theirs, 1).await.map_err(super::failed("looking for the owner"))?;
+    let filter = Filter { channel: Some(channel.clone()), owner: Some(owner.to_owned()), ..Filter::default() };
+    let known = queue::search(connection, &filter, 1).await.map_err(super::query_failure("looking for the owner"))?;
     Ok(!known.rows.is_empty())
 }
 
 /// The owners that `name` stands for, besides itself. Without a channel, it may mean a receiver or a recipient of mail.
-pub(super) async fn other_owners(
+pub(super) async fn resolve_owner_aliases(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,
     name: &str,
@@ -87,13 +87,14 @@ pub(super) async fn other_owners(
 }
 
 /// The owner that `--owner` means, for a command that changes the deliveries of one owner.
-pub(super) async fn one_owner(
+pub(super) async fn resolve_single_owner(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,
     owner: Option<&str>,
 ) -> Result<Option<String>, Failure> {
     let (Some(channel), Some(name)) = (channel, owner) else { return Ok(owner.map(str::to_owned)) };
-    let mut owners = owners_meant(connection, channel, name).await.map_err(super::failed("looking for the owner"))?;
+    let mut owners =
+        owners_meant(connection, channel, name).await.map_err(super::query_failure("looking for the owner"))?;
     // A person's mail has several owners, but usually only one of them has deliveries.
     if owners.len() > 1 && is_mail(channel) {
         let mut in_use = Vec::new();
@@ -105,14 +106,15 @@ pub(super) async fn one_owner(
     if owners.len() <= 1 {
         return Ok(owners.pop());
     }
-    let (count, typed) = (owners.len(), quoted(name));
+    let (count, typed) = (owners.len(), shell_quote(name));
     if is_mail(channel) {
         return Err(Failure::new(Exit::Usage, format!("--owner {typed}: {count} owners have mail of this person"))
             .advise(format!("pass one of their ids: {}", owners.join(", "))));
     }
-    let named =
-        receivers_named(connection, Some(channel), name).await.map_err(super::failed("looking for the owner"))?;
-    let what = format!("--owner {typed}: {count} receivers have this name:\n{}", choices(&named));
+    let named = receivers_named(connection, Some(channel), name)
+        .await
+        .map_err(super::query_failure("looking for the owner"))?;
+    let what = format!("--owner {typed}: {count} receivers have this name:\n{}", render_choices(&named));
     let flag = if *channel == Webhook::channel_name() { "--customer" } else { "--receiver" };
     Err(Failure::new(Exit::Usage, what)
         .advise("pass the id of one of them")

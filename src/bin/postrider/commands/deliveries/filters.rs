@@ -13,7 +13,7 @@ use sqlx::PgConnection;
 use super::list::database_now;
 use crate::duration;
 use crate::failure::{Exit, Failure};
-use crate::tell::tell;
+use crate::stderr::print_stderr;
 
 /// Filters that must all match.
 #[derive(Debug, Clone, Args)]
@@ -58,8 +58,8 @@ pub(crate) struct FilterArguments {
     #[arg(long, value_name = "CODE|KIND", value_parser = Reason::stored)]
     error: Option<Reason>,
     /// Only deliveries that have had their status for longer than this.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, duration::parse_age))]
-    older_than: Option<Typed<Duration>>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, duration::parse_age))]
+    older_than: Option<TimeArgument<Duration>>,
     #[command(flatten)]
     period: PeriodArguments,
 }
@@ -68,41 +68,42 @@ pub(crate) struct FilterArguments {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PeriodArguments {
     /// Only what happened at this time or later: '2026-01-31 09:30' (UTC), or 3h for three hours ago.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, Moment::from_str))]
-    pub(crate) since: Option<Typed<Moment>>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, Moment::from_str))]
+    pub(crate) since: Option<TimeArgument<Moment>>,
     /// Only what happened before this time. A date stands for the beginning of its day.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| Typed::read(text, Moment::from_str))]
-    until: Option<Typed<Moment>>,
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, Moment::from_str))]
+    until: Option<TimeArgument<Moment>>,
 }
 
-/// The use of a filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum FilterPurpose {
     List,
     Change,
 }
 
-/// A time as it was typed. A capital M is read as minutes, and `doubt` then says that it can mean months.
+/// A time as it was typed. A capital M is read as minutes, and `warning` then says that it can mean months.
 #[derive(Debug, Clone)]
-pub(crate) struct Typed<T> {
+pub(crate) struct TimeArgument<T> {
     value: T,
-    doubt: Option<String>,
+    warning: Option<String>,
 }
 
-impl<T: Copy> Typed<T> {
-    fn read<E: ToString>(text: &str, parse: fn(&str) -> Result<T, E>) -> Result<Self, E> {
-        parse(text).map(|value| Self { value, doubt: None }).or_else(|error| {
-            let doubt = Some(error.to_string());
-            parse(&text.replace('M', "m")).map(|value| Self { value, doubt }).map_err(|_| error)
+impl<T: Copy> TimeArgument<T> {
+    fn parse<E: ToString>(text: &str, parse: fn(&str) -> Result<T, E>) -> Result<Self, E> {
+        parse(text).map(|value| Self { value, warning: None }).or_else(|error| {
+            let warning = Some(error.to_string());
+            parse(&text.replace('M', "m")).map(|value| Self { value, warning }).map_err(|_| error)
         })
     }
 
-    fn settle(&self, flag: &str, purpose: Purpose) -> Result<T, Failure> {
-        match (&self.doubt, purpose) {
-            (Some(doubt), Purpose::Change) => {
-                return Err(Failure::new(Exit::Usage, format!("cannot use {flag}: {doubt}")));
+    fn check_ambiguity(&self, flag: &str, purpose: FilterPurpose) -> Result<T, Failure> {
+        match (&self.warning, purpose) {
+            (Some(warning), FilterPurpose::Change) => {
+                return Err(Failure::new(Exit::Usage, format!("cannot use {flag}: {warning}")));
             }
-            (Some(doubt), Purpose::List) => tell(format!("warning: {flag} is read as minutes. {doubt}")),
+            (Some(warning), FilterPurpose::List) => {
+                print_stderr(format!("warning: {flag} is read as minutes. {warning}"))
+            }
             (None, _) => {}
         }
         Ok(self.value)
@@ -115,23 +116,27 @@ impl PeriodArguments {
     }
 
     /// The period by the database's clock. Warns if nothing can be in it.
-    pub(crate) async fn resolve(&self, connection: &mut PgConnection, purpose: Purpose) -> Result<Period, Failure> {
-        self.resolve_beside(connection, None, purpose).await
+    pub(crate) async fn resolve(
+        &self,
+        connection: &mut PgConnection,
+        purpose: FilterPurpose,
+    ) -> Result<Period, Failure> {
+        self.resolve_with_age(connection, None, purpose).await
     }
 
-    async fn resolve_beside(
+    async fn resolve_with_age(
         &self,
         connection: &mut PgConnection,
         older_than: Option<Duration>,
-        purpose: Purpose,
+        purpose: FilterPurpose,
     ) -> Result<Period, Failure> {
-        let since = self.since.as_ref().map(|since| since.settle("--since", purpose)).transpose()?;
-        let until = self.until.as_ref().map(|until| until.settle("--until", purpose)).transpose()?;
+        let since = self.since.as_ref().map(|since| since.check_ambiguity("--since", purpose)).transpose()?;
+        let until = self.until.as_ref().map(|until| until.check_ambiguity("--until", purpose)).transpose()?;
         let now = database_now(connection).await?;
         let period = Period::between(since, until, now)
             .map_err(|empty| Failure::new(Exit::Usage, "cannot use --since").because(&empty))?;
         if let Some(empty) = period.why_empty(older_than, now) {
-            tell(format!("warning: {empty}"));
+            print_stderr(format!("warning: {empty}"));
         }
         Ok(period)
     }
@@ -139,15 +144,20 @@ impl PeriodArguments {
 
 impl FilterArguments {
     pub(super) fn is_given(&self) -> bool {
-        self.in_period(Period::default()) != Criteria::default() || self.period.is_given()
+        self.criteria_in_period(Period::default()) != Criteria::default() || self.period.is_given()
     }
 
-    pub(super) async fn criteria(&self, connection: &mut PgConnection, purpose: Purpose) -> Result<Criteria, Failure> {
-        let older_than = self.older_than.as_ref().map(|age| age.settle("--older-than", purpose)).transpose()?;
-        Ok(self.in_period(self.period.resolve_beside(connection, older_than, purpose).await?))
+    pub(super) async fn criteria(
+        &self,
+        connection: &mut PgConnection,
+        purpose: FilterPurpose,
+    ) -> Result<Criteria, Failure> {
+        let older_than =
+            self.older_than.as_ref().map(|age| age.check_ambiguity("--older-than", purpose)).transpose()?;
+        Ok(self.criteria_in_period(self.period.resolve_with_age(connection, older_than, purpose).await?))
     }
 
-    fn in_period(&self, period: Period) -> Criteria {
+    fn criteria_in_period(&self, period: Period) -> Criteria {
         let announcement = self.announcement.map(|id| id.to_string());
         Criteria::new(self.filter(), period).with([
             (Criterion::To, self.to.as_ref()),

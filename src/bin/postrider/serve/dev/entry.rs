@@ -13,11 +13,11 @@ use serde::Serialize;
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::shell::visible;
+use crate::shell::escape_controls;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
+pub(super) enum EntryKind {
     Mail,
     Request,
     /// Not sent, because the receiver is on another machine.
@@ -29,9 +29,9 @@ pub(super) enum Kind {
 
 /// The part of an entry that the list shows.
 #[derive(Serialize)]
-pub(super) struct Summary {
+pub(super) struct EntrySummary {
     pub(super) id: Uuid,
-    kind: Kind,
+    kind: EntryKind,
     at: DateTime<Utc>,
     /// The recipient of an e-mail, the path of a request, or the owner of another delivery.
     to: String,
@@ -39,9 +39,9 @@ pub(super) struct Summary {
 }
 
 #[derive(Serialize)]
-pub(super) struct Caught {
+pub(super) struct DevInboxEntry {
     #[serde(flatten)]
-    pub(super) summary: Summary,
+    pub(super) summary: EntrySummary,
     from: Option<String>,
     headers: Vec<(String, String)>,
     text: Option<String>,
@@ -58,33 +58,33 @@ pub(super) struct Caught {
     pub(super) raw: Vec<u8>,
 }
 
-impl Caught {
-    fn new(kind: Kind, to: String, subject: String) -> Self {
-        let summary = Summary { id: Uuid::now_v7(), kind, at: Utc::now(), to, subject };
+impl DevInboxEntry {
+    fn new(kind: EntryKind, to: String, subject: String) -> Self {
+        let summary = EntrySummary { id: Uuid::now_v7(), kind, at: Utc::now(), to, subject };
         let (headers, attachments, attachment_sizes, raw) = Default::default();
         let (from, text, html, error, delivery) = Default::default();
         Self { summary, from, headers, text, html, attachments, attachment_sizes, error, delivery, raw }
     }
 
-    pub(super) fn mail(received: Received) -> Self {
-        let mut caught = Self::new(Kind::Mail, received.to, String::new());
+    pub(super) fn from_mail(received: Received) -> Self {
+        let mut entry = Self::new(EntryKind::Mail, received.to, String::new());
         if let Some(message) = MessageParser::default().parse(&received.bytes) {
             let unfolded = |value: &str| value.split_whitespace().collect::<Vec<_>>().join(" ");
             let contents = |part: &MessagePart<'_>| part.text_contents().map(|text| text.replace("\r\n", "\n"));
             let name = |part: &MessagePart<'_>| part.attachment_name().unwrap_or("attachment").to_owned();
-            caught.summary.subject = message.subject().unwrap_or_default().to_owned();
-            caught.from = sender(&message);
-            caught.headers = message.headers_raw().map(|(name, value)| (name.to_owned(), unfolded(value))).collect();
-            caught.text = message.text_part(0).filter(|part| !part.is_text_html()).and_then(contents);
-            caught.html = message.html_part(0).filter(|part| part.is_text_html()).and_then(contents);
-            caught.attachments = message.attachments().map(name).collect();
-            caught.attachment_sizes = message.attachments().map(|part| part.contents().len()).collect();
-            caught.delivery = message.message_id().and_then(|id| id.split('@').next()?.parse().ok());
+            entry.summary.subject = message.subject().unwrap_or_default().to_owned();
+            entry.from = format_sender(&message);
+            entry.headers = message.headers_raw().map(|(name, value)| (name.to_owned(), unfolded(value))).collect();
+            entry.text = message.text_part(0).filter(|part| !part.is_text_html()).and_then(contents);
+            entry.html = message.html_part(0).filter(|part| part.is_text_html()).and_then(contents);
+            entry.attachments = message.attachments().map(name).collect();
+            entry.attachment_sizes = message.attachments().map(|part| part.contents().len()).collect();
+            entry.delivery = message.message_id().and_then(|id| id.split('@').next()?.parse().ok());
         }
-        Self { raw: received.bytes, ..caught }
+        Self { raw: received.bytes, ..entry }
     }
 
-    pub(super) fn request(head: &Parts, body: Vec<u8>) -> Self {
+    pub(super) fn from_request(head: &Parts, body: Vec<u8>) -> Self {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let subject = match json.get("type").and_then(Value::as_str) {
@@ -99,12 +99,19 @@ impl Caught {
             text: Some(text(&body)),
             delivery: header("webhook-id").and_then(|id| id.parse().ok()),
             raw: body,
-            ..Self::new(Kind::Request, head.uri.to_string(), subject)
+            ..Self::new(EntryKind::Request, head.uri.to_string(), subject)
         }
     }
 
-    pub(super) fn failure(kind: Kind, delivery: Uuid, to: String, what: String, error: Reason, words: String) -> Self {
-        let (error, text, delivery) = (Some(error.to_string()), Some(words), Some(delivery));
+    pub(super) fn from_failure(
+        kind: EntryKind,
+        delivery: Uuid,
+        to: String,
+        what: String,
+        error: Reason,
+        description: String,
+    ) -> Self {
+        let (error, text, delivery) = (Some(error.to_string()), Some(description), Some(delivery));
         Self { error, text, delivery, ..Self::new(kind, to, what) }
     }
 
@@ -114,26 +121,27 @@ impl Caught {
     }
 
     /// Whether both say the same about the same delivery.
-    pub(super) fn repeats(&self, other: &Self) -> bool {
+    pub(super) fn is_duplicate_of(&self, other: &Self) -> bool {
         (self.summary.kind, &self.error, self.delivery) == (other.summary.kind, &other.error, other.delivery)
     }
 
     /// A line for the terminal. It has no subject of an e-mail and no query, because they may contain a code.
-    pub(super) fn line(&self) -> String {
-        let (to, what) = (visible(&self.summary.to), visible(&self.summary.subject));
-        let (error, words) = (self.error.as_deref().unwrap_or_default(), self.text.as_deref().unwrap_or_default());
-        let failure = |state| format!("{what} to {to} {state} ({error}): {words}");
+    pub(super) fn format_line(&self) -> String {
+        let (to, what) = (escape_controls(&self.summary.to), escape_controls(&self.summary.subject));
+        let (error, description) =
+            (self.error.as_deref().unwrap_or_default(), self.text.as_deref().unwrap_or_default());
+        let failure = |state| format!("{what} to {to} {state} ({error}): {description}");
         match self.summary.kind {
-            Kind::Mail => format!("caught an e-mail to {to}"),
-            Kind::Request => format!("caught a request to {}", to.split('?').next().unwrap_or_default()),
-            Kind::Refused => format!("a delivery to {to} was not sent: {words}"),
-            Kind::Retrying => failure("is tried again"),
-            Kind::Failed => failure("failed"),
+            EntryKind::Mail => format!("caught an e-mail to {to}"),
+            EntryKind::Request => format!("caught a request to {}", to.split('?').next().unwrap_or_default()),
+            EntryKind::Refused => format!("a delivery to {to} was not sent: {description}"),
+            EntryKind::Retrying => failure("is tried again"),
+            EntryKind::Failed => failure("failed"),
         }
     }
 
     /// The HTML for the frame: with its own images inside, and with links that open in a new tab.
-    pub(super) fn framed_html(&self) -> Option<String> {
+    pub(super) fn html_for_iframe(&self) -> Option<String> {
         let mut html = without_link_elements(self.html.as_deref()?);
         let message = MessageParser::default().parse(&self.raw)?;
         let mut images: Vec<_> = message.attachments().filter_map(|part| Some((part.content_id()?, part))).collect();
@@ -152,12 +160,12 @@ impl Caught {
     }
 
     pub(super) fn attachment(&self, index: u32) -> Option<Vec<u8>> {
-        let message = MessageParser::default().parse(&self.raw).filter(|_| self.summary.kind == Kind::Mail)?;
+        let message = MessageParser::default().parse(&self.raw).filter(|_| self.summary.kind == EntryKind::Mail)?;
         message.attachment(index).map(|part| part.contents().to_vec())
     }
 }
 
-fn sender(message: &Message<'_>) -> Option<String> {
+fn format_sender(message: &Message<'_>) -> Option<String> {
     let from = message.from()?.first()?;
     let address = from.address()?;
     Some(from.name().map_or_else(|| address.to_owned(), |name| format!("{name} <{address}>")))

@@ -29,7 +29,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Reading a destination, as for serve")]
-pub(super) struct Reading {
+pub(super) struct ScimClientArguments {
     /// The folder with the secrets that destinations refer to as file:NAME.
     #[arg(long, env = "POSTRIDER_SECRETS", value_name = "DIR")]
     secrets: Option<PathBuf>,
@@ -52,10 +52,10 @@ pub(super) struct Reading {
     networks: Networks,
 }
 
-impl Reading {
-    pub(super) async fn channel(&self, connection: &mut PgConnection) -> Result<Scim, Failure> {
+impl ScimClientArguments {
+    pub(super) async fn build_channel(&self, connection: &mut PgConnection) -> Result<Scim, Failure> {
         let config = HttpsConfig {
-            policy: dev_mark::networks(connection, &self.networks).await?.policy(),
+            policy: dev_mark::allowed_networks(connection, &self.networks).await?.policy(),
             extra_roots: self.extra_roots.clone(),
             name_server: self.name_server,
             total_timeout: REQUEST_TIMEOUT,
@@ -70,7 +70,7 @@ impl Reading {
     }
 }
 
-pub(super) fn failure(what: &str, error: &CompareError) -> Failure {
+pub(super) fn comparison_failure(what: &str, error: &CompareError) -> Failure {
     let (exit, next) = match error {
         CompareError::NoDestination => (Exit::NotFound, "see `postrider scim list`"),
         CompareError::Database(source) => (exit_code_for(source), "run the command again"),

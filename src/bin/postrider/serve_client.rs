@@ -18,22 +18,22 @@ use super::connection::ResponseTimeoutError;
 use super::failure::{Exit, Failure};
 
 /// `serve` answers these requests from memory, so a slow database does not delay them.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const MOST_BYTES: usize = 8 * 1024 * 1024;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The `serve` process to ask.
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct Served {
+pub(super) struct ServeClient {
     /// The address of `postrider serve`.
     #[arg(long, env = "POSTRIDER_LISTEN", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
           value_parser = addresses::parse_listen_address)]
     listen: SocketAddr,
 }
 
-impl Served {
+impl ServeClient {
     /// The address to connect to: loopback if `serve` listens on all addresses.
     pub(super) fn address(&self) -> SocketAddr {
-        for_urls(self.listen)
+        connectable_address(self.listen)
     }
 
     /// Sends a GET request, and returns the status and the body.
@@ -44,30 +44,30 @@ impl Served {
                 .because(error)
                 .advise("start it, or pass its address with --listen (POSTRIDER_LISTEN)")
         };
-        match tokio::time::timeout(ANSWER_TIMEOUT, exchange(address, path)).await {
-            Ok(answer) => answer.map_err(|error| failure(&*error)),
-            Err(_) => Err(failure(&ResponseTimeoutError(ANSWER_TIMEOUT))),
+        match tokio::time::timeout(RESPONSE_TIMEOUT, http_get(address, path)).await {
+            Ok(response) => response.map_err(|error| failure(&*error)),
+            Err(_) => Err(failure(&ResponseTimeoutError(RESPONSE_TIMEOUT))),
         }
     }
 }
 
-async fn exchange(address: SocketAddr, path: &str) -> Result<(u16, String), Box<dyn Error + Send + Sync>> {
+async fn http_get(address: SocketAddr, path: &str) -> Result<(u16, String), Box<dyn Error + Send + Sync>> {
     let stream = TcpStream::connect(address).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     let request = Request::get(path).header(HOST, address.to_string()).body(Empty::<Bytes>::new())?;
-    let asking = async move {
-        let answer = sender.send_request(request).await?;
-        let status = answer.status().as_u16();
-        let body = Limited::new(answer.into_body(), MOST_BYTES).collect().await?.to_bytes();
+    let exchange = async move {
+        let response = sender.send_request(request).await?;
+        let status = response.status().as_u16();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await?.to_bytes();
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     };
-    // `connection` does the I/O for `asking`, and ends when `asking` drops its sender.
-    let (answer, _) = tokio::join!(asking, connection);
-    answer
+    // `connection` does the I/O for `exchange`, and ends when `exchange` drops its sender.
+    let (response, _) = tokio::join!(exchange, connection);
+    response
 }
 
 /// The address for URLs: that of loopback, if `listen` stands for all.
-pub(super) fn for_urls(listen: SocketAddr) -> SocketAddr {
+pub(super) fn connectable_address(listen: SocketAddr) -> SocketAddr {
     let ip = match listen.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
