@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::observers::{Observer, Transition};
 use postrider::queue::{Effect, Reads};
+use postrider::telemetry::observers::{Observer, Transition};
 use postrider::{Channel, ChannelPolicy, Limits, NewDelivery, Occurred, RecordError};
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Transport};
 use sqlx::PgConnection;

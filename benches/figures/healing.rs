@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use postrider::channels::Webhook;
 use postrider::channels::mail::links::LinkKey;
+use postrider::channels::webhook::{NewEndpoint, WebhookKey, add_endpoint};
 use postrider::outbound::AddressPolicy;
-use postrider::webhooks::{NewEndpoint, WebhookKey, add_endpoint};
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChildId, SenderIndex};
 use tokio::task::JoinSet;

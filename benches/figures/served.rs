@@ -1,7 +1,7 @@
 //! Measures logout tokens and mail from commit to receiver, and the delay of single messages. The program has its defaults
 //! and a week of history.
 
-use postrider::signing::SigningAlgorithm::{Es256, Rs256};
+use postrider::keys::signing::SigningAlgorithm::{Es256, Rs256};
 
 use crate::receiver::{ENDPOINTS, Kind};
 use crate::report::Report;

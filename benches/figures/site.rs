@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
+use postrider::channels::webhook::{NewEndpoint, add_endpoint};
 use postrider::identity::{NewClient, register_client};
+use postrider::keys::signing::SigningAlgorithm;
 use postrider::local::mailbox::Mailbox;
 use postrider::outbound::AddressPolicy;
-use postrider::signing::SigningAlgorithm;
-use postrider::webhooks::{NewEndpoint, add_endpoint};
 use sqlx::AssertSqlSafe;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use postrider::observers::Observers;
+use postrider::telemetry::observers::Observers;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChannelPolicy, EngineConfig};
 use serde::{Deserialize, Serialize};

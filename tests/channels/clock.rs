@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use postrider::mail::smtp::{Relay, SmtpConfig, StageTimeouts};
+use postrider::channels::mail::smtp::{Relay, SmtpConfig, StageTimeouts};
 use postrider_actors::{Backoff, EngineConfig};
 use tokio::runtime::{Handle, RuntimeFlavor};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use postrider::directory::{Directory, LinkRecipient, SessionClient};
+use postrider::identity::directory::{Directory, LinkRecipient, SessionClient};
 use postrider::identity::{
     AccountId, AddressId, AnnouncementId, AnnouncementSent, RecoveryId, RecoveryRequested, ReferenceDirectory,
     SessionId, VerificationRequested, request_verification,

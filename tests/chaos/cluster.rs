@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
 use tokio::process::Command;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::channel::Channels;
+use postrider::host::channel::Channels;
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider::queue::{Effect, PgQueue, Reads, connect_options, pool_options};
 use postrider::{Subsystem, SubsystemConfig};

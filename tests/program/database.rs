@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use postrider::private_postgres::{Found, look};
+use postrider::local::postgres::{Found, look};
 use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use postrider::channels::Scim;
 use postrider::identity::{ReferenceDirectory, account_changed, create_account};
-use postrider::signing::{SigningAlgorithm, SigningKey};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use postrider::{Channels, Recorder};
 use serde_json::{Value, json};
 use uuid::Uuid;

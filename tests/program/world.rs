@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use postrider::Recorder;
-use postrider::channel::{Channel, Channels};
 use postrider::channels::BackchannelLogout;
+use postrider::host::channel::{Channel, Channels};
 use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, Sessions, create_account, create_session, issue_code, redeem_code,
     register_client, revoke_sessions,
 };
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::local::ca::Ca;
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use tokio::net::TcpStream;
 
 use crate::interop::host::{Folder, NOBODY, free_port, is_root};

@@ -2,8 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::{DkimSigner, Message};
-use postrider::signing::{SigningAlgorithm, SigningKey};
+use postrider::channels::mail::{DkimSigner, Message};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use postrider_actors::Outcome;
 use serde_json::json;
 
@@ -74,7 +74,8 @@ fn assert_as_composed(delivered: &[u8], sample: &Sample) {
     names.sort();
     assert_eq!(names, COMPOSED, "each header once, none lost, none added");
 
-    let expected = |mailbox: &postrider::mail::Mailbox| (mailbox.name.clone().unwrap(), mailbox.address.to_string());
+    let expected =
+        |mailbox: &postrider::channels::mail::Mailbox| (mailbox.name.clone().unwrap(), mailbox.address.to_string());
     let found = |name: &str| {
         let (display_name, address) = read.mailbox(name);
         (display_name.to_owned(), address.to_owned())

@@ -1,6 +1,6 @@
 //! An Express application for one test, which express-openid-connect makes a relying party of an OpenID Provider.
 
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use serde_json::json;
 
 use crate::interop::provider::{CLIENT_ID, CLIENT_SECRET};

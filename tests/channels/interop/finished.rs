@@ -8,7 +8,7 @@ use postrider::Channels;
 use postrider::channels::Email;
 use postrider::channels::mail::{Attachment, DkimSigner, Mail, Mailer};
 use postrider::identity::ReferenceDirectory;
-use postrider::signing::{SigningAlgorithm, SigningKey};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::json;
 
 use crate::interop::postfix::PASSWORD;

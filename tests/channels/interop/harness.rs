@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 
 use crate::interop::apache::Apache;
 use crate::interop::host::group_has_ended;

@@ -1,6 +1,6 @@
 //! Commands in groups (RFC 2920) at real relays, with refusals between the messages that arrive.
 
-use postrider::mail::smtp::Smtp;
+use postrider::channels::mail::smtp::Smtp;
 use postrider_actors::Outcome;
 
 use crate::interop::exim::Exim;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use postrider::mail::Message;
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::channels::mail::Message;
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason, ReplyCode};
 use tokio::task::JoinSet;
 

@@ -1,8 +1,8 @@
 //! Relying parties of other projects accept Postrider's logout tokens and refuse all others.
 
-use postrider::directory::LogoutOptions;
+use postrider::identity::directory::LogoutOptions;
 use postrider::identity::{create_account, set_logout_options};
-use postrider::signing::{SigningAlgorithm, SigningKeys};
+use postrider::keys::signing::{SigningAlgorithm, SigningKeys};
 
 use crate::interop::apache::Apache;
 use crate::interop::express::Express;

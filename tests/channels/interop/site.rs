@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use postrider::channels::logout::FORM_CONTENT_TYPE;
 use postrider::identity::{AccountId, NewClient, SessionId, create_session, register_client};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::HeaderMap;
 use postrider::outbound::header::{CONTENT_TYPE, HeaderValue};
-use postrider::signing::{FORM_CONTENT_TYPE, SigningAlgorithm, SigningKey, SigningKeys};
 
 use crate::interop::browser::{Browser, Page};
 use crate::interop::provider::{CLIENT_ID, Provider, SESSION_COOKIE};

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use chrono::{DateTime, Utc};
-use postrider::signing::{LogoutSubject, LogoutToken, SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::channels::logout::{LogoutSubject, LogoutToken};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider_actors::DeliveryId;
 
 pub const ISSUER: &str = "https://id.example.com/tenant/a";

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use postrider::channels::BackchannelLogout;
-use postrider::directory::events::SessionRevoked;
-use postrider::directory::{Directory, SessionClient};
+use postrider::identity::directory::events::SessionRevoked;
+use postrider::identity::directory::{Directory, SessionClient};
 use postrider::identity::{
     NewClient, RegistrationError, RevokedBy, SessionId, Sessions, create_session, register_client, revoke_sessions,
 };
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, DestinationError};
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::{Channels, Recorder};
 
 use crate::logout::world::{SOON, World};

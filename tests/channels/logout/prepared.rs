@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
 use postrider::outbound::{Bytes, Destination, HeaderMap, HttpsClient, judge};
 use postrider::queue::{Effect, Reads};
 use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig};

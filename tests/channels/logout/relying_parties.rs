@@ -1,9 +1,9 @@
 //! A logout reaches relying parties with the rules of common products, also if an answer is lost on the way.
 
-use postrider::directory::LogoutOptions;
+use postrider::identity::directory::LogoutOptions;
 use postrider::identity::{SessionId, set_logout_options};
+use postrider::keys::signing::{KeyFile, SigningAlgorithm, SigningKeys};
 use postrider::queue::{self, DeliveryRow};
-use postrider::signing::{KeyFile, SigningAlgorithm, SigningKeys};
 use postrider_actors::DeliveryId;
 
 use crate::logout::relying_party::{Product, RelyingParty};

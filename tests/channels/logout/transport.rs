@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider_actors::EngineConfig;
 use serde_json::json;
 

@@ -8,9 +8,9 @@ use postrider::identity::{
     AccountId, NewClient, ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session,
     issue_code, redeem_code, register_client, revoke_sessions,
 };
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::HttpsClient;
 use postrider::queue::{self, DeliveryRow, Listing};
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
 use serde_json::Value;

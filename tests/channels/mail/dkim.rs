@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::{DkimError, DkimSigner, Message};
-use postrider::signing::{SigningAlgorithm, SigningKey};
+use postrider::channels::mail::{DkimError, DkimSigner, Message};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::{Value, json};
 
 use crate::mail::message::corpus::corpus;

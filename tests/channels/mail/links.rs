@@ -4,12 +4,12 @@ use std::error::Error;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use postrider::directory::Notice;
+use postrider::channels::mail::links::Links;
+use postrider::identity::directory::Notice;
 use postrider::identity::{
     AccountState, cancel_recovery, remove_address, replace_address, set_state, use_recovery, verify_address,
 };
-use postrider::links::Links;
-use postrider::observers::{Observer, Observers, Transition};
+use postrider::telemetry::observers::{Observer, Observers, Transition};
 use postrider::{Subsystem, SubsystemConfig};
 
 use crate::mail::delivery::idp::Idp;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use postrider::channels::mail::unsubscribe::{Unsubscribe, router};
 use postrider::identity::AccountId;
-use postrider::unsubscribe::{Unsubscribe, router};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use uuid::Uuid;

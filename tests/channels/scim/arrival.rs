@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use postrider::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use postrider::identity::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
 use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory};
 use postrider::queue::{self, Operator};
 use postrider_actors::DeliveryId;

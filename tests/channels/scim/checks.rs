@@ -1,8 +1,8 @@
 //! The checks of tests/data/scim.md that a request or its answer can show, by number. `provisioning`, `interruptions`
 //! and `statuses` have 10, 11, 19, 20, 29 and 33. Ordering keys take care of 28.
 
+use postrider::channels::scim::Subject;
 use postrider::identity::{create_group, join_group};
-use postrider::scim::Subject;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 use serde_json::{Value, json};
 
@@ -181,7 +181,7 @@ async fn checks_26_and_27_an_error_is_its_known_kind_or_its_status() {
 async fn check_35_one_address_at_most_is_primary() {
     // The schema of the reference domain allows only one. Another host's schema may allow more.
     use async_trait::async_trait;
-    use postrider::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+    use postrider::identity::directory::{ProvisionedEmail, ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
     use postrider::identity::{AccountId, DestinationId, GroupId};
     use sqlx::PgConnection;
 

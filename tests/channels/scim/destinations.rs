@@ -1,6 +1,6 @@
 //! Destinations that are paused, removed or without a readable secret, and the texts that are never stored or logged.
 
-use postrider::scim::{destinations, pause_destination, remove_destination};
+use postrider::channels::scim::{destinations, pause_destination, remove_destination};
 use postrider_actors::{Outcome, Reason};
 
 use crate::scim::front::Behind;

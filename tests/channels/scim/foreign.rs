@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use postrider::channels::Scim;
-use postrider::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use postrider::identity::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
 use postrider::identity::{
     AccountChanged, AccountId, DestinationId, GroupId, account_changed, create_account, delete_account,
 };

@@ -1,8 +1,8 @@
 //! A group gets the right members also if the destination had others in it, or has taken some out.
 
+use postrider::channels::scim::Action;
 use postrider::identity::AccountId;
 use postrider::queue::{self, Operator};
-use postrider::scim::Action;
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use postrider::channels::scim::{destination, pause_destination};
 use postrider::identity::AccountId;
-use postrider::scim::{destination, pause_destination};
 use serde_json::{Value, json};
 
 use crate::scim::front::{Behind, Request};

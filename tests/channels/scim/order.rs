@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider::channels::scim::{Subject, destinations, synchronise};
 use postrider::channels::{Scim, ScimPayload};
-use postrider::directory::events::{AccountChanged, GroupChanged};
-use postrider::event::{Occurred, RecordError};
+use postrider::identity::directory::events::{AccountChanged, GroupChanged};
 use postrider::identity::{AccountId, DestinationId, ReferenceDirectory, account_changed};
+use postrider::model::event::{Occurred, RecordError};
 use postrider::queue::{self, Effect, Operator, Reads, audit};
-use postrider::scim::{Subject, destinations, synchronise};
 use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder};
 use postrider_actors::{AuditPolicy, DeliveryId, Transport};
 use sqlx::PgConnection;

@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use postrider::Channel;
+use postrider::channels::scim::Subject;
 use postrider::channels::{Scim, ScimPayload};
 use postrider::identity::{AccountId, DestinationId};
-use postrider::scim::Subject;
 use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Outcome};
 use serde_json::{Value, json};
 

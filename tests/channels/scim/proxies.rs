@@ -122,7 +122,7 @@ async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
 async fn only_the_first_resource_of_a_destination_is_created_without_proof() {
     let answers = [("POST", "201 Created", r#"{"id":"8"}"#), ("", NOT_FOUND, "")];
     let played = Played::new(&answers).await.linked("7", None, true).await;
-    let ben = postrider::scim::Subject::User(played.world.account("ben").await);
+    let ben = postrider::channels::scim::Subject::User(played.world.account("ben").await);
     assert!(is_retried_with_404(played.attempt_about(ben).await));
 
     let (site, _) = behind_proxy(Profile { nothing_found: NOT_FOUND, declares_patch: None, ..PLAIN }).await;

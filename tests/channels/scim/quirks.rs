@@ -3,9 +3,9 @@
 //! With each of them, a full synchronisation, a change, a removal and a second synchronisation must end right. An account
 //! whose creation was never noted and that is then deleted must be gone there, or its delivery must say that it may not.
 
+use postrider::channels::scim::Subject;
 use postrider::identity::{delete_group, disable_account, rename_group};
 use postrider::queue;
-use postrider::scim::Subject;
 use postrider_actors::{DeliveryId, Outcome};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;

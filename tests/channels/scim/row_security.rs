@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use postrider::channels::scim::synchronise;
 use postrider::identity::ReferenceDirectory;
-use postrider::scim::synchronise;
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};

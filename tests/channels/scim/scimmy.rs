@@ -1,9 +1,9 @@
 //! Accounts and groups at an application that uses scimmy, the SCIM library for Node.js.
 
+use postrider::channels::scim::{Synchronised, synchronise};
 use postrider::identity::{ReferenceDirectory, delete_group, disable_account, rename_group};
 use postrider::outbound::header::{AUTHORIZATION, HeaderValue};
 use postrider::outbound::{Bytes, HeaderMap, MAX_BODY_BYTES, Method};
-use postrider::scim::{Synchronised, synchronise};
 use serde_json::{Value, json};
 
 use crate::scim::server::{Everything, TOKEN};

@@ -1,6 +1,6 @@
 //! Bringing a destination up to date with all accounts and groups.
 
-use postrider::scim::Synchronised;
+use postrider::channels::scim::Synchronised;
 use serde_json::json;
 
 use crate::scim::world::{Site, World};

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::Scim;
-use postrider::directory::ProvisioningDirectory;
+use postrider::channels::scim::{Comparison, NewDestination, Repaired, Synchronised, add_destination, synchronise};
+use postrider::identity::directory::ProvisioningDirectory;
 use postrider::identity::{
     AccountId, ActError, Acted, DestinationId, GroupId, ReferenceDirectory, account_changed, add_address,
     create_account, create_group, delete_account, join_group, leave_group,
 };
+use postrider::keys::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider::queue::{self, DeliveryRow, Listing, Reads};
-use postrider::scim::{Comparison, NewDestination, Repaired, Synchronised, add_destination, synchronise};
-use postrider::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! The outcome of each answer of a receiver. No text of an answer is kept.
 
+use postrider::channels::ssf::StreamStatus;
 use postrider::identity::{StreamId, remove_stream};
 use postrider::queue;
-use postrider::ssf::StreamStatus;
 
 use crate::ssf::world::{World, bodies, push};
 use support::outbound::{Captured, Step, http, without_refusals};

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header};
-use postrider::directory::StreamDelivery;
+use postrider::channels::ssf::SubjectClaim;
+use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{disable_account, request_stream_verification};
-use postrider::ssf::SubjectClaim;
 use serde_json::{Value, json};
 
 use crate::ssf::world::{ISSUER, World};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use postrider::channels::ssf::StreamStatus;
 use postrider::identity::{AccountId, StreamId, remove_stream, request_stream_verification};
 use postrider::queue::{self, audit};
-use postrider::ssf::StreamStatus;
 use postrider_actors::{AuditPolicy, DeliveryId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection, Row};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use postrider::Recorder;
-use postrider::directory::{EventStream, StreamDirectory, StreamRecipient};
+use postrider::channels::ssf::EventType;
+use postrider::identity::directory::{EventStream, StreamDirectory, StreamRecipient};
 use postrider::identity::{AccountId, ReferenceDirectory, StreamId, StreamVerificationRequested};
-use postrider::ssf::EventType;
 use sqlx::PgConnection;
 use uuid::Uuid;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use postrider::directory::StreamDelivery;
+use postrider::channels::ssf::{Poll, StreamStatus, router};
+use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{ReferenceDirectory, StreamId, remove_stream};
 use postrider::queue;
-use postrider::ssf::{Poll, StreamStatus, router};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,11 +1,11 @@
 //! The requests and tokens that are pushed to a receiver.
 
-use postrider::directory::Notice;
+use postrider::channels::ssf::{AccountDisabledReason, EventType, StreamStatus, SubjectClaim, SubjectFormat};
+use postrider::identity::directory::Notice;
 use postrider::identity::{
     AccountEnabled, CredentialChangeRequired, RecoveryInformationChanged, delete_account, disable_account,
     enable_account, notify, request_recovery, request_stream_verification, set_subject_claim,
 };
-use postrider::ssf::{AccountDisabledReason, EventType, StreamStatus, SubjectClaim, SubjectFormat};
 use serde_json::json;
 
 use crate::ssf::world::{ISSUER, World, bodies, claims, joserfc, link_keys, push};

@@ -1,13 +1,13 @@
 //! Registering streams, and requests about streams that do not exist.
 
-use postrider::directory::StreamDelivery;
+use postrider::channels::ssf::{EventType, StreamStatus, SubjectClaim, SubjectFormat};
+use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{
     ActError, NewStream, StreamError, StreamId, add_stream, remove_stream, request_stream_verification,
     set_stream_status, set_subject_claim, streams,
 };
+use postrider::keys::signing::SigningAlgorithm;
 use postrider::outbound::{AddressPolicy, DestinationError};
-use postrider::signing::SigningAlgorithm;
-use postrider::ssf::{EventType, StreamStatus, SubjectClaim, SubjectFormat};
 
 use crate::ssf::world::World;
 

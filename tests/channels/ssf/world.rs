@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
+use postrider::channels::mail::links::{LinkKey, LinkKeys};
+use postrider::channels::ssf::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use postrider::channels::{SsfPoll, SsfPush};
-use postrider::directory::{StreamDelivery, StreamDirectory};
+use postrider::identity::directory::{StreamDelivery, StreamDirectory};
 use postrider::identity::{
     AccountId, NewStream, ReferenceDirectory, RevokedBy, SessionId, Sessions, StreamId, StreamOptions, add_stream,
     add_stream_with, create_account, create_session, revoke_sessions, set_stream_status,
 };
-use postrider::links::{LinkKey, LinkKeys};
+use postrider::keys::secrets::LocalSecrets;
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::HttpsClient;
 use postrider::queue::{self, DeliveryRow, Listing};
-use postrider::secrets::LocalSecrets;
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
-use postrider::ssf::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
 use serde_json::{Value, json};

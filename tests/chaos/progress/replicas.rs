@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
 use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::channels::mail::{EmailAddress, Mailbox, Mailer};
 use postrider::channels::webhook::WebhookKey;
@@ -13,7 +14,6 @@ use postrider::channels::{Announcement, BackchannelLogout, Email, SsfPush, Webho
 use postrider::identity::ReferenceDirectory;
 use postrider::keys::secrets::LocalSecrets;
 use postrider::keys::signing::SigningKeys;
-use postrider::links::{LinkKey, LinkKeys, Links, Pages};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig, queue};
 use postrider_actors::{Backoff, EngineConfig, RestartIntensity};

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use postrider::private_postgres::Binaries;
+use postrider::local::postgres::Binaries;
 use postrider::queue::{self, PgQueue, audit};
 use postrider_actors::{AuditPolicy, ChannelPolicy, Lease, Queue, Search, Verdict};
 use sqlx::{AssertSqlSafe, PgConnection};

@@ -8,7 +8,7 @@ mod work;
 
 use std::collections::BTreeMap;
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use self::work::Site;

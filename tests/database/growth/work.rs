@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use postrider::Limits;
+use postrider::host::testing;
 use postrider::queue::{self, PgQueue};
 use postrider::web::admin::{Admin, Role, Visitor, router};
-use postrider::{Limits, testing};
 use postrider_actors::laws::channel_named;
 use postrider_actors::{AuditPolicy, Backoff, ChannelPolicy, Jitter, Queue, Retention, Search};
 use sqlx::postgres::PgConnectOptions;

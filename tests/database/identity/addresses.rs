@@ -1,6 +1,6 @@
 //! Adding, verifying, replacing and removing addresses.
 
-use postrider::directory::{Directory, Notice};
+use postrider::identity::directory::{Directory, Notice};
 use postrider::identity::{
     AccountState, ActError, Missing, ReferenceDirectory, add_address, addresses, make_primary, primary, remove_address,
     replace_address, request_verification, set_state, verify_address,

@@ -1,6 +1,6 @@
 //! Announcements: drafts, recipients, sending once, and opting out.
 
-use postrider::directory::Directory;
+use postrider::identity::directory::Directory;
 use postrider::identity::{
     AccountId, AccountState, ActError, AnnouncementDraft, AnnouncementId, Missing, Reach, ReferenceDirectory,
     draft_announcement, preview_announcement, replace_address, send_announcement, set_announcements, set_state,

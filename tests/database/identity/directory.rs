@@ -1,6 +1,6 @@
 //! The directory's answers about missing rows and about a row that it cannot read.
 
-use postrider::directory::{Directory, Notice, ProvisioningDirectory};
+use postrider::identity::directory::{Directory, Notice, ProvisioningDirectory};
 use postrider::identity::{
     AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, ReferenceDirectory, notify,
 };

@@ -1,6 +1,6 @@
 //! Notifications in the inbox, and the addresses that they are mailed to.
 
-use postrider::directory::{Notice, SecuringStep};
+use postrider::identity::directory::{Notice, SecuringStep};
 use postrider::identity::{
     AccountId, ActError, InboxText, Missing, NotificationId, inbox, mark_read, notify, remove_address,
     send_announcement,

@@ -1,6 +1,6 @@
 //! Every look-up uses an index, so its cost does not grow with the number of accounts.
 
-use postrider::directory::{Directory, Notice};
+use postrider::identity::directory::{Directory, Notice};
 use postrider::identity::{
     AccountId, AddressId, AnnouncementId, NotificationId, ReferenceDirectory, SessionId, add_address, addresses,
     cancel_recovery, delete_account, inbox, make_primary, mark_read, notify, remove_address, replace_address,

@@ -1,13 +1,13 @@
 //! The functions with which services in other languages record the common messages. No process has served any channel
 //! in these tests.
 
+use postrider::channels::mail::content::Content;
+use postrider::channels::ssf::{EventType, RiscEvent, SetPayload, SubjectFormat};
 use postrider::channels::{EmailMessage, EmailPayload, LogoutPayload};
-use postrider::content::Content;
-use postrider::directory::{LogoutOptions, StreamDelivery};
+use postrider::identity::directory::{LogoutOptions, StreamDelivery};
 use postrider::identity::{NewClient, NewStream, StreamOptions, add_stream_with, register_client, set_logout_options};
+use postrider::keys::signing::SigningAlgorithm;
 use postrider::outbound::{AddressPolicy, Destination};
-use postrider::signing::SigningAlgorithm;
-use postrider::ssf::{EventType, RiscEvent, SetPayload, SubjectFormat};
 use serde_json::{Value, json};
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};

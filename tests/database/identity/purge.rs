@@ -1,7 +1,7 @@
 //! Purging an account with everything that belongs to it.
 
 use postrider::Recorder;
-use postrider::directory::Notice;
+use postrider::identity::directory::Notice;
 use postrider::identity::{
     AccountId, create_session, delete_account, notify, request_recovery, send_announcement, set_announcements,
 };

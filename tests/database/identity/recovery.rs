@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::directory::{Directory, Notice, SecuringStep};
+use postrider::identity::directory::{Directory, Notice, SecuringStep};
 use postrider::identity::{
     AccountId, AccountState, ActError, AddressId, Missing, Recovered, RecoveryId, ReferenceDirectory, cancel_recovery,
     create_session, make_primary, remove_address, replace_address, request_recovery, secure_account, set_state,

@@ -4,13 +4,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::directory::{Directory, NotificationMail};
+use postrider::channels::mail::links::LinkKeys;
+use postrider::identity::directory::{Directory, NotificationMail};
 use postrider::identity::{
     AccountId, ActError, Acted, AddressId, AnnouncementDraft, AnnouncementId, AnnouncementSent, NotificationId,
     Notified, ReferenceDirectory, add_address, create_account, draft_announcement, request_verification,
     verify_address,
 };
-use postrider::links::LinkKeys;
 use postrider::queue::{Effect, Reads};
 use postrider::{Channel, Channels, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::{ChannelName, Transport};
@@ -187,7 +187,7 @@ impl Channel for Announcements {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
         after: Option<uuid::Uuid>,
-    ) -> Result<Option<postrider::channel::Page>, RecordError> {
+    ) -> Result<Option<postrider::host::channel::Page>, RecordError> {
         let Some(AnnouncementSent { announcement }) = event.of() else { return Ok(None) };
         let after = after.map(AccountId);
         let page = ReferenceDirectory.announcement_recipients(connection, *announcement, after, self.page).await?;
@@ -198,7 +198,7 @@ impl Channel for Announcements {
             about.about(announcement.to_string())
         };
         let deliveries = page.into_iter().map(delivery).collect::<Result<_, InvalidDelivery>>()?;
-        Ok(Some(postrider::channel::Page { deliveries, last }))
+        Ok(Some(postrider::host::channel::Page { deliveries, last }))
     }
 
     fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use base64::Engine;
 use base64::prelude::*;
+use postrider::channels::mail::links::{LinkKey, LinkKeyProblem as Problem, LinkKeys};
 use postrider::identity::AddressId;
-use postrider::links::{LinkKey, LinkKeyProblem as Problem, LinkKeys};
 use uuid::Uuid;
 
 struct Folder(PathBuf);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use postrider::private_postgres::{Binaries, Error, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Error, Options, PrivatePostgres};
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use support::program::signal;
 

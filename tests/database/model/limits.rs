@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
-use postrider::delivery::{MAX_KEY_BYTES, MAX_PAYLOAD_BYTES};
+use postrider::host::channel::{Channel, Channels};
+use postrider::model::delivery::{MAX_KEY_BYTES, MAX_PAYLOAD_BYTES};
 use postrider::queue::{Effect, Reads};
 use postrider::{Event, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};

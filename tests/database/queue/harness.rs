@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::testing;
 use postrider::queue::{self, Effect, EffectFailed, OperateError, Operator, PgQueue, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, testing};
+use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::laws::{Harness, Look, Wish, channel_named};
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Transport};
 use sqlx::postgres::PgConnectOptions;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{Effect, Reads};
 use postrider::{NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::channel_named;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use postrider::private_postgres::Binaries;
+use postrider::local::postgres::Binaries;
 use postrider::queue::migration_sql;
 use sqlx::migrate::Migrate;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};

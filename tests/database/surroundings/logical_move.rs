@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::queue::{self, PgQueue, audit};
 use postrider_actors::laws::channel;
 use postrider_actors::{AuditPolicy, Queue, Search, Verdict};

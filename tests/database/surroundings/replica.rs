@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::queue::{connect_options, pool_options};
 use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::ConnectOptions;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider::channels::Announcement;
 use postrider::identity::{AnnouncementDraft, ReferenceDirectory, draft_announcement, send_announcement};
-use postrider::private_postgres::Binaries;
+use postrider::local::postgres::Binaries;
 use postrider::queue::check_function_privileges;
 use postrider::{Channels, Recorder};
 use sqlx::Connection;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use postrider::observers::{Observer, Observers, PATIENCE, Transition, WAITING};
+use postrider::telemetry::observers::{Observer, Observers, PATIENCE, Transition, WAITING};
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{DeliveryId, EngineConfig, Outcome, Reason, Status};

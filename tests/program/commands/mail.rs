@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use postrider::content::{Content, Letterhead, Renderer};
+use postrider::channels::mail::content::{Content, Letterhead, Renderer};
 
 use support::program::{Scratch, Serve, command, run};
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use postrider::host::testing::{Chaos, Moment};
+use postrider::host::testing::{Chaos, Moment, answer, deliver_all};
 use postrider::local::mailbox::Mailbox;
-use postrider::testing::{answer, deliver_all};
 use postrider::{Mail, Postrider, Settings};
 use serde_json::{Value, json};
 use sqlx::PgPool;

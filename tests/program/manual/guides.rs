@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::HeaderMap;
-use postrider::admin::{Role, Visitor};
+use postrider::channels::mail::links::LinkKey;
+use postrider::channels::webhook::{self, NewEndpoint, WebhookKey};
 use postrider::channels::{BackchannelLogout, Webhook};
 use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session, issue_code,
     redeem_code, register_client, revoke_sessions,
 };
-use postrider::links::LinkKey;
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::queue::Operator;
-use postrider::signing::{SigningAlgorithm, SigningKey, SigningKeys};
-use postrider::webhooks::{self, NewEndpoint, WebhookKey};
+use postrider::web::admin::{Role, Visitor};
 use postrider::{Channels, Postrider, Recorder, Subsystem};
 use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
@@ -140,10 +140,10 @@ async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() 
     let (url, event_types) = ("https://hooks.acme.example/in", &["invoice.*".to_owned()]);
     let endpoint =
         NewEndpoint { owner: "acme", url, event_types, description: "", is_ordered: false, per_second: None };
-    webhooks::add_endpoint(&mut database.connect().await, &endpoint, &AddressPolicy::default()).await?;
+    webhook::add_endpoint(&mut database.connect().await, &endpoint, &AddressPolicy::default()).await?;
 
     let mut transaction = pool.begin().await?;
-    let sent = webhooks::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
+    let sent = webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
     transaction.commit().await?;
 
     assert_eq!(sent, 1);

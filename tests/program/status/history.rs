@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use postrider::private_postgres::Binaries;
+use postrider::local::postgres::Binaries;
 use serde_json::{Value, json};
 
 use crate::web::api::{Client, Site};

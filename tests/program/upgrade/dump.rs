@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::private_postgres::Binaries;
+use postrider::local::postgres::Binaries;
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
 

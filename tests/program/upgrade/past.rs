@@ -3,7 +3,10 @@
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
-use postrider::directory::{Notice, StreamDelivery};
+use postrider::channels::scim::{NewDestination, add_destination};
+use postrider::channels::ssf::{EventType, StreamStatus, SubjectFormat};
+use postrider::channels::webhook::{NewEndpoint, add_endpoint};
+use postrider::identity::directory::{Notice, StreamDelivery};
 use postrider::identity::{
     AccountId, AccountState, AnnouncementDraft, GroupId, NewClient, NewStream, RevokedBy, SessionId, Sessions,
     account_changed, add_address, add_stream, addresses, create_account, create_group, create_session,
@@ -11,12 +14,9 @@ use postrider::identity::{
     replace_address, request_recovery, request_stream_verification, request_verification, revoke_sessions,
     send_announcement, set_announcements, set_state, set_stream_status, use_recovery, verify_address,
 };
+use postrider::keys::signing::SigningAlgorithm;
 use postrider::metadata::Metadata;
 use postrider::queue::{self, Operator, PgQueue};
-use postrider::scim::{NewDestination, add_destination};
-use postrider::signing::SigningAlgorithm;
-use postrider::ssf::{EventType, StreamStatus, SubjectFormat};
-use postrider::webhooks::{NewEndpoint, add_endpoint};
 use postrider::{NewDelivery, Recorder};
 use postrider_actors::{DeliveryId, Queue, RecordOptions, Search, Verdict};
 use serde_json::json;

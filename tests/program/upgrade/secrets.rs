@@ -6,11 +6,11 @@ use std::time::Duration;
 use aws_lc_rs::hmac;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use postrider::channels::mail::Mail;
+use postrider::channels::webhook::{EndpointSettings, Endpoints};
 use postrider::queue::Operator;
 use postrider::receivers::{self, Change};
 use postrider::web::api::tokens::{self, Scope};
 use postrider::web::api::{Api, router};
-use postrider::webhooks::{EndpointSettings, Endpoints};
 use serde_json::Value;
 use sqlx::PgConnection;
 

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Output, Stdio};
 use std::time::Duration;
 
-use postrider::links::LinkKey;
-use postrider::signing::{SigningAlgorithm, SigningKey};
+use postrider::channels::mail::links::LinkKey;
+use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::keys::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
 
 use crate::keys::support::{key, token};
 use crate::logout::token::checker::{Expected, failed_checks};

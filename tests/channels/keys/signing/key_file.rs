@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeyError};
+use postrider::keys::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeyError};
 
 use crate::keys::support::{key, key_path, key_text};
 

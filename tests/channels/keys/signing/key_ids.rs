@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use postrider::signing::{InvalidKeyId, KeyFile, KeyProblem, SigningKey, SigningKeys, SigningKeysError};
+use postrider::keys::signing::{InvalidKeyId, KeyFile, KeyProblem, SigningKey, SigningKeys, SigningKeysError};
 use serde_json::{Value, json};
 
 use crate::keys::support::{KEY_FILES, key, key_path, key_text, token};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::jwk::{Jwk, ThumbprintHash};
-use postrider::signing::{KeyProblem, SigningAlgorithm, SigningKeys, SigningKeysError};
+use postrider::keys::signing::{KeyProblem, SigningAlgorithm, SigningKeys, SigningKeysError};
 use serde_json::{Value, json};
 
 use crate::keys::support::{KEY_FILES, key, key_path, keys, token};

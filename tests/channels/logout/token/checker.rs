@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey};
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use serde_json::{Map, Value, json};
 
 use crate::keys::support::{CLIENT_ID, ISSUER, SID, SUB, delivery};

@@ -2,7 +2,7 @@
 //! signature. The checker that the other tests rely on must refuse it for the right reason, which proves that the
 //! checker can fail.
 
-use postrider::signing::SigningAlgorithm;
+use postrider::keys::signing::SigningAlgorithm;
 use serde_json::{Map, Value, json};
 
 use crate::keys::support::{CLIENT_ID, keys, token};

@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 
 use chrono::TimeDelta;
-use postrider::signing::{LogoutSubject, LogoutToken, SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::channels::logout::{LogoutSubject, LogoutToken};
+use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use serde_json::{Value, json};
 
 use crate::keys::support::{CLIENT_ID, ISSUER, SID, SUB, delivery, issued_at, key, keys, token};

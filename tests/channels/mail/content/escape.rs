@@ -1,6 +1,6 @@
 //! A page shows the names and texts that people chose as plain text, whatever markup they hold.
 
-use postrider::content::{Alert, Announcement, Content, NewSignIn, PasskeyAdded};
+use postrider::channels::mail::content::{Alert, Announcement, Content, NewSignIn, PasskeyAdded};
 use proptest::prelude::*;
 
 use crate::mail::content::page::{Page, words};

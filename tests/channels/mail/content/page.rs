@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use postrider::content::Content;
+use postrider::channels::mail::content::Content;
 
 use crate::mail::content::support::{HOME, rendered, urls};
 
@@ -133,7 +133,7 @@ fn decoded(text: &str) -> String {
 }
 
 fn pages() -> Vec<(Content, String, Page)> {
-    let of = |(content, rendered): (Content, postrider::content::Rendered)| {
+    let of = |(content, rendered): (Content, postrider::channels::mail::content::Rendered)| {
         (content, rendered.text, Page::parse(&rendered.html))
     };
     rendered().into_iter().map(of).collect()

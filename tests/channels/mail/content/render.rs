@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use postrider::content::{
+use postrider::channels::mail::content::{
     AccountRecovered, Alert, Announcement, Content, Letterhead, PasskeyAdded, RecoveryLink, RenderError, Renderer,
     TemplateError, VerificationLink,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use postrider::content::{AccountRecovered, Content};
+use postrider::channels::mail::content::{AccountRecovered, Content};
 use serde_json::{Value, json};
 
 fn names(contents: &[Value]) -> BTreeSet<&str> {

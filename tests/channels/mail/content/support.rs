@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use postrider::content::{Content, Letterhead, Rendered, Renderer};
+use postrider::channels::mail::content::{Content, Letterhead, Rendered, Renderer};
 
 pub const HOME: &str = "https://id.example.com/";
 

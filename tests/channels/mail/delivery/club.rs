@@ -3,11 +3,11 @@
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use postrider::directory::{
+use postrider::channels::mail::links::TokenDigest;
+use postrider::identity::directory::{
     Addressee, AnnouncementMail, Directory, LinkRecipient, Notice, NotificationMail, RecoveryRecipient,
 };
 use postrider::identity::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId};
-use postrider::links::TokenDigest;
 use sqlx::PgConnection;
 use uuid::Uuid;
 

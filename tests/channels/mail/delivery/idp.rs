@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use postrider::directory::Notice;
+use postrider::identity::directory::Notice;
 use postrider::identity::{
     AccountId, AddressId, AnnouncementDraft, AnnouncementId, NotificationId, Reach, RecoveryId, ReferenceDirectory,
     add_address, create_account, draft_announcement, notify, request_recovery, request_verification, send_announcement,

@@ -103,7 +103,7 @@ async fn a_host_with_tables_of_its_own_announces_and_unsubscribes() {
 #[tokio::test]
 async fn what_a_host_does_not_implement_is_deferred_and_not_lost() {
     struct Bare;
-    impl postrider::directory::Directory for Bare {}
+    impl postrider::identity::directory::Directory for Bare {}
     let world = World::new(Arc::new(Bare)).await;
     let (account, address) = (AccountId(Uuid::new_v4()), AddressId(Uuid::new_v4()));
     let delivery = world.record(&VerificationRequested { account, address }).await[0];

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::Email;
-use postrider::directory::Notice;
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::identity::ReferenceDirectory;
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::identity::directory::Notice;
 use postrider::queue::DeliveryRow;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, ChildId, DeliveryId, EngineConfig, SenderIndex};

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use postrider::channels::mail::content::{Letterhead, Renderer};
+use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::smtp::{Relay, Smtp};
+use postrider::channels::mail::{self, EmailAddress, Mailer};
 use postrider::channels::{Announcement, Email};
-use postrider::content::{Letterhead, Renderer};
-use postrider::directory::Directory;
-use postrider::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::identity::directory::Directory;
 use postrider::local::mailbox::{Mailbox, Received};
-use postrider::mail::smtp::{Relay, Smtp};
-use postrider::mail::{self, EmailAddress, Mailer};
 use postrider::queue::{self, DeliveryRow};
 use postrider::{Channel, Channels, Event, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{DeliveryId, EngineConfig};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use postrider::channels::EmailPayload;
-use postrider::directory::Notice;
+use postrider::identity::directory::Notice;
 use postrider::identity::{AccountId, NotificationId};
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig, Jitter};

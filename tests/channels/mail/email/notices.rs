@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use postrider::directory::{Notice, SecuringStep};
+use postrider::identity::directory::{Notice, SecuringStep};
 use postrider::identity::{remove_address, replace_address, use_recovery};
 
 use crate::mail::delivery::idp::Idp;

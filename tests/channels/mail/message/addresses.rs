@@ -1,6 +1,6 @@
 //! Addresses that are accepted, with the form that is sent, and those that are refused, with the reason.
 
-use postrider::mail::{AddressError, EmailAddress};
+use postrider::channels::mail::{AddressError, EmailAddress};
 use postrider_actors::Reason;
 
 use AddressError::{Character, Domain, LocalPart, LocalPartTooLong, Syntax, TooLong};

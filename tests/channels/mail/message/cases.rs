@@ -6,7 +6,7 @@ use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::{ComposeError, EmailAddress, Message};
+use postrider::channels::mail::{ComposeError, EmailAddress, Message};
 
 use crate::mail::message::corpus::corpus;
 use crate::mail::message::reader::{Reader, read, with_crlf};

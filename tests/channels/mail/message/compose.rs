@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use postrider::mail::{EmailAddress, Mailbox};
+use postrider::channels::mail::{EmailAddress, Mailbox};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};

@@ -1,6 +1,6 @@
 //! Sample messages for the checks that every message must pass.
 
-use postrider::mail::Message;
+use postrider::channels::mail::Message;
 
 use crate::mail::message::sample::{LINK, Sample, address};
 

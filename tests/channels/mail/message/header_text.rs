@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::Mailbox;
+use postrider::channels::mail::Mailbox;
 
 use crate::mail::message::numbers::checks;
 use crate::mail::message::reader::{Reader, read};

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::Message;
+use postrider::channels::mail::Message;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! The checks of `tests/data/smtp_message.md` that concern addresses.
 
-use postrider::mail::{AddressError, EmailAddress};
+use postrider::channels::mail::{AddressError, EmailAddress};
 
 use crate::mail::message::numbers::checks;
 use crate::mail::message::reader::{Reader, read};

@@ -1,7 +1,7 @@
 //! A sample message. Each test changes the fields that matter to it.
 
 use chrono::{DateTime, Utc};
-use postrider::mail::{ComposeError, Draft, EmailAddress, Mailbox, Message, compose};
+use postrider::channels::mail::{ComposeError, Draft, EmailAddress, Mailbox, Message, compose};
 use postrider_actors::DeliveryId;
 
 /// Owns the values that a [`Draft`] borrows.

@@ -1,6 +1,6 @@
 //! The numbered checks of `tests/data/unsubscribe.md` that concern the message.
 
-use postrider::mail::ComposeError;
+use postrider::channels::mail::ComposeError;
 
 use crate::mail::message::numbers::checks;
 use crate::mail::message::reader::read;

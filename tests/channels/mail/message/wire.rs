@@ -1,6 +1,6 @@
 //! Splits a message's bytes strictly as RFC 5322 2 says.
 
-use postrider::mail::Message;
+use postrider::channels::mail::Message;
 
 /// A message's header and body, without the empty line between them.
 pub struct Wire<'a> {

@@ -3,9 +3,9 @@
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use postrider::channels::mail::smtp::{Relay, Smtp};
 use postrider::channels::{Announcement, Email};
 use postrider::identity::ReferenceDirectory;
-use postrider::mail::smtp::{Relay, Smtp};
 use postrider::{Channel, Channels, Subsystem, queue};
 
 use crate::clock::patient_smtp;

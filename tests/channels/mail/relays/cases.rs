@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, SmtpSetupError};
-use postrider::mail::{Draft, EmailAddress, Mailbox, compose};
+use postrider::channels::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, SmtpSetupError};
+use postrider::channels::mail::{Draft, EmailAddress, Mailbox, compose};
 use postrider_actors::{DeliveryId, Outcome, Reason};
 
 use crate::mail::relays::mail::{code, message, message_to, message_with};

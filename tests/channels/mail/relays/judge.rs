@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hickory_resolver::proto::op::ResponseCode;
-use postrider::mail::Message;
-use postrider::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, StageTimeouts};
+use postrider::channels::mail::Message;
+use postrider::channels::mail::smtp::{ConnectionLimits, Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
 use crate::clock;

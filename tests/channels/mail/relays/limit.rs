@@ -1,6 +1,6 @@
 //! The rows of tests/data/smtp_limits.csv against scripted relays.
 
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
 use crate::clock::patient_smtp;

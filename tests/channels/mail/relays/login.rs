@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use postrider::mail::smtp::{ConnectionLimits, Smtp, SmtpConfig};
+use postrider::channels::mail::smtp::{ConnectionLimits, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
 use crate::mail::relays::mail::{code, message};

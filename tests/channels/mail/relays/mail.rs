@@ -1,7 +1,7 @@
 //! Messages for the tests to send.
 
 use chrono::{TimeZone, Utc};
-use postrider::mail::{Draft, EmailAddress, Mailbox, Message, compose};
+use postrider::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use postrider_actors::{DeliveryId, Reason, ReplyCode};
 use uuid::Uuid;
 

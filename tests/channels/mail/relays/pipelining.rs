@@ -1,6 +1,6 @@
 //! Commands in groups (RFC 2920). The model in src/channels/mail/relays/model.rs tries many more sequences of replies.
 
-use postrider::mail::smtp::Smtp;
+use postrider::channels::mail::smtp::Smtp;
 use postrider_actors::{Outcome, Reason};
 
 use crate::mail::relays::mail::{code, message};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hickory_resolver::proto::rr::RecordType;
-use postrider::mail::smtp::{Relay, Smtp};
+use postrider::channels::mail::smtp::{Relay, Smtp};
 use postrider_actors::{Outcome, Reason};
 use tokio::task::JoinSet;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::{Outcome, Reason};
 
 use crate::mail::relays::mail::{code, message, message_to};

@@ -2,7 +2,7 @@
 
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RecordType;
-use postrider::mail::smtp::{Smtp, SmtpConfig};
+use postrider::channels::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
 
 use crate::mail::relays::mail::message;

@@ -1,7 +1,7 @@
 //! No part of a login, an address, a message or a relay's reply is logged, shown or recorded. Only the log of refusals has
 //! the relay's reply.
 
-use postrider::mail::smtp::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError};
+use postrider::channels::mail::smtp::{Relay, RelayError, Smtp, SmtpConfig, SmtpSetupError};
 use postrider_actors::Outcome;
 
 use crate::mail::relays::mail::{message, message_to};

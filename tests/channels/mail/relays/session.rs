@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use postrider::mail::Message;
-use postrider::mail::smtp::{Relay, Smtp, SmtpConfig, StageTimeouts};
+use postrider::channels::mail::Message;
+use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig, StageTimeouts};
 use postrider_actors::{Outcome, Reason};
 
 use crate::mail::relays::mail::{code, message, message_to, message_with};

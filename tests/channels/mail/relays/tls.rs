@@ -1,7 +1,7 @@
 //! Relays under TLS that the client trusts.
 
-use postrider::mail::Message;
-use postrider::mail::smtp::{Smtp, SmtpConfig};
+use postrider::channels::mail::Message;
+use postrider::channels::mail::smtp::{Smtp, SmtpConfig};
 use postrider_actors::Outcome;
 
 use crate::mail::relays::script::{Script, Server, config};

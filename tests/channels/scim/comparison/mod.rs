@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use postrider::Limits;
+use postrider::channels::scim::{CompareError, Comparison, Difference, pause_destination, remove_destination, resend};
 use postrider::identity::ReferenceDirectory;
 use postrider::queue::{self, Operator};
-use postrider::scim::{CompareError, Comparison, Difference, pause_destination, remove_destination, resend};
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
@@ -75,7 +75,7 @@ async fn changes_at_the_destination_are_listed_and_repaired_and_unmanaged_resour
 
         let mut told = Vec::new();
         let mut progress =
-            |progress: postrider::scim::ComparisonProgress| told.push((progress.read, progress.compared));
+            |progress: postrider::channels::scim::ComparisonProgress| told.push((progress.read, progress.compared));
         let connection = &mut world.database.connect().await;
         let comparison = world.channel().compare(connection, site.destination, None, &mut progress).await.unwrap();
         assert_eq!(

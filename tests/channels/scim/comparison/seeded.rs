@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use postrider::directory::ProvisioningDirectory;
+use postrider::channels::scim::Action;
+use postrider::identity::directory::ProvisioningDirectory;
 use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory, delete_group, rename_group};
-use postrider::scim::Action;
 use serde_json::{Value, json};
 
 use crate::scim::front::{Behind, Front, Lost};

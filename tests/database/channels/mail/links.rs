@@ -1,7 +1,7 @@
 //! The URLs that links lead to, the settings that change them, and the settings that are refused.
 
+use postrider::channels::mail::links::{Page, Pages, PagesError};
 use postrider::identity::{AccountId, AddressId, NotificationId, RecoveryId};
-use postrider::links::{Page, Pages, PagesError};
 use uuid::Uuid;
 
 use crate::identity::link_keys::token::keys;

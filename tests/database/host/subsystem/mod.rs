@@ -9,9 +9,9 @@ mod tasks;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::testing::{answer, deliver_all};
 use postrider::queue::{self, Operator};
-use postrider::testing::{answer, deliver_all};
 use postrider::{SetupError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
 use postrider_actors::{ActorState, ChildId, ConfigError, EngineConfig, Queue, Search, Status};

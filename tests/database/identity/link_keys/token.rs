@@ -1,7 +1,7 @@
 //! Tokens of verification and recovery links, and the keys that make them.
 
+use postrider::channels::mail::links::{LinkKey, LinkKeys, LinkToken, NoLinkKeys, TokenDigest};
 use postrider::identity::{AccountId, AddressId, RecoveryId};
-use postrider::links::{LinkKey, LinkKeys, LinkToken, NoLinkKeys, TokenDigest};
 use uuid::Uuid;
 
 /// A key of 32 times this byte.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use postrider::identity::{NewClient, name_receivers, register_client};
+use postrider::keys::signing::SigningAlgorithm;
 use postrider::outbound::AddressPolicy;
 use postrider::queue::{self, Operator, Problem, ProblemState, Waiting};
-use postrider::signing::SigningAlgorithm;
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::{ActorState, ChildId, Outcome, Queue, Reason, ReplyCode, Search, Verdict};
 use sqlx::PgConnection;

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use postrider::mail::smtp::{Stage, judge};
+use postrider::channels::mail::smtp::{Stage, judge};
 use postrider::outbound::{classify, retry_after};
 use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{Backoff, ChannelPolicy, Jitter, Outcome, Queue, Reason, ReplyCode, Search, Status};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{self, Effect, PgQueue, Reads};
 use postrider::{Limits, NewDelivery, Occurred, RecordError, Subsystem};
 use postrider_actors::laws::{Harness, channel};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::pooler::connect_to_session;
+use postrider::queue::pooler::connect_to_session;
 use postrider::{Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::{DeliveryId, EngineConfig};
 use sqlx::{Connection, PgConnection};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use postrider::host::subsystem::BuildError;
-use postrider::pooler::{PoolerError, SessionError, connect_to_session};
+use postrider::queue::pooler::{PoolerError, SessionError, connect_to_session};
 use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::Connection;
 use sqlx::postgres::PgConnectOptions;

@@ -26,7 +26,7 @@ async fn life_of_an_account(connection: &mut PgConnection, recorder: &Recorder, 
     issue_code(connection, name.as_bytes(), "shop", session).await.unwrap();
     redeem_code(connection, name.as_bytes()).await.unwrap();
     revoke_sessions(connection, recorder, Sessions::One(session), RevokedBy::SignOut).await.unwrap().committed();
-    postrider::webhooks::send(connection, "acme", "account.deleted", &json!({ "name": name })).await.unwrap();
+    postrider::channels::webhook::send(connection, "acme", "account.deleted", &json!({ "name": name })).await.unwrap();
     let mail = postrider::channels::mail::Mail::new("Goodbye", "Your account is deleted.");
     mail.to(format!("{name}@rcpt.example")).send(connection).await.unwrap();
     delete_account(connection, recorder, account).await.unwrap().committed();

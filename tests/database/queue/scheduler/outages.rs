@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channel::{Channel, Channels};
+use postrider::host::channel::{Channel, Channels};
+use postrider::host::testing::answer;
 use postrider::queue::{Effect, Reads};
-use postrider::testing::answer;
 use postrider::{NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::channel;
 use postrider_actors::{

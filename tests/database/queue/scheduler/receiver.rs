@@ -51,7 +51,7 @@ impl Site {
         let accepts_all = Arc::clone(&is_repaired);
         let script = Script::new(move |lease| {
             let accepts = accepts_all.load(Ordering::SeqCst) || lease.delivery.subject.as_deref() == Some("good");
-            async move { if accepts { Outcome::Succeeded } else { postrider::testing::answer(status) } }
+            async move { if accepts { Outcome::Succeeded } else { postrider::host::testing::answer(status) } }
         });
         let subsystem = replica(&postgres, &script).await;
         Self { postgres, script, is_repaired, backlog, subsystem }
@@ -197,7 +197,8 @@ async fn a_receiver_that_was_down_and_now_refuses_messages_gets_their_first_atte
     let (postgres, status) = (postgres().await, Arc::new(AtomicU16::new(503)));
     let backlog = postgres.ask("laws", vec![delivery("dead", "bad"); BACKLOG]).await;
     let answer = Arc::clone(&status);
-    let script = Script::new(move |_| std::future::ready(postrider::testing::answer(answer.load(Ordering::SeqCst))));
+    let script =
+        Script::new(move |_| std::future::ready(postrider::host::testing::answer(answer.load(Ordering::SeqCst))));
     let subsystem = replica(&postgres, &script).await;
     let site = Site { postgres, script, is_repaired: Arc::default(), backlog, subsystem };
     eventually(SOON, "the owner is paused", async || site.is_paused().await).await;

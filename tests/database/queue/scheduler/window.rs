@@ -86,7 +86,7 @@ async fn a_receiver_starts_with_four_attempts_and_gets_up_to_64_while_it_answers
 
 #[tokio::test]
 async fn a_receiver_that_is_overloaded_falls_back_to_one_attempt() {
-    let site = Site::start(96, 1, 20, postrider::testing::answer(503)).await;
+    let site = Site::start(96, 1, 20, postrider::host::testing::answer(503)).await;
     for (answers, under_way) in [(0, 4), (4, 2), (2, 1)] {
         site.has_under_way(answers, under_way).await;
     }

@@ -1,6 +1,6 @@
 //! Cleanup resumes its searches only under a snapshot that keeps deleted rows.
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::queue::PgQueue;
 use postrider_actors::{Queue, Retention};
 use sqlx::{ConnectOptions, PgConnection, PgPool};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
+use postrider::host::testing;
 use postrider::local::ca::Ca;
-use postrider::testing;
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
-use postrider::testing;
+use postrider::host::testing;
 use serde_json::{Value, json};
 use sqlx::Connection;
 use standardwebhooks::Webhook;

@@ -1,6 +1,6 @@
 //! Sets up the database of a guide, and plays events such as a stopped server.
 
-use postrider::private_postgres::{Binaries, Options, PrivatePostgres};
+use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use support::TestDatabase;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::Webhook;
+use postrider::channels::webhook::WebhookKey;
 use postrider::outbound::{HttpsClient, HttpsConfig};
-use postrider::webhooks::WebhookKey;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChildId, RestartIntensity, SenderIndex};
 use serde_json::{Value, json};

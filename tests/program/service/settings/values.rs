@@ -9,9 +9,9 @@ use std::process::Stdio;
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordVerifier};
-use postrider::links::LinkKey;
+use postrider::channels::mail::links::LinkKey;
+use postrider::keys::secrets::{LocalSecrets, Secrets};
 use postrider::local::ca::Ca;
-use postrider::secrets::{LocalSecrets, Secrets};
 use tokio::io::AsyncWriteExt;
 
 use crate::world::RSA_KEY;

@@ -6,8 +6,8 @@ mod serve;
 use std::sync::Arc;
 use std::time::Duration;
 
+use postrider::channels::mail::smtp::{Relay, SmtpConfig};
 use postrider::local::ca::Identity;
-use postrider::mail::smtp::{Relay, SmtpConfig};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use tokio::net::TcpListener;
