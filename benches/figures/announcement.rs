@@ -7,7 +7,8 @@ use crate::rows;
 use crate::settings::Settings;
 use crate::site::{Message, Site};
 use crate::steady::{self, Meter, SHORT_WARM_UP, Steady};
-use support::program::{self, Scratch};
+use support::program;
+use support::{TempDirExt, temp_dir};
 
 const ADD_ACCOUNTS: &str = "
     with accounts as (
@@ -44,7 +45,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 
 /// Returns the time of the whole command.
 async fn announce(site: &Site) -> Duration {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let text = scratch.arg("text");
     std::fs::write(&text, "word ".repeat(400)).unwrap();
     let url = site.database.url();

@@ -12,8 +12,8 @@ use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use support::eventually;
-use support::program::{self, Scratch, Serve};
+use support::program::{self, Serve};
+use support::{TempDirExt, eventually, temp_dir};
 
 const BETWEEN_REQUESTS: Duration = Duration::from_millis(10);
 /// The greatest p99, in milliseconds.
@@ -31,7 +31,7 @@ struct Run {
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     let count = settings.rows(20_000);
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = scratch.arg("signing.pem");
     program::run(&["keys", "generate", "--algorithm", "RS256", &key]).await.ok();
     let mut one_thread = Vec::new();

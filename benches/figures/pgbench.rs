@@ -1,7 +1,6 @@
 //! Runs bare SQL by PostgreSQL's own pgbench, which uses hardly any CPU time itself.
 
-use std::path::PathBuf;
-
+use tempfile::NamedTempFile;
 use tokio::process::Command;
 
 use support::TestDatabase;
@@ -15,7 +14,8 @@ pub enum Until {
 
 /// Runs `script` repeatedly by `clients` at once. Returns transactions a second.
 pub async fn run(database: &TestDatabase, script: &str, clients: usize, until: Until) -> f64 {
-    let file = Script::write(script);
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, script).unwrap();
     let (flag, value) = match until {
         Until::Seconds(seconds) => ("--time", seconds.to_string()),
         Until::Transactions(transactions) => ("--transactions", transactions.to_string()),
@@ -24,7 +24,7 @@ pub async fn run(database: &TestDatabase, script: &str, clients: usize, until: U
         .args(["--no-vacuum", "--protocol=prepared", "--jobs=2", flag, &value])
         .arg(format!("--client={clients}"))
         .arg("--file")
-        .arg(&file.0)
+        .arg(file.path())
         .arg(database.url())
         .kill_on_drop(true)
         .output()
@@ -34,21 +34,4 @@ pub async fn run(database: &TestDatabase, script: &str, clients: usize, until: U
     assert!(output.status.success() && !complained.contains("ERROR"), "{said}\n{complained}");
     let rate = said.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
     rate.unwrap_or_else(|| panic!("pgbench tells no rate: {said}"))
-}
-
-/// A script file, deleted when this is dropped.
-struct Script(PathBuf);
-
-impl Script {
-    fn write(script: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("postrider-bench-{}.sql", uuid::Uuid::new_v4().simple()));
-        std::fs::write(&path, script).unwrap();
-        Self(path)
-    }
-}
-
-impl Drop for Script {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
 }

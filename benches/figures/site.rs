@@ -10,14 +10,15 @@ use postrider::keys::signing::SigningAlgorithm;
 use postrider::local::mailbox::Mailbox;
 use postrider::outbound::AddressPolicy;
 use sqlx::AssertSqlSafe;
+use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::latency::Latency;
 use crate::process::{Moments, Process, now};
 use crate::receiver::{self, Kind, Listening};
 use crate::rows::{self, PAYLOAD};
-use support::TestDatabase;
-use support::program::{Scratch, Serve, run};
+use support::program::{Serve, run};
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 const LOOPBACK: &str = "127.0.0.0/8";
 /// Those of this run, without the history. The channels let the statement use an index.
@@ -42,7 +43,7 @@ pub struct Site {
     message: Message,
     listening: Listening,
     pub relay: Mailbox,
-    scratch: Scratch,
+    scratch: TempDir,
 }
 
 impl Site {
@@ -62,7 +63,7 @@ impl Site {
 
     /// Like [`Site::start`], with a relay that `serve` reaches through `address`.
     pub async fn start_with(message: Message, database: TestDatabase, address: SocketAddr, relay: Mailbox) -> Self {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         let (receiver, listening) = receiver::start().await;
         let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
         let algorithm = if let Message::Logout(algorithm) = message { algorithm } else { SigningAlgorithm::Es256 };

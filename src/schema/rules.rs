@@ -90,9 +90,9 @@ const HARMFUL_MIGRATIONS: [(&str, &str); 10] = [
 
 #[tokio::test]
 async fn no_migration_holds_up_logins() {
-    let folder = std::env::temp_dir().join(format!("postrider-rules-{}", uuid::Uuid::new_v4().simple()));
-    let server =
-        PrivatePostgres::start_blocking(Options::new(Binaries::find(None).unwrap(), &folder).throw_away()).unwrap();
+    let folder = support::temp_dir();
+    let options = Options::new(Binaries::find(None).unwrap(), folder.path().join("db")).throw_away();
+    let server = PrivatePostgres::start_blocking(options).unwrap();
     let connection = &mut PgConnection::connect(&server.url("postgres")).await.unwrap();
     execute_sql(connection, "create schema postrider").await;
     let (mut broken, mut of_harmful) = (Vec::new(), Vec::new());
@@ -109,7 +109,6 @@ async fn no_migration_holds_up_logins() {
         of_harmful.push(apply_and_list_broken_rules(connection, text).await.join(", "));
     }
     drop(server);
-    std::fs::remove_dir_all(folder).unwrap();
     assert_eq!(broken, [""; 0], "see \"Migrations\" in CONTRIBUTING.md");
     assert_eq!(of_harmful, HARMFUL_MIGRATIONS.map(|(_, rule)| rule));
 }

@@ -10,25 +10,26 @@ use postrider::identity::{
 };
 use postrider::{Key, Postrider, Recorder, Settings};
 use sqlx::PgConnection;
+use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
 use crate::mail::delivery::idp::Idp;
 use crate::mail::delivery::world::{PAGES, SOON, key};
-use support::eventually;
 use support::outbound::dns::without_names;
-use support::program::{Done, Scratch, Serve, run};
+use support::program::{Done, Serve, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 struct Site {
     idp: Idp,
-    scratch: Scratch,
+    scratch: TempDir,
 }
 
 impl Site {
     async fn new() -> Self {
-        let site = Self { idp: Idp::new().await, scratch: Scratch::new() };
+        let site = Self { idp: Idp::new().await, scratch: temp_dir() };
         Club::found(&mut site.idp.connect().await).await;
-        key(1).write_file(&site.scratch.path("link.key")).unwrap();
+        key(1).write_file(&site.scratch.join("link.key")).unwrap();
         site
     }
 
@@ -45,7 +46,7 @@ impl Site {
         settings.name_server = Some(without_names());
         settings.smtp_urls = vec![self.relay()];
         settings.pages = Some(PAGES.into());
-        settings.link_keys = vec![Key::file(self.scratch.path("link.key"))];
+        settings.link_keys = vec![Key::file(self.scratch.join("link.key"))];
         settings.without_identity = true;
         Postrider::builder(settings).database_of(self.idp.database.pool()).directory(directory).start().await.unwrap()
     }

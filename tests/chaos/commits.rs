@@ -10,7 +10,7 @@ use sqlx::{Connection, PgConnection};
 
 use crate::channel::{Happened, name, recording};
 use crate::cluster::Cluster;
-use crate::scratch::Scratch;
+use crate::run_folder::RunFolder;
 use support::eventually;
 
 const LEASE: Duration = Duration::from_secs(3600);
@@ -33,7 +33,7 @@ fn queue(cluster: &Cluster) -> PgQueue {
 }
 
 pub async fn outlive_a_crash() {
-    let scratch = Scratch::new();
+    let scratch = RunFolder::new();
     // So a commit that does not wait for the disk stays in the server's memory until the test is long over.
     let mut cluster = Cluster::start(&scratch.path().join("db"), &[("wal_writer_delay", "10s")]).await;
     let mut connection = cluster.connect().await;
@@ -51,7 +51,7 @@ pub async fn outlive_a_crash() {
 
 /// The claims wait even after the host's own commit has stopped waiting, because a failover would undo that commit.
 pub async fn wait_for_the_standby() {
-    let scratch = Scratch::new();
+    let scratch = RunFolder::new();
     let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
     let (mut host, mut operator) = (cluster.connect().await, cluster.connect().await);
     commits_wait_for(&mut operator, "nobody").await;
@@ -86,7 +86,7 @@ pub async fn leave_no_connections_behind() {
     const MOST: u32 = 4;
     // The first claim waits for half of this time, and the others fail at once.
     let patience = Duration::from_secs(support::sized(8, 1));
-    let scratch = Scratch::new();
+    let scratch = RunFolder::new();
     let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
     let mut operator = cluster.connect().await;
     record(&mut operator).await;

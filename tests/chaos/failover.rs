@@ -27,7 +27,7 @@ use crate::proxy::Proxy;
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::roles::{PLAIN, create_roles, role};
-use crate::scratch::Scratch;
+use crate::run_folder::RunFolder;
 use crate::settings::{PATIENCE, Size};
 use crate::silence::catch_calls;
 use crate::storm::{drain, evidence};
@@ -44,7 +44,7 @@ fn recovery() -> Duration {
 const SILENCED: [usize; 2] = [PLAIN, 2];
 
 pub fn run(test: &'static str) {
-    let scratch = Scratch::new();
+    let scratch = RunFolder::new();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(judged(test, &scratch));
 }
@@ -62,7 +62,7 @@ fn size() -> Size {
     }
 }
 
-async fn judged(test: &'static str, scratch: &Scratch) {
+async fn judged(test: &'static str, scratch: &RunFolder) {
     let (size, ca, clock, log) = (size(), Ca::new(), Clock::start(), Arc::new(Log::default()));
     let mut primary = Cluster::start(&scratch.path().join("db"), &[]).await;
     let mut connection = primary.connect().await;

@@ -10,14 +10,15 @@ use postrider::{Postrider, Settings, Subsystem, SubsystemConfig};
 use postrider_actors::{Lease, Queue, QueueError, Search};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{PgConnection, PgPool};
+use tempfile::TempDir;
 
 use crate::channel::{name, recording};
 use crate::cluster::{Cluster, DATABASE};
 use crate::commits::{commits_wait_for, record, waiting};
 use crate::proxy::Proxy;
-use crate::scratch::Scratch;
-use support::eventually;
+use crate::run_folder::RunFolder;
 use support::program::{self, PATIENCE, Serve};
+use support::{eventually, temp_dir};
 
 /// Shorter than a lease, and than the time for which a silent connection may keep its place.
 const SOON: Duration = Duration::from_secs(50);
@@ -27,12 +28,12 @@ struct Server {
     proxy: Proxy,
     operator: PgConnection,
     cluster: Cluster,
-    _scratch: Scratch,
+    _scratch: RunFolder,
 }
 
 impl Server {
     async fn start() -> Self {
-        let scratch = Scratch::new();
+        let scratch = RunFolder::new();
         let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
         let mut operator = cluster.connect().await;
         // A fence must not keep the operator from lifting it.
@@ -57,7 +58,7 @@ impl Server {
     }
 }
 
-async fn start_serve(files: &program::Scratch, url: &str, mailbox: &Mailbox) -> Serve {
+async fn start_serve(files: &TempDir, url: &str, mailbox: &Mailbox) -> Serve {
     let flags = [
         ["--database-url", url],
         ["--database-timeout", "60s"],
@@ -87,7 +88,7 @@ async fn is_not_ready_because(serve: &Serve, cause: &str) {
 #[ignore = "slow: make test-long"]
 async fn actors_pages_commands_and_the_hosts_pool_leave_a_fenced_server() {
     let (mut old, mut new) = tokio::join!(Server::start(), Server::start());
-    let (files, mailbox) = (program::Scratch::new(), Mailbox::start(None).await.unwrap());
+    let (files, mailbox) = (temp_dir(), Mailbox::start(None).await.unwrap());
     let (first, second) = (old.options().get_port(), new.options().get_port());
     let any = format!("postgresql://postgres@127.0.0.1:{first},127.0.0.1:{second}/{DATABASE}?sslmode=disable");
     let url = format!("{any}&target_session_attrs=read-write");
@@ -179,7 +180,7 @@ async fn a_lost_connection_does_not_lead_back_to_an_old_primary_that_runs_again(
 #[ignore = "slow: make test-long"]
 async fn a_standby_behind_the_address_is_named_and_logged_as_one_outage() {
     let mut server = Server::start().await;
-    let (files, mailbox) = (program::Scratch::new(), Mailbox::start(None).await.unwrap());
+    let (files, mailbox) = (temp_dir(), Mailbox::start(None).await.unwrap());
     let serve = start_serve(&files, &server.proxy.url(), &mailbox).await;
     server.cluster.stop().await;
     std::fs::write(server.cluster.data().join("standby.signal"), "").unwrap();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use crate::cluster::Cluster;
-use crate::scratch::Scratch;
+use crate::run_folder::RunFolder;
 use support::eventually;
 use support::logins::{Blocker, Excuse, Incident, Login, Logins, Mishap, Rule, Seen, Settings, Verdict, Wait, Who};
 
@@ -18,12 +18,12 @@ struct Rig {
     logins: Logins,
     other: PgConnection,
     cluster: Cluster,
-    _scratch: Scratch,
+    _scratch: RunFolder,
 }
 
 impl Rig {
     async fn start(records: &'static str) -> Self {
-        let scratch = Scratch::new();
+        let scratch = RunFolder::new();
         let cluster = Cluster::start(&scratch.path().join("db"), &[]).await;
         let mut other = cluster.options().application_name("other").connect().await.unwrap();
         let create = "create role app login; create table outbox (login bigint); grant insert on outbox to app";

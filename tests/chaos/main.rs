@@ -37,7 +37,7 @@ mod record;
 mod replica;
 mod report;
 mod roles;
-mod scratch;
+mod run_folder;
 mod script;
 mod settings;
 mod silence;

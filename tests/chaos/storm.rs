@@ -25,7 +25,7 @@ use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::report::Summary;
 use crate::roles::create_roles;
-use crate::scratch::Scratch;
+use crate::run_folder::RunFolder;
 use crate::settings::{BACKOFF_CAP, PATIENCE, Size, lease, slowed};
 use crate::worker_log::{Came, Line};
 use crate::{gaps, journal, judge, script, worker_log};
@@ -42,12 +42,12 @@ pub fn run(test: &'static str) {
     let make = if hosting == Hosting::Distant { "make chaos DISTANT=1 SEED" } else { "make chaos SEED" };
     let (seed, again) = (size.seed, support::sized("POSTRIDER_CHAOS_SEED", make));
     println!("seed {seed}: the same script again with `{again}={seed}`");
-    let scratch = Scratch::new();
+    let scratch = RunFolder::new();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(judged(test, size, &scratch));
 }
 
-async fn judged(test: &'static str, size: Size, scratch: &Scratch) {
+async fn judged(test: &'static str, size: Size, scratch: &RunFolder) {
     let (ca, clock, log) = (Ca::new(), Clock::start(), Arc::new(Log::default()));
     // If replicas open too many connections, the run must count them, and others must still be able to connect.
     let cluster = Cluster::start(&scratch.path().join("db"), &[("max_connections", "400")]).await;
@@ -228,7 +228,7 @@ impl Evidence {
     }
 
     /// Lets the checker judge the evidence, prints the report, and fails if a rule was broken.
-    pub fn judged(self, scratch: &Scratch) {
+    pub fn judged(self, scratch: &RunFolder) {
         let Self { summary, journal, lines, queue_ended_at } = self;
         scratch.write("commits.jsonl", &summary.commits);
         scratch.write("logins.jsonl", &summary.login_commits);

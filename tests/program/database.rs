@@ -7,8 +7,8 @@ use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 
 use crate::world::{Receiving, sign_out};
-use support::eventually;
-use support::program::{PATIENCE, Scratch, run, signal};
+use support::program::{PATIENCE, run, signal};
+use support::{TempDirExt, eventually, temp_dir};
 
 async fn connect(data: &Path) -> PgConnection {
     let Found::Running(attached) = look(data).unwrap() else { panic!("it does not run") };
@@ -22,8 +22,8 @@ async fn is_listed(data: &str, id: Uuid, status: &str) -> bool {
 
 #[tokio::test]
 async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
-    let scratch = Scratch::new();
-    let (data, folder) = (scratch.arg("data"), scratch.path("data"));
+    let scratch = temp_dir();
+    let (data, folder) = (scratch.arg("data"), scratch.join("data"));
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--data", &data]).await;
     assert!(serve.stderr().contains("open it with: psql -h"), "{}", serve.stderr());
@@ -55,8 +55,8 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn its_end_ends_serve_with_the_reason() {
-    let scratch = Scratch::new();
-    let (data, folder) = (scratch.arg("data"), scratch.path("data"));
+    let scratch = temp_dir();
+    let (data, folder) = (scratch.arg("data"), scratch.join("data"));
     let receiving = Receiving::content(&scratch).await;
     let mut serve = receiving.serve(&scratch, &["--data", &data]).await;
     let pid_file = std::fs::read_to_string(folder.join("pg/postmaster.pid")).unwrap();
@@ -72,16 +72,16 @@ async fn its_end_ends_serve_with_the_reason() {
 
 #[tokio::test]
 async fn only_serve_makes_one_and_a_foreign_folder_is_left_alone() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let absent = scratch.arg("absent");
     for command in [&["migrate"][..], &["deliveries", "list"]] {
         let done = run(&[command, &["--data", &absent]].concat()).await;
         done.failed(2, &["DATABASE_URL is not set", &absent, "contains no private PostgreSQL"]);
     }
-    assert!(!scratch.path("absent").exists());
+    assert!(!scratch.join("absent").exists());
 
-    std::fs::create_dir(scratch.path("mine")).unwrap();
-    std::fs::write(scratch.path("mine/thesis.txt"), "years of work").unwrap();
+    std::fs::create_dir(scratch.join("mine")).unwrap();
+    std::fs::write(scratch.join("mine/thesis.txt"), "years of work").unwrap();
     let (mine, key) = (scratch.arg("mine"), support::program::key(&scratch).await);
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     let done = run(&[&serve[..], &["--data", &mine]].concat()).await;
@@ -91,5 +91,5 @@ async fn only_serve_makes_one_and_a_foreign_folder_is_left_alone() {
     let old = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/postgres-13");
     let done = run(&[&serve[..], &["--data", &absent, "--pg-bin", old]].concat()).await;
     done.failed(2, &["PostgreSQL 14 or newer is needed", "13.4"]);
-    assert!(!scratch.path("absent").exists());
+    assert!(!scratch.join("absent").exists());
 }

@@ -3,8 +3,8 @@
 use postrider::queue::{Listing, list};
 use sqlx::Executor;
 
-use support::program::{Done, PATIENCE, Scratch, command, run};
-use support::{TestDatabase, eventually};
+use support::program::{Done, PATIENCE, command, run};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 async fn demo(database: &TestDatabase) -> Done {
     run(&["demo", "--database-url", &database.url()]).await
@@ -24,7 +24,7 @@ fn not_printed<'a>(page: &'a str, output: &str) -> Vec<&'a str> {
 
 #[tokio::test]
 async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let data = scratch.arg("data");
     let output = run(&["demo", "--data", &data]).await.ok();
     assert_eq!(output.lines().filter(|line| line.ends_with(" ok")).count(), 20, "{output}");

@@ -8,12 +8,13 @@ use postrider::identity::{ReferenceDirectory, account_changed, create_account};
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use postrider::{Channels, Recorder};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::world::{NO_RETRIES, Receiving, wake};
 use support::outbound::receiver::{Step, http};
-use support::program::{Done, PATIENCE, Scratch, Serve, run, secret};
-use support::{TestDatabase, eventually, is_full};
+use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -67,7 +68,7 @@ const DESTINATION: Kind = Kind {
 /// A database, and a server that plays every receiver. The first part of a request's path tells them apart.
 struct Site {
     kind: Kind,
-    scratch: Scratch,
+    scratch: TempDir,
     database: TestDatabase,
     receiving: Receiving,
     is_down: Arc<AtomicBool>,
@@ -76,7 +77,7 @@ struct Site {
 impl Site {
     async fn new(kind: Kind) -> Self {
         let (scratch, database, is_down) =
-            (Scratch::new(), support::granted_database().await, Arc::new(AtomicBool::new(false)));
+            (temp_dir(), support::granted_database().await, Arc::new(AtomicBool::new(false)));
         let down = Arc::clone(&is_down);
         let answer = move |request: &str| {
             let status = if down.load(Ordering::SeqCst) { "503 Unavailable" } else { "200 OK" };
@@ -93,7 +94,7 @@ impl Site {
         let webhook_key = secret(&self.scratch, "webhook.key");
         let [edwards_key, secrets] = ["ed.pem", ""].map(|name| self.scratch.arg(name));
         SigningKey::generate(SigningAlgorithm::EdDsa).unwrap().write_pem_file(edwards_key.as_ref()).unwrap();
-        std::fs::write(self.scratch.path("token"), "Bearer of-the-receiver\n").unwrap();
+        std::fs::write(self.scratch.join("token"), "Bearer of-the-receiver\n").unwrap();
         let url = self.database.url();
         let usual = [&["--secrets", &secrets, "--database-url", &url], further].concat();
         // Each channel costs connections, so the small size runs only those that this kind needs.

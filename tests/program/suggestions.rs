@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use sqlx::AssertSqlSafe;
+use tempfile::TempDir;
 use tokio::process::Command;
 use uuid::Uuid;
 
@@ -13,8 +14,8 @@ use crate::channels::webhook::LOOPBACK;
 use crate::world::{ISSUER, NO_RETRIES, Receiving, empty_answer, sign_out, status};
 use support::outbound::dns::{Dns, Found};
 use support::outbound::receiver::Step;
-use support::program::{Done, PATIENCE, Scratch, Serve, command, run, run_command};
-use support::{TestDatabase, eventually};
+use support::program::{Done, PATIENCE, Serve, command, run, run_command};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 /// The commands in a text, without the program's name. Quick starts try `serve` and `dev`.
 fn commands(text: &str) -> Vec<String> {
@@ -51,7 +52,7 @@ fn is_filled_in(format: &str, command: &str) -> bool {
 
 /// An operator who copies each suggested command.
 struct Operator {
-    scratch: Scratch,
+    scratch: TempDir,
     database: TestDatabase,
     followed: BTreeSet<String>,
 }
@@ -60,15 +61,15 @@ impl Operator {
     /// Types a line in a new folder, in a shell that knows no database. Confirms and enters a password when asked.
     async fn enter(&self, line: &str) -> Done {
         let program = PathBuf::from(command(&[]).as_std().get_program());
-        let folder = Scratch::new();
-        std::fs::create_dir(folder.path("DIR")).unwrap();
+        let folder = temp_dir();
+        std::fs::create_dir(folder.join("DIR")).unwrap();
         if line.starts_with("keys jwks") {
-            std::fs::copy(self.scratch.path("key.pem"), folder.path("FILE")).unwrap();
+            std::fs::copy(self.scratch.join("key.pem"), folder.join("FILE")).unwrap();
         }
         let shell = |more: &str| {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("echo a-long-password | \"$0\" {line}{more}")]).arg(&program);
-            shell.current_dir(folder.path(".")).stdin(Stdio::null()).kill_on_drop(true).env_clear();
+            shell.current_dir(folder.join(".")).stdin(Stdio::null()).kill_on_drop(true).env_clear();
             // A command that lost the flag must not find the database of this machine.
             shell.envs([("POSTRIDER_DATA", "/dev/null/none"), ("USER", "kim")]);
             // Otherwise a command with a TLS client parses all of the machine's roots.
@@ -243,7 +244,7 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn each_command_that_a_message_suggests_works_as_printed() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (receiving, names) = (Receiving::content(&scratch).await, Dns::saying(Found::at(&["127.0.0.1"])).await);
     let (url, key) = (database.url(), scratch.arg("webhook.key"));
     run(&["keys", "generate-secret", &key]).await.ok();
@@ -251,7 +252,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     let serve = receiving.serve(&scratch, &[&parts[..], &NO_RETRIES].concat()).await;
     let (listen, names) = (serve.address(), names.address());
     let settings = format!("DATABASE_URL={url}\nPOSTRIDER_LISTEN={listen}\nPOSTRIDER_NAME_SERVER={names}\n");
-    std::fs::write(scratch.path("settings"), settings).unwrap();
+    std::fs::write(scratch.join("settings"), settings).unwrap();
     let mut operator = Operator { scratch, database, followed: BTreeSet::new() };
 
     manage_receivers(&mut operator, &receiving, &serve).await;
@@ -284,7 +285,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     assert_eq!(suggested, BTreeSet::new(), "provoke the messages that suggest these");
     serve.terminate().await;
 
-    let (mailbox, scratch) = (postrider::local::mailbox::Mailbox::start(None).await.unwrap(), Scratch::new());
+    let (mailbox, scratch) = (postrider::local::mailbox::Mailbox::start(None).await.unwrap(), temp_dir());
     let relay = format!("smtp+plain://{}", mailbox.address());
     let mail = [
         "--database-url",
@@ -304,8 +305,8 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
 
 #[tokio::test]
 async fn the_suggested_migration_goes_to_the_database_of_the_flag_and_never_shows_its_password() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
-    std::fs::write(scratch.path("settings"), format!("DATABASE_URL={}\n", database.superuser_url())).unwrap();
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
+    std::fs::write(scratch.join("settings"), format!("DATABASE_URL={}\n", database.superuser_url())).unwrap();
     let mut operator = Operator { scratch, database, followed: BTreeSet::new() };
     let with_password = format!("{}&password=hunter2", operator.database.superuser_url());
     let refused = run(&["audit", "--database-url", &with_password]).await;

@@ -5,12 +5,13 @@ use tokio::process::Command;
 
 use crate::world::Receiving;
 use support::peer::{python, script};
-use support::program::{Scratch, run};
+use support::program::run;
+use support::temp_dir;
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn top_shows_the_tree_and_gives_the_terminal_back() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let once = run(&["top", "--listen", serve.address()]).await.ok();

@@ -17,11 +17,12 @@ use postrider::local::ca::Ca;
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use serde_json::Value;
 use sqlx::{Connection, PgConnection};
+use tempfile::TempDir;
 use uuid::Uuid;
 
 use support::outbound::receiver::{Receiver, Step, http};
 use support::outbound::without_names;
-use support::program::{Scratch, Serve, key};
+use support::program::{Serve, key};
 use support::{TestDatabase, is_full};
 
 pub const ISSUER: &str = "https://id.example.com/Tenant%20A";
@@ -143,19 +144,19 @@ pub struct Receiving {
 }
 
 impl Receiving {
-    pub async fn answering(scratch: &Scratch, steps: Vec<Step>) -> Self {
+    pub async fn answering(scratch: &TempDir, steps: Vec<Step>) -> Self {
         Self::scripted(scratch, vec![steps]).await
     }
 
     /// Another script for each connection; the last one goes on for ever.
-    pub async fn scripted(scratch: &Scratch, scripts: Vec<Vec<Step>>) -> Self {
+    pub async fn scripted(scratch: &TempDir, scripts: Vec<Vec<Step>>) -> Self {
         let ca = Ca::new();
         let receiver = Receiver::scripted(ca.certify(&["127.0.0.1"]), scripts).await;
         Self { receiver, ca, key: key(scratch).await }
     }
 
     /// Takes every logout.
-    pub async fn content(scratch: &Scratch) -> Self {
+    pub async fn content(scratch: &TempDir) -> Self {
         Self::answering(scratch, vec![Step::Send(empty_answer("200 OK"))]).await
     }
 
@@ -174,7 +175,7 @@ impl Receiving {
     }
 
     /// Starts `serve` with the settings for this receiver, followed by the `further` arguments.
-    pub async fn serve(&self, scratch: &Scratch, further: &[&str]) -> Serve {
+    pub async fn serve(&self, scratch: &TempDir, further: &[&str]) -> Serve {
         let roots = self.roots();
         let mut arguments = vec!["--issuer", ISSUER, "--signing-key", &self.key, "--extra-roots", roots];
         arguments.extend(["--name-server", "127.0.0.1:9", "--allow-network-for-tests-and-demos", "127.0.0.0/8"]);

@@ -193,11 +193,10 @@ mod tests {
 
     #[test]
     fn a_secret_is_the_only_line_of_its_file_and_never_shown() {
-        let folder = std::env::temp_dir().join(format!("postrider-secrets-{}", uuid::Uuid::new_v4()));
-        std::fs::create_dir(&folder).unwrap();
-        let secrets = LocalSecrets::new(Some(folder.clone()));
+        let folder = support::temp_dir();
+        let secrets = LocalSecrets::new(Some(folder.path().to_owned()));
         let resolve_content = |content: &str| {
-            std::fs::write(folder.join("one"), content).unwrap();
+            std::fs::write(folder.path().join("one"), content).unwrap();
             secrets.resolve(&"file:one".parse().unwrap())
         };
         for content in ["Bearer  x y", "Bearer  x y\r\n", "\u{feff} Bearer  x y \n\n"] {
@@ -205,8 +204,8 @@ mod tests {
             assert!(secret.is(b"Bearer  x y") && !secret.is(b"Bearer x y"));
             assert!(secret.header_value().is_sensitive() && !format!("{secret:?}").contains("Bearer"));
         }
-        std::fs::write(folder.join("secrets_two"), "abc").unwrap();
-        let some = LocalSecrets::new(Some(folder.clone())).with_prefix("secrets_".into());
+        std::fs::write(folder.path().join("secrets_two"), "abc").unwrap();
+        let some = LocalSecrets::new(Some(folder.path().to_owned())).with_prefix("secrets_".into());
         assert!(some.resolve(&"file:two".parse().unwrap()).unwrap().is(b"abc"));
         assert!(
             some.resolve(&"file:one".parse().unwrap()).is_err()
@@ -217,7 +216,7 @@ mod tests {
             let error = resolve_content(content).unwrap_err().to_string();
             assert!(error.contains("/one: ") && !error.contains("X-Admin"), "{content:?}: {error}");
         }
-        std::fs::remove_dir_all(&folder).unwrap();
+        folder.close().unwrap();
         assert!(matches!(secrets.resolve(&"file:one".parse().unwrap()), Err(SecretError::Unreadable(_))));
         assert!(matches!(secrets.resolve(&"vault:one".parse().unwrap()), Err(SecretError::NotConfigured)));
         let nowhere = LocalSecrets::new(None).resolve(&"file:one".parse().unwrap());

@@ -138,20 +138,19 @@ mod tests {
 
     #[test]
     fn a_secret_that_cannot_be_read_is_named_with_its_receiver_and_the_cause() {
-        let folder = std::env::temp_dir().join(format!("postrider-receivers-{}", uuid::Uuid::new_v4()));
-        std::fs::create_dir_all(folder.join("okta")).unwrap();
-        std::fs::write(folder.join("slack"), "Bearer x").unwrap();
+        let folder = support::temp_dir();
+        std::fs::create_dir_all(folder.path().join("okta")).unwrap();
+        std::fs::write(folder.path().join("slack"), "Bearer x").unwrap();
         let used = ["slack", "okta", "aws"].map(|name| (name.to_uppercase(), format!("file:{name}").parse().unwrap()));
-        let check = check_secrets_resolve(&used, &LocalSecrets::new(Some(folder.clone())));
+        let check = check_secrets_resolve(&used, &LocalSecrets::new(Some(folder.path().to_owned())));
         assert_eq!(check.verdict, CheckVerdict::Warn);
         for part in ["OKTA (file:okta)", "/okta: it is a folder", "AWS (file:aws)", "/aws: the file does not exist"] {
             assert!(check.found.contains(part), "{part}: {}", check.found);
         }
         assert!(!check.found.contains("SLACK"));
         assert_eq!(
-            check_secrets_resolve(&used[..1], &LocalSecrets::new(Some(folder.clone()))).verdict,
+            check_secrets_resolve(&used[..1], &LocalSecrets::new(Some(folder.path().to_owned()))).verdict,
             CheckVerdict::Pass
         );
-        std::fs::remove_dir_all(folder).unwrap();
     }
 }

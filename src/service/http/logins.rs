@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn a_file_change_ends_only_the_sessions_of_changed_accounts() {
-        let file = std::env::temp_dir().join(format!("postrider-logins-{}", uuid::Uuid::new_v4()));
+        let folder = support::temp_dir();
+        let file = folder.path().join("logins");
         let line = |name, password| hash_password(name, CredentialRole::Viewer, password).unwrap();
         let (ada, bob) = (line("ada", "the first password"), line("bob", "the password of bob"));
         std::fs::write(&file, format!("\u{feff}{ada}{bob}")).unwrap();
@@ -122,6 +123,5 @@ mod tests {
         assert!(logins.is_session_valid(&bob_visitor, began));
         std::fs::write(&file, &new).unwrap();
         assert!(!logins.is_session_valid(&bob_visitor, began) && logins.verify("bob", "the password of bob").is_none());
-        std::fs::remove_file(file).unwrap();
     }
 }

@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use clap::{Args, Command, FromArgMatches};
-use support::program::{Scratch, secret};
+use support::program::secret;
 use support::releases::{Part, promised};
+use support::{TempDirExt, temp_dir};
+use tempfile::TempDir;
 
 use super::{HostComponents, Settings, StartupPlan};
 use crate::host::channel::ChannelPolicy;
@@ -162,9 +164,9 @@ fn describe_plan(settings: &Settings) -> Vec<String> {
     facts
 }
 
-fn describe_plan_in_subprocess(scratch: &Scratch, settings: Vec<FlagVariableValue>, as_variables: bool) -> Vec<String> {
+fn describe_plan_in_subprocess(scratch: &TempDir, settings: Vec<FlagVariableValue>, as_variables: bool) -> Vec<String> {
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-    child.args(["--nocapture", "a_released_setting_changes_the_plan_as_documented"]).current_dir(scratch.path(""));
+    child.args(["--nocapture", "a_released_setting_changes_the_plan_as_documented"]).current_dir(scratch.join(""));
     child.env_clear().env("SSL_CERT_FILE", support::repository("tests/data/keys/refused_certificate.pem"));
     let mut flags = Vec::new();
     for (flag, variable, value) in settings {
@@ -189,10 +191,10 @@ fn a_released_setting_changes_the_plan_as_documented() {
         let settings = if flags.is_empty() { Settings::from_env().unwrap() } else { of_flags() };
         return describe_plan(&settings).iter().for_each(|fact| println!("fact: {fact}"));
     }
-    let (scratch, mut wrong) = (Scratch::new(), Vec::new());
+    let (scratch, mut wrong) = (temp_dir(), Vec::new());
     secret(&scratch, "secret");
     for (name, key) in [("first.pem", "p256_pkcs8.pem"), ("second.pem", "p256_second_pkcs8.pem")] {
-        std::fs::copy(support::repository("tests/data/keys").join(key), scratch.path(name)).unwrap();
+        std::fs::copy(support::repository("tests/data/keys").join(key), scratch.join(name)).unwrap();
     }
     let usual = describe_plan_in_subprocess(&scratch, BASE_SETTINGS.to_vec(), false);
     let defaults = "backoff 10s..3600s, batch 500, lease 60s, send timeout 10s, margin 10s, queue timeout 5s, poll 1s, \

@@ -3,8 +3,11 @@
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
+
+use support::TempDirExt;
+use tempfile::TempDir;
 
 /// The user that the servers run as if the tests run as root. Every system has it.
 pub const NOBODY: u32 = 65534;
@@ -40,19 +43,18 @@ pub fn common_group() -> u32 {
 }
 
 /// A folder that is deleted when the value is dropped.
-pub struct Folder(PathBuf);
+pub struct Folder(TempDir);
 
 impl Folder {
     /// Creates a folder whose files other users may read.
     pub fn new(what: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("postrider-{what}-{}", uuid::Uuid::new_v4().simple()));
-        fs::create_dir(&path).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-        Self(path)
+        let folder = TempDir::with_prefix(format!("postrider-{what}-")).unwrap();
+        fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+        Self(folder)
     }
 
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 
     pub fn write(&self, name: &str, content: &str) {
@@ -67,12 +69,6 @@ impl Folder {
     /// Gives the folder itself to `user`, so that this user can create files in it.
     pub fn give_to(&self, user: u32) {
         chown(&self.0, Some(user), Some(user)).unwrap();
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.0);
     }
 }
 

@@ -18,8 +18,8 @@ use sqlx::PgConnection;
 
 use crate::mail::delivery::world::{World, key};
 
-use support::program::{PATIENCE, Scratch};
-use support::{Cases, eventually};
+use support::program::PATIENCE;
+use support::{Cases, TempDirExt, eventually, temp_dir};
 
 /// The ids of the deliveries, or the error.
 type Verdict = Result<Vec<DeliveryId>, String>;
@@ -35,12 +35,12 @@ struct Office {
 
 impl Office {
     async fn open() -> Self {
-        let (world, templates) = (World::new(Arc::new(ReferenceDirectory)).await, Scratch::new());
-        std::fs::create_dir(templates.path("own")).unwrap();
-        std::fs::write(templates.path("own/join.txt.hbs"), "Subject: Join {{name}}\n\nHello {{name}}\n").unwrap();
-        std::fs::write(templates.path("own/join.json"), r#"{"name": "Ada"}"#).unwrap();
+        let (world, templates) = (World::new(Arc::new(ReferenceDirectory)).await, temp_dir());
+        std::fs::create_dir(templates.join("own")).unwrap();
+        std::fs::write(templates.join("own/join.txt.hbs"), "Subject: Join {{name}}\n\nHello {{name}}\n").unwrap();
+        std::fs::write(templates.join("own/join.json"), r#"{"name": "Ada"}"#).unwrap();
         let letterhead = Letterhead { service: "Mill".into(), home: "https://mill.example".into() };
-        let renderer = Renderer::from_folder(&letterhead, &templates.path("own")).unwrap();
+        let renderer = Renderer::from_folder(&letterhead, &templates.join("own")).unwrap();
         let from = Mailbox { name: None, address: EmailAddress::parse("post@mill.example").unwrap() };
         let seal_key = || SealKey::new(&key(1)).unwrap();
         let mailer = Mailer::new(from, renderer, Some(world.smtp())).with_seal_keys(vec![seal_key()]);

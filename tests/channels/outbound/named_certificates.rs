@@ -6,6 +6,7 @@ use postrider_actors::Reason;
 use rcgen::{CertificateParams, IsCa, date_time_ymd};
 
 use support::outbound::{Ca, Receiver, at, client, config, http, post};
+use support::{TempDirExt, temp_dir};
 
 /// The status of the answer to a client that trusts `trusted`, from a receiver that presents `identity`.
 async fn answer(trusted: &Ca, identity: Identity) -> Result<u16, Reason> {
@@ -27,11 +28,11 @@ async fn a_self_signed_certificate_in_the_file_is_accepted_whether_it_is_marked_
 #[tokio::test]
 async fn a_certificate_in_the_file_needs_no_issuer_there() {
     let identity = Ca::new().certify(&["127.0.0.1"]);
-    let file = std::env::temp_dir().join(format!("postrider-certificate-{}.pem", std::process::id()));
+    let scratch = temp_dir();
+    let file = scratch.join("certificate.pem");
     std::fs::write(&file, pem::encode(&pem::Pem::new("CERTIFICATE", identity.certificate.as_ref()))).unwrap();
-    let settings = HttpsConfig { extra_roots: Some(file.clone()), ..config(&Ca::new()) };
+    let settings = HttpsConfig { extra_roots: Some(file), ..config(&Ca::new()) };
     let client = postrider::outbound::HttpsClient::new(settings);
-    std::fs::remove_file(file).unwrap();
     let receiver = Receiver::answering(identity, http("204 No Content", &[], "")).await;
     assert_eq!(post(&client.unwrap(), &at(&receiver, "/")).await.map(|reply| reply.status.get()), Ok(204));
 }

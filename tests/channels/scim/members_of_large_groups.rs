@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 use crate::scim::front::{Behind, Request};
 use crate::scim::server::TOKEN;
 use crate::scim::world::{SOON, World};
-use support::program::{Scratch, Serve, key};
+use support::program::{Serve, key};
+use support::{TempDirExt, temp_dir};
 
 const MIB: u64 = 1024 * 1024;
 
 /// The highest resident memory of a process that sends a group with so many members.
 async fn peak_memory(members: i32, patches: bool) -> u64 {
-    let (world, scratch) = (World::new().await, Scratch::new());
+    let (world, scratch) = (World::new().await, temp_dir());
     let value = |id: usize| json!({ "value": format!("{id:036}"), "display": "Somebody", "type": "User" });
     // Half of them do not belong.
     let there = (members as usize / 2..members as usize * 3 / 2).map(value).collect::<Value>();
@@ -44,7 +45,7 @@ async fn peak_memory(members: i32, patches: bool) -> u64 {
     sqlx::query(populate).bind(destination).bind(staff).bind(members).execute(&mut *populating).await.unwrap();
     populating.commit().await.unwrap();
 
-    std::fs::write(scratch.path("app"), format!("Bearer {TOKEN}")).unwrap();
+    std::fs::write(scratch.join("app"), format!("Bearer {TOKEN}")).unwrap();
     world.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
     let (url, key, folder) = (world.database.url(), key(&scratch).await, scratch.arg(""));
     let name_server = support::outbound::dns::without_names().to_string();

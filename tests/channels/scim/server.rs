@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use support::peer::{python, script};
+use support::{TempDirExt, temp_dir};
 
 pub const TOKEN: &str = "a-secret-that-nobody-stores";
 
@@ -33,7 +34,8 @@ impl ScimServer {
     pub fn start(config: Option<&Value>) -> Self {
         let mut command = Command::new(python());
         command.arg(script("scim_server.py")).args(["--bearer-token", TOKEN, "--reverse-proxy"]);
-        let file = std::env::temp_dir().join(format!("postrider-scim-{}.json", uuid::Uuid::new_v4().simple()));
+        let scratch = temp_dir();
+        let file = scratch.join("config.json");
         if let Some(config) = config {
             std::fs::write(&file, config.to_string()).unwrap();
             command.arg("--service-provider-config").arg(&file);
@@ -42,7 +44,6 @@ impl ScimServer {
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("Python starts");
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let _ = std::fs::remove_file(file);
         let port = line.trim().parse().expect("scim2-server starts: run scripts/install-test-peers.sh?");
         Self { input: process.stdin.take(), process, port }
     }

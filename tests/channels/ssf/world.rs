@@ -20,11 +20,12 @@ use postrider::queue::{self, DeliveryRow, Listing};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::clock::patient_engine;
 use support::outbound::{Ca, Receiver, Step, config, http, loopback};
 use support::peer::Peer;
-use support::{TestDatabase, eventually};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 pub const ISSUER: &str = "https://idp.example/tenant";
 pub const SOON: Duration = Duration::from_secs(60);
@@ -34,7 +35,7 @@ pub struct World {
     pub ca: Ca,
     pub keys: SigningKeys,
     pub account: AccountId,
-    secrets: PathBuf,
+    secrets: TempDir,
 }
 
 impl World {
@@ -46,8 +47,7 @@ impl World {
         };
         let keys = SigningKeys::new(vec![key("p256_pkcs8.pem"), key("rsa2048_pkcs8.pem")]).unwrap();
         let account = create_account(&mut database.pool().acquire().await.unwrap(), "alice").await.unwrap();
-        let secrets = std::env::temp_dir().join(format!("postrider-ssf-{}", uuid::Uuid::new_v4()));
-        std::fs::create_dir(&secrets).unwrap();
+        let secrets = temp_dir();
         Self { database, ca: Ca::new(), keys, account, secrets }
     }
 
@@ -72,7 +72,7 @@ impl World {
     }
 
     pub fn secrets(&self) -> Arc<LocalSecrets> {
-        Arc::new(LocalSecrets::new(Some(self.secrets.clone())))
+        Arc::new(LocalSecrets::new(Some(self.secrets.path().to_owned())))
     }
 
     pub fn channels_over(&self, directory: Arc<dyn StreamDirectory>) -> Channels {
@@ -198,12 +198,6 @@ impl World {
         let answer = peer.ask(&asked);
         assert_eq!(answer["refused"], Value::Null);
         answer["claims"].clone()
-    }
-}
-
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.secrets);
     }
 }
 

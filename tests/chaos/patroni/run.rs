@@ -4,13 +4,15 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use sqlx::{ConnectOptions, PgConnection};
+use tempfile::TempDir;
 
 use super::members::{Members, superuser, until};
 use super::receivers::{LOGIN, ORDERED, Receivers, UNORDERED, messages_of};
 use super::table::{Counts, Fault, Report, Row, Setup, Way};
-use crate::scratch::Scratch;
+use crate::run_folder::RunFolder;
 use support::logins::{Excuse, Logins, Settings};
 use support::program::{self, Serve};
+use support::{TempDirExt, temp_dir};
 
 const DATABASE: &str = "idp";
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
@@ -26,7 +28,7 @@ struct World {
 }
 
 pub async fn run(setup: Setup, faults: &[Fault], waits_for_leases: bool) -> Report {
-    let (scratch, files) = (Scratch::new(), program::Scratch::new());
+    let (scratch, files) = (RunFolder::new(), temp_dir());
     let mut world = World::start(setup, &scratch, &files, waits_for_leases).await;
     let mut rows = Vec::new();
     for fault in faults {
@@ -70,7 +72,7 @@ async fn claimed(replica: &Serve) -> u64 {
 }
 
 impl World {
-    async fn start(setup: Setup, scratch: &Scratch, files: &program::Scratch, waits_for_leases: bool) -> Self {
+    async fn start(setup: Setup, scratch: &RunFolder, files: &TempDir, waits_for_leases: bool) -> Self {
         let (members, receivers) =
             (Members::start(&scratch.path().join("patroni"), setup.is_synchronous).await, Receivers::start().await);
         install(members.primary_port(), &receivers).await;

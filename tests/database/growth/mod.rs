@@ -12,7 +12,7 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use self::work::Site;
-use support::program::Scratch;
+use support::{TempDirExt, temp_dir};
 
 /// The statements that may grow: the start of a step's name, a piece of the statement, the most buffers, and the reason.
 const MAY_GROW: &[(&str, &str, i64, &str)] = &[
@@ -86,8 +86,8 @@ async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn no_statement_costs_more_beside_ten_times_the_history() {
-    let scratch = Scratch::new();
-    let options = Options::new(Binaries::find(None).unwrap(), scratch.path("data"))
+    let scratch = temp_dir();
+    let options = Options::new(Binaries::find(None).unwrap(), scratch.join("data"))
         .throw_away()
         .setting("autovacuum", "off")
         .setting("shared_preload_libraries", "pg_stat_statements")

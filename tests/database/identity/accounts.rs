@@ -19,7 +19,7 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use crate::identity::messages_from_sql::refused;
 use crate::identity::same_messages::{execute, logout_streams_and_scim};
 use crate::identity::world::World;
-use support::eventually;
+use support::{TempDirExt, eventually, temp_dir};
 
 /// One receiver of each kind. The stream knows accounts by address.
 pub const RECEIVERS: &str = "
@@ -108,12 +108,12 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
 
 /// Sends the announcements with a German template beside the built-in one, until so many have arrived.
 async fn deliver_announcements(world: &World, count: usize) -> Mailbox {
-    let folder = std::env::temp_dir().join(world.database.name());
+    let folder = temp_dir();
     std::fs::create_dir_all(folder.join("de")).unwrap();
     std::fs::write(folder.join("de/announcement.txt.hbs"), "Subject: Mitteilung\n\n{{text}}\n").unwrap();
     let links = Links { pages: Pages::new("https://id.example").unwrap(), keys: world.keys.clone() };
-    let renderer = Renderer::from_folder(&Letterhead { service: "ID".into(), home: links.pages.home() }, &folder);
-    std::fs::remove_dir_all(folder).unwrap();
+    let renderer = Renderer::from_folder(&Letterhead { service: "ID".into(), home: links.pages.home() }, folder.path());
+    folder.close().unwrap();
     let mailbox = Mailbox::start(None).await.unwrap();
     let relay = Relay::parse(&format!("smtp+plain://{}", mailbox.address())).unwrap();
     let smtp = Smtp::new(SmtpConfig::new(vec![relay], "id.example")).unwrap();

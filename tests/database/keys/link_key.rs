@@ -2,35 +2,13 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::path::PathBuf;
 
 use base64::Engine;
 use base64::prelude::*;
 use postrider::channels::mail::links::{LinkKey, LinkKeyProblem as Problem, LinkKeys};
 use postrider::identity::AddressId;
+use support::{TempDirExt, temp_dir};
 use uuid::Uuid;
-
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new() -> Self {
-        let path = std::env::temp_dir().join(format!("postrider-link-keys-{}", Uuid::new_v4().simple()));
-        fs::create_dir(&path).unwrap();
-        Self(path)
-    }
-
-    fn file(&self, name: &str, content: impl AsRef<[u8]>) -> PathBuf {
-        let path = self.0.join(name);
-        fs::write(&path, content).unwrap();
-        path
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 fn token_with(keys: &LinkKeys) -> String {
     keys.verification_token(AddressId(Uuid::nil())).as_str().to_owned()
@@ -38,8 +16,8 @@ fn token_with(keys: &LinkKeys) -> String {
 
 #[test]
 fn a_generated_key_is_read_again_from_a_file_of_its_owners_alone() {
-    let folder = Folder::new();
-    let (one, two) = (folder.0.join("one"), folder.0.join("two"));
+    let folder = temp_dir();
+    let (one, two) = (folder.join("one"), folder.join("two"));
     let key = LinkKey::generate().unwrap();
     key.write_file(&one).unwrap();
     LinkKey::generate().unwrap().write_file(&two).unwrap();
@@ -81,7 +59,7 @@ fn a_secret_is_the_same_in_hex_and_in_every_base64() {
 
 #[test]
 fn a_file_that_holds_no_key_is_refused_by_its_name_and_never_by_its_content() {
-    let folder = Folder::new();
+    let folder = temp_dir();
     let hex = |digits: usize| "5ec7e7".repeat(400)[..digits].to_owned();
     for (content, problem) in [
         (hex(62).into_bytes(), Problem::Length),
@@ -101,13 +79,14 @@ fn a_file_that_holds_no_key_is_refused_by_its_name_and_never_by_its_content() {
         (vec![0xff; 64], Problem::NotHexNorBase64),
         (vec![b'a'; 4097], Problem::TooLarge),
     ] {
-        let path = folder.file("key", &content);
+        let path = folder.join("key");
+        fs::write(&path, &content).unwrap();
         let refused = LinkKeys::from_files(std::slice::from_ref(&path)).unwrap_err();
         assert_eq!((refused.problem, &refused.path), (problem, &path));
         let shown = format!("{refused} {refused:?}");
         assert!(shown.contains("key") && !shown.contains("5ec7e7") && !shown.contains("c2Vj"), "{shown}");
     }
-    let missing = folder.0.join("missing");
+    let missing = folder.join("missing");
     let refused = LinkKeys::from_files(&[missing]).unwrap_err();
     assert_eq!(refused.problem, Problem::Unreadable(ErrorKind::NotFound));
     assert_eq!(LinkKeys::from_files(&[]).unwrap_err().problem, Problem::NoFile);

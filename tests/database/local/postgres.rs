@@ -6,34 +6,14 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use postrider::local::postgres::{Binaries, Error, Options, PrivatePostgres};
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use support::program::signal;
-
-/// A folder that is deleted after the test.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> Self {
-        let path = env::temp_dir().join(format!("postrider-scratch-{}", uuid::Uuid::new_v4().simple()));
-        fs::create_dir(&path).unwrap();
-        Self(path)
-    }
-
-    fn data(&self) -> PathBuf {
-        self.0.join("data")
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.0);
-    }
-}
+use support::{TempDirExt, temp_dir};
 
 fn options(data: &Path) -> Options {
     Options::new(Binaries::find(None).unwrap(), data).throw_away()
@@ -101,8 +81,8 @@ fn own_a_server(data: OsString) {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn data_is_kept_across_runs() {
-    let scratch = Scratch::new();
-    let server = start(&scratch.data()).await.unwrap();
+    let scratch = temp_dir();
+    let server = start(&scratch.join("data")).await.unwrap();
     server.ensure_database("a \"b\"/c").await.unwrap();
     server.ensure_database("a \"b\"/c").await.unwrap();
     let mut connection = PgConnection::connect(&server.url("a \"b\"/c")).await.unwrap();
@@ -113,7 +93,7 @@ async fn data_is_kept_across_runs() {
     assert!(!runs(pid), "stopped and yet running");
     assert!(matches!(server.ended().await, Error::Ended { .. }));
 
-    let again = start(&scratch.data()).await.unwrap();
+    let again = start(&scratch.join("data")).await.unwrap();
     let mut connection = again.connect_options("a \"b\"/c").connect().await.unwrap();
     sqlx::query("select id from kept").fetch_all(&mut connection).await.unwrap();
     let pid = again.pid();
@@ -123,8 +103,8 @@ async fn data_is_kept_across_runs() {
 
 #[tokio::test]
 async fn nothing_listens_on_a_network_and_settings_apply() {
-    let scratch = Scratch::new();
-    let options = options(&scratch.data()).setting("max_connections", 17).setting("listen_addresses", "*");
+    let scratch = temp_dir();
+    let options = options(&scratch.join("data")).setting("max_connections", 17).setting("listen_addresses", "*");
     let server = PrivatePostgres::start(options).await.unwrap();
     let setting = "select current_setting('listen_addresses') || '/' || current_setting('max_connections')";
     let applied: String = sqlx::query_scalar(setting).fetch_one(&mut connect(&server).await).await.unwrap();
@@ -134,9 +114,9 @@ async fn nothing_listens_on_a_network_and_settings_apply() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn psql_understands_the_url_and_the_command_whatever_the_path() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     for name in [r#"it's "odd" ü 50%"#, "one,two"] {
-        let server = start(&scratch.0.join(name)).await.unwrap();
+        let server = start(&scratch.join(name)).await.unwrap();
         psql_understands(&server);
     }
 }
@@ -153,31 +133,31 @@ fn psql_understands(server: &PrivatePostgres) {
 
 #[tokio::test]
 async fn a_folder_of_someone_else_is_refused_and_not_touched() {
-    let scratch = Scratch::new();
-    fs::create_dir(scratch.data()).unwrap();
-    fs::write(scratch.data().join("thesis.txt"), "years of work").unwrap();
-    let error = start(&scratch.data()).await.unwrap_err();
+    let scratch = temp_dir();
+    fs::create_dir(scratch.join("data")).unwrap();
+    fs::write(scratch.join("data").join("thesis.txt"), "years of work").unwrap();
+    let error = start(&scratch.join("data")).await.unwrap_err();
     assert!(matches!(error, Error::Foreign { .. }), "{error}");
-    assert_eq!(fs::read_dir(scratch.data()).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(scratch.join("data")).unwrap().count(), 1);
 
-    fs::remove_file(scratch.data().join("thesis.txt")).unwrap();
-    fs::write(scratch.data().join("postrider.lock"), "a file of the same name").unwrap();
-    let error = start(&scratch.data()).await.unwrap_err();
+    fs::remove_file(scratch.join("data").join("thesis.txt")).unwrap();
+    fs::write(scratch.join("data").join("postrider.lock"), "a file of the same name").unwrap();
+    let error = start(&scratch.join("data")).await.unwrap_err();
     assert!(matches!(error, Error::Foreign { .. }), "{error}");
-    let content = fs::read_to_string(scratch.data().join("postrider.lock")).unwrap();
+    let content = fs::read_to_string(scratch.join("data").join("postrider.lock")).unwrap();
     assert_eq!(content, "a file of the same name");
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_half_made_cluster_is_made_again() {
-    let scratch = Scratch::new();
-    let half_made = scratch.data().join("pg.new-4194304");
+    let scratch = temp_dir();
+    let half_made = scratch.join("data").join("pg.new-4194304");
     fs::create_dir_all(half_made.join("base")).unwrap();
     fs::write(half_made.join("PG_VERSION"), "1").unwrap();
     // The lock file is made first, and its maker may die before it writes to it.
-    fs::write(scratch.data().join("postrider.lock"), "").unwrap();
-    let server = start(&scratch.data()).await.unwrap();
+    fs::write(scratch.join("data").join("postrider.lock"), "").unwrap();
+    let server = start(&scratch.join("data")).await.unwrap();
     sqlx::query("select").execute(&mut connect(&server).await).await.unwrap();
     assert!(!half_made.exists());
 }
@@ -185,10 +165,10 @@ async fn a_half_made_cluster_is_made_again() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_cluster_of_another_release_is_not_started() {
-    let scratch = Scratch::new();
-    drop(start(&scratch.data()).await.unwrap());
-    fs::write(scratch.data().join("pg/PG_VERSION"), "9\n").unwrap();
-    let error = start(&scratch.data()).await.unwrap_err();
+    let scratch = temp_dir();
+    drop(start(&scratch.join("data")).await.unwrap());
+    fs::write(scratch.join("data").join("pg/PG_VERSION"), "9\n").unwrap();
+    let error = start(&scratch.join("data")).await.unwrap_err();
     assert!(matches!(&error, Error::OtherRelease { made_by, .. } if made_by == "9"), "{error}");
 }
 
@@ -198,10 +178,10 @@ fn a_folder_in_use_is_refused_with_its_owners_pid() {
     if let Some(data) = env::var_os("POSTRIDER_TEST_DATA") {
         return own_a_server(data);
     }
-    let scratch = Scratch::new();
-    let owner = Owner::start(&scratch.data());
+    let scratch = temp_dir();
+    let owner = Owner::start(&scratch.join("data"));
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let error = runtime.block_on(start(&scratch.data())).unwrap_err();
+    let error = runtime.block_on(start(&scratch.join("data"))).unwrap_err();
     assert!(matches!(error, Error::InUse { pid: Some(pid), .. } if pid == owner.process.id()), "{error}");
     assert!(error.to_string().contains(&format!("in use by pid {}", owner.process.id())), "{error}");
     assert!(runs(owner.server));
@@ -210,17 +190,17 @@ fn a_folder_in_use_is_refused_with_its_owners_pid() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn an_owner_killed_with_sigkill_takes_its_server_along_and_the_next_start_recovers() {
-    let scratch = Scratch::new();
-    let mut owner = Owner::start(&scratch.data());
+    let scratch = temp_dir();
+    let mut owner = Owner::start(&scratch.join("data"));
     assert!(runs(owner.server));
     owner.kill();
     // At once, while the old server may still be shutting down.
-    let server = start(&scratch.data()).await.unwrap();
+    let server = start(&scratch.join("data")).await.unwrap();
     assert!(!runs(owner.server), "two servers");
     sqlx::query("select").execute(&mut connect(&server).await).await.unwrap();
     drop(server);
 
-    let mut owner = Owner::start(&scratch.data());
+    let mut owner = Owner::start(&scratch.join("data"));
     owner.kill();
     gone(owner.server).await;
 }
@@ -228,9 +208,9 @@ async fn an_owner_killed_with_sigkill_takes_its_server_along_and_the_next_start_
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
-    let scratch = Scratch::new();
-    drop(start(&scratch.data()).await.unwrap());
-    let cluster = scratch.data().join("pg");
+    let scratch = temp_dir();
+    drop(start(&scratch.join("data")).await.unwrap());
+    let cluster = scratch.join("data").join("pg");
     let owner = fs::metadata(&cluster).unwrap();
     let postgres = Binaries::find(None).unwrap().folder().join("postgres");
     let mut command = Command::new(&postgres);
@@ -246,7 +226,7 @@ async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
     })
     .await;
 
-    let server = start(&scratch.data()).await.unwrap();
+    let server = start(&scratch.join("data")).await.unwrap();
     assert!(!runs(survivor.id()), "two servers");
     survivor.wait().unwrap();
     sqlx::query("select").execute(&mut connect(&server).await).await.unwrap();
@@ -255,8 +235,8 @@ async fn a_server_that_outlived_its_owner_is_ended_by_the_next_start() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_server_killed_with_sigkill_is_noticed_and_the_next_start_recovers() {
-    let scratch = Scratch::new();
-    let durable = Options::new(Binaries::find(None).unwrap(), scratch.data());
+    let scratch = temp_dir();
+    let durable = Options::new(Binaries::find(None).unwrap(), scratch.join("data"));
     let server = PrivatePostgres::start(durable.clone()).await.unwrap();
     let mut busy = connect(&server).await;
     sqlx::query("create table kept as select 1 as id").execute(&mut busy).await.unwrap();
@@ -265,7 +245,7 @@ async fn a_server_killed_with_sigkill_is_noticed_and_the_next_start_recovers() {
     assert!(error.to_string().contains("signal: 9"), "{error}");
     drop(server);
     // Another process may have the server's id by now. Here it is the test's own.
-    let pid_file = scratch.data().join("pg/postmaster.pid");
+    let pid_file = scratch.join("data").join("pg/postmaster.pid");
     let content = fs::read_to_string(&pid_file).unwrap();
     let (_, rest) = content.split_once('\n').unwrap();
     fs::write(&pid_file, format!("{}\n{rest}", std::process::id())).unwrap();
@@ -276,8 +256,8 @@ async fn a_server_killed_with_sigkill_is_noticed_and_the_next_start_recovers() {
 
 #[tokio::test]
 async fn a_server_that_does_not_start_says_why() {
-    let scratch = Scratch::new();
-    let options = options(&scratch.data()).setting("max_connections", "many");
+    let scratch = temp_dir();
+    let options = options(&scratch.join("data")).setting("max_connections", "many");
     let error = PrivatePostgres::start(options).await.unwrap_err();
     assert!(matches!(error, Error::StartFailed { .. }), "{error}");
     assert!(error.to_string().contains("invalid value for parameter \"max_connections\""), "{error}");
@@ -286,8 +266,8 @@ async fn a_server_that_does_not_start_says_why() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_long_path_gets_a_short_socket_folder_that_goes_with_the_server() {
-    let scratch = Scratch::new();
-    let data = scratch.data().join("long".repeat(25));
+    let scratch = temp_dir();
+    let data = scratch.join("data").join("long".repeat(25));
     let server = start(&data).await.unwrap();
     let short = fs::read_link(data.join("run")).unwrap();
     PgConnection::connect(&server.url("postgres")).await.unwrap();
@@ -305,12 +285,12 @@ async fn a_long_path_gets_a_short_socket_folder_that_goes_with_the_server() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_folder_that_its_parents_close_to_others_is_used_all_the_same() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     // Closed, open, closed. As root, the test has the server run as another user while that user can enter the folder,
     // so the cluster changes its owner.
     for mode in [0o700, 0o755, 0o700] {
-        fs::set_permissions(&scratch.0, fs::Permissions::from_mode(mode)).unwrap();
-        let server = match start(&scratch.data()).await {
+        fs::set_permissions(scratch.path(), fs::Permissions::from_mode(mode)).unwrap();
+        let server = match start(&scratch.join("data")).await {
             // This machine has no user namespaces.
             Err(error @ Error::NoAccount { .. }) => return assert!(error.to_string().contains("--data"), "{error}"),
             result => result.unwrap(),
@@ -322,8 +302,8 @@ async fn a_folder_that_its_parents_close_to_others_is_used_all_the_same() {
 
 #[test]
 fn missing_and_too_old_binaries_are_told_apart_and_say_what_to_do() {
-    let scratch = Scratch::new();
-    let missing = Binaries::find(Some(&scratch.0)).unwrap_err();
+    let scratch = temp_dir();
+    let missing = Binaries::find(Some(scratch.path())).unwrap_err();
     assert!(matches!(missing, Error::BinariesMissing { .. }), "{missing}");
     let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/postgres-13");
     let old = Binaries::find(Some(&old)).unwrap_err();

@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{no_channel, secret, sign, with_own_channel};
 use crate::queue::harness::Wished;
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, run};
+use support::program::{PATIENCE, Serve, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 const PREFIXES: [&str; 3] = ["", "/post", "/tenants/7"];
 
@@ -49,7 +49,7 @@ async fn the_health_answers_for_other_frameworks_are_those_of_the_routes() {
 
 #[tokio::test]
 async fn the_admin_page_and_the_api_are_closed_until_they_have_logins() {
-    let (database, scratch, (mut settings, _dns)) = (support::database().await, Scratch::new(), no_channel().await);
+    let (database, scratch, (mut settings, _dns)) = (support::database().await, temp_dir(), no_channel().await);
     settings.listen = Some("127.0.0.1:0".parse().unwrap());
     let post = with_own_channel(&settings, &database).start().await.unwrap();
     let (host, own) = (mounted(&post).await, post.address().unwrap().to_string());
@@ -63,8 +63,8 @@ async fn the_admin_page_and_the_api_are_closed_until_they_have_logins() {
 
     let salt = SaltString::encode_b64(&[7; 16]).unwrap();
     let hash = argon2::Argon2::default().hash_password(b"a long password", &salt).unwrap();
-    std::fs::write(scratch.path("logins"), format!("ada:operator:{hash}\n")).unwrap();
-    settings.admin_credentials = Some(scratch.path("logins"));
+    std::fs::write(scratch.join("logins"), format!("ada:operator:{hash}\n")).unwrap();
+    settings.admin_credentials = Some(scratch.join("logins"));
     run(&["tokens", "add", "portal", "--database-url", &database.url()]).await.ok();
     post.reload(settings).await.unwrap();
     for (address, prefix) in [(&own, ""), (&host, ""), (&host, "/post")] {

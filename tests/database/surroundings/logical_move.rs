@@ -9,7 +9,7 @@ use postrider_actors::{AuditPolicy, Queue, Search, Verdict};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use crate::surroundings::job::PATIENCE;
-use support::eventually;
+use support::{TempDirExt, eventually, temp_dir};
 
 /// After 16 calls, a transaction leaves the key's row behind its deliveries until the commit.
 const BULK: usize = 40;
@@ -26,7 +26,8 @@ async fn record(connection: &mut PgConnection, numbers: std::ops::Range<usize>) 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
-    let folder = std::env::temp_dir().join(format!("postrider-move-{}", uuid::Uuid::new_v4().simple()));
+    let scratch = temp_dir();
+    let folder = scratch.join("db");
     let options = Options::new(Binaries::find(None).unwrap(), &folder).throw_away().setting("wal_level", "logical");
     let old_server = PrivatePostgres::start(options).await.unwrap();
     let old = &mut old_server.connect_options("postgres").connect().await.unwrap();
@@ -55,7 +56,6 @@ async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
     holds(&format!("count(*) = {BULK} from postrider.deliveries")).await;
     execute(new, "drop subscription moving").await;
     old_server.stop().await.unwrap();
-    let _ = std::fs::remove_dir_all(folder);
 
     let policy = AuditPolicy { channels: vec![channel()], older_than: PATIENCE, rows: 1000.try_into().unwrap() };
     assert_eq!(audit::audit(new, &policy, PATIENCE).await.unwrap().findings, []);

@@ -9,12 +9,13 @@ use sqlx::ConnectOptions;
 use std::time::Duration;
 
 use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
-use support::eventually;
+use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_replica_is_refused_at_start_and_used_as_soon_as_it_is_the_primary() {
-    let folder = std::env::temp_dir().join(format!("postrider-replica-{}", uuid::Uuid::new_v4().simple()));
+    let scratch = temp_dir();
+    let folder = scratch.join("db");
     let options = || Options::new(Binaries::find(None).unwrap(), &folder).throw_away().setting("max_connections", 50);
     let server = PrivatePostgres::start(options()).await.unwrap();
     let mut connection = server.connect_options("postgres").connect().await.unwrap();
@@ -42,5 +43,4 @@ async fn a_replica_is_refused_at_start_and_used_as_soon_as_it_is_the_primary() {
     eventually(PATIENCE, "the pool finds the primary", async || pool.acquire().await.is_ok()).await;
     work(options).await;
     server.stop().await.unwrap();
-    let _ = fs::remove_dir_all(folder);
 }

@@ -14,7 +14,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::surroundings::job::{greetings, work};
-use support::{TestDatabase, sized};
+use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 async fn run(program: &str, arguments: &[&str]) {
     let program = Binaries::find(None).unwrap().folder().join(program);
@@ -44,10 +44,10 @@ async fn restored_with(flag: &str) -> (TestDatabase, TestDatabase) {
 }
 
 async fn copy_between(original: &TestDatabase, copy: &TestDatabase, flags: &[&str]) {
-    let dump = std::env::temp_dir().join(format!("{}.dump", original.name()));
+    let scratch = temp_dir();
+    let dump = scratch.join("dump");
     run("pg_dump", &[&["--format=custom", "--file", text(&dump)], flags, &[&original.url()]].concat()).await;
     run("pg_restore", &["--exit-on-error", "--dbname", &copy.url(), text(&dump)]).await;
-    std::fs::remove_file(&dump).unwrap();
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! `postrider announce`.
 
-use support::program::{Scratch, command, run, run_command};
-use support::{TestDatabase, sized};
+use support::program::{command, run, run_command};
+use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 /// Accounts `user1` and so on: the first without address, the second opted out.
 async fn accounts(database: &TestDatabase, many: i64) {
@@ -28,7 +28,7 @@ const ANNOUNCEMENTS: &str = "select count(*) from postrider_identity.announcemen
 
 #[tokio::test]
 async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let many = sized(45, 4500);
     let mailed = many - 2;
     accounts(&database, many).await;
@@ -70,7 +70,7 @@ async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
 
 #[tokio::test]
 async fn what_cannot_be_announced_is_refused_and_nothing_is_written() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     accounts(&database, 3).await;
     let (text, not_text, empty) = (scratch.arg("text"), scratch.arg("not-text"), scratch.arg("empty"));
     std::fs::write(&text, "Text.").unwrap();
@@ -98,9 +98,9 @@ async fn what_cannot_be_announced_is_refused_and_nothing_is_written() {
 /// From a pipe, as scripts do.
 #[tokio::test]
 async fn the_text_may_come_from_stdin() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     accounts(&database, 3).await;
-    let file = scratch.path("text");
+    let file = scratch.join("text");
     std::fs::write(&file, "Piped.").unwrap();
     let url = database.url();
     let mut announce =

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::world::name_server;
-use support::program::{Scratch, key, run};
+use support::program::{key, run};
+use support::temp_dir;
 
 /// Every field of a client, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 10] = [
@@ -57,7 +58,7 @@ async fn a_clients_options_are_set_and_shown() {
 
 #[tokio::test]
 async fn doctor_names_a_client_that_no_signing_key_fits() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (url, key) = (database.url(), key(&scratch).await);
     let add = ["clients", "add", "shop", "--url", "https://shop.example/logout", "--database-url", &url];
     for (algorithm, result) in [("RS256", "fail"), ("ES256", "pass")] {

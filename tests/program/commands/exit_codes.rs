@@ -6,8 +6,8 @@ use std::time::Instant;
 use tokio::net::TcpListener;
 
 use crate::world;
-use support::program::{Scratch, command, key, run, run_command, signal};
-use support::sized;
+use support::program::{command, key, run, run_command, signal};
+use support::{TempDirExt, sized, temp_dir};
 
 const ABSENT: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
 
@@ -21,7 +21,7 @@ async fn exit_0_says_what_it_was_asked_for_on_stdout() {
 
 #[tokio::test]
 async fn exit_1_is_a_failure_of_its_own() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     run(&["keys", "generate", &scratch.arg("no/such/folder")])
         .await
         .failed(1, &["no/such/folder", "cannot be written"]);
@@ -69,7 +69,7 @@ async fn exit_5_is_a_status_that_does_not_allow_it() {
 async fn exit_7_is_a_database_out_of_reach_within_a_bounded_time_and_no_password_is_told() {
     let closed = ([127, 0, 0, 1], support::outbound::vacant().await).into();
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = key(&scratch).await;
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     for address in [closed, mute.local_addr().unwrap()] {

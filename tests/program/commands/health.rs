@@ -3,12 +3,12 @@
 use tokio::net::TcpListener;
 
 use crate::world::Receiving;
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, command, key, run};
+use support::program::{PATIENCE, Serve, command, key, run};
+use support::{eventually, temp_dir};
 
 #[tokio::test]
 async fn health_asks_a_running_serve_and_exits_by_its_answer() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let text = run(&["health", "--listen", serve.address()]).await.ok();
@@ -28,7 +28,7 @@ async fn health_asks_a_running_serve_and_exits_by_its_answer() {
 /// A failed liveness probe would get the process killed in the middle of a migration.
 #[tokio::test]
 async fn while_it_starts_it_is_alive_and_not_ready() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = key(&scratch).await;
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("postgresql://someone@{}/somewhere", mute.local_addr().unwrap());

@@ -2,11 +2,12 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use support::program::{Scratch, run};
+use support::program::run;
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn a_key_is_its_owners_alone_and_never_overwritten() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     for algorithm in ["ES256", "RS256", "EdDSA"] {
         let file = scratch.arg(algorithm);
         let kid = run(&["keys", "generate", "--algorithm", algorithm, &file]).await.ok();
@@ -22,12 +23,12 @@ async fn a_key_is_its_owners_alone_and_never_overwritten() {
     }
     let unknown = run(&["keys", "generate", "--algorithm", "none", &scratch.arg("none")]).await;
     unknown.failed(2, &["--algorithm", "ES256, RS256 or EdDSA"]);
-    assert!(!scratch.path("none").exists());
+    assert!(!scratch.join("none").exists());
 }
 
 #[tokio::test]
 async fn a_key_set_holds_every_key_in_order_and_no_private_part() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let (first, second) = (scratch.arg("first"), scratch.arg("second"));
     let kids = [run(&["keys", "generate", &first]).await.ok(), run(&["keys", "generate", &second]).await.ok()];
     let set = run(&["keys", "jwks", &first, &second]).await.json();
@@ -40,7 +41,7 @@ async fn a_key_set_holds_every_key_in_order_and_no_private_part() {
 
 #[tokio::test]
 async fn a_key_is_named_and_printed_for_the_issuer_to_publish() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let file = scratch.arg("signing.pem");
     let made = run(&["keys", "generate", &file]).await;
     let (kid, jwk) = (made.stdout.trim(), made.stderr.rsplit_once("your issuer publishes: ").expect("the step").1);
@@ -57,7 +58,7 @@ async fn a_key_is_named_and_printed_for_the_issuer_to_publish() {
 
 #[tokio::test]
 async fn a_dkim_record_is_a_line_of_a_zone_file_in_strings_of_255_octets_at_most() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let (key, other) = (scratch.arg("rsa"), scratch.arg("ecdsa"));
     run(&["keys", "generate", "--algorithm", "RS256", &key]).await.ok();
     run(&["keys", "generate", "--algorithm", "ES256", &other]).await.ok();

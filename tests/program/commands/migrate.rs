@@ -1,8 +1,8 @@
 //! `postrider migrate`.
 
-use support::program::{PATIENCE, Scratch, run};
+use support::program::{PATIENCE, run};
 use support::rewriting::Rewriting;
-use support::sized;
+use support::{sized, temp_dir};
 
 /// The newest migration in the repository.
 fn newest(which: &str) -> usize {
@@ -41,7 +41,7 @@ async fn a_schema_newer_than_the_program_is_refused_by_every_command() {
     let newer = "insert into postrider.queue_migrations values (-999, 'newer', now(), true, '', 0);
                  update postrider.compatibility set oldest_migration = 999";
     sqlx::raw_sql(newer).execute(database.pool()).await.unwrap();
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = support::program::key(&scratch).await;
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     let migrating = [serve.as_slice(), &["--migrate"]].concat();

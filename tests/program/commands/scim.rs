@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::world::Receiving;
-use support::eventually;
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, Scratch, run};
+use support::program::{PATIENCE, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 /// Every field of a destination, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 16] = [
@@ -29,7 +29,7 @@ const FIELDS: [&str; 16] = [
 
 #[tokio::test]
 async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let scim = async |arguments: &[&str]| run(&[&["scim"], arguments, &["--database-url", &url]].concat()).await;
     let listed = async || scim(&["destinations", "list", "--json"]).await.json();
@@ -63,7 +63,7 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     let of = |found: &Value| (found[0]["unfinished"].clone(), found[0]["first_status"].clone());
     assert_eq!(of(&found), (json!(1), json!("pending")));
 
-    std::fs::write(scratch.path("app"), "Bearer of-the-app\n").unwrap();
+    std::fs::write(scratch.join("app"), "Bearer of-the-app\n").unwrap();
     let folder = scratch.arg("");
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--scim", "--secrets", &folder]).await;
     eventually(PATIENCE, "ada is there", async || of(&listed().await) == (json!(0), json!(null))).await;

@@ -7,9 +7,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use support::program::{Done, PATIENCE, Scratch, command, run, signal};
+use support::program::{Done, PATIENCE, command, run, signal};
 use support::relay::Relay;
-use support::{TestDatabase, eventually};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const MAIL: &str = "select postrider.send_mail(array['ida@rcpt.example'], 'Hello', 'Hello')";
 const STATUS: &str = "select status from postrider.deliveries";
@@ -94,9 +94,9 @@ async fn a_suspended_command_loses_its_locks_and_succeeds_when_it_continues() {
 /// On a terminal, which `script` makes.
 #[tokio::test]
 async fn no_transaction_is_open_while_a_command_asks() {
-    let (scratch, database) = (Scratch::new(), support::database().await);
+    let (scratch, database) = (temp_dir(), support::database().await);
     value(&database, MAIL).await;
-    std::fs::write(scratch.path("text"), "We move.").unwrap();
+    std::fs::write(scratch.join("text"), "We move.").unwrap();
     let announce = format!("announce --subject News --text-file {}", scratch.arg("text"));
     for line in [&announce, "deliveries move email announcement", "deliveries cancel --channel announcement"] {
         let asked =

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::world::Receiving;
-use support::eventually;
-use support::program::{PATIENCE, Scratch, run};
+use support::program::{PATIENCE, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 /// Every field of a stream, as documented in docs/cli.md. Fields may be added; none goes and none changes.
 const FIELDS: [&str; 16] = [
@@ -28,7 +28,7 @@ const FIELDS: [&str; 16] = [
 
 #[tokio::test]
 async fn a_stream_is_registered_verified_paused_and_removed() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let streams = async |arguments: &[&str]| run(&[&["streams"], arguments, &["--database-url", &url]].concat()).await;
     assert_eq!(streams(&["list", "--json"]).await.json(), json!([]));
@@ -66,7 +66,7 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     assert!(table.contains("Okta") && table.contains("fetched by the receiver"), "{table}");
 
     streams(&["verify", &id, "--state", "abc"]).await.ok();
-    std::fs::write(scratch.path("okta"), "Bearer of-okta\n").unwrap();
+    std::fs::write(scratch.join("okta"), "Bearer of-okta\n").unwrap();
     let folder = scratch.arg("");
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--ssf", "--secrets", &folder]).await;
     eventually(PATIENCE, "the verification came", async || receiving.receiver.seen().len() == 1).await;

@@ -3,11 +3,12 @@
 use postrider::local::mailbox::Mailbox;
 
 use crate::world::{Receiving, sign_out};
-use support::program::{Scratch, run};
+use support::program::run;
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_is_seen_first() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let receiving = Receiving::content(&scratch).await;
     let mailbox = Mailbox::start(None).await.unwrap();
@@ -39,7 +40,7 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
     assert_eq!(wrong, serde_json::json!([]), "a test is no problem");
     list("nobody").await.failed(3, &["no account is called \"nobody\""]);
 
-    std::fs::write(scratch.path("text"), "We move on Saturday.\n").unwrap();
+    std::fs::write(scratch.join("text"), "We move on Saturday.\n").unwrap();
     let text = scratch.arg("text");
     let announce = ["announce", "--subject", "We move", "--text-file", &text, "--only-to", "eve@rcpt.example"];
     run(&[&announce[..], &["--database-url", &url]].concat()).await.ok();
@@ -55,7 +56,7 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
 
 #[tokio::test]
 async fn a_test_message_says_that_there_is_no_relay() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let serve = Receiving::content(&scratch).await.serve(&scratch, &["--database-url", &url]).await;
     run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &url])

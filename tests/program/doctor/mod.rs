@@ -13,8 +13,8 @@ use serde_json::Value;
 use crate::issuer::Issuer;
 use crate::world::{Receiving, name_server};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, Scratch, command, key, run, run_command};
-use support::{TestDatabase, sized};
+use support::program::{Done, command, key, run, run_command};
+use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
 fn results(done: &Done) -> BTreeMap<String, String> {
@@ -42,7 +42,7 @@ async fn execute(database: &TestDatabase, statement: &'static str) {
 
 #[tokio::test]
 async fn a_sound_set_up_passes_every_check() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let (data, key, link) = (scratch.arg("data"), key(&scratch).await, scratch.arg("link.key"));
     run(&["keys", "generate-link-key", &link]).await.ok();
     Receiving::content(&scratch).await.serve(&scratch, &["--data", &data]).await.terminate().await;
@@ -68,7 +68,7 @@ async fn a_sound_set_up_passes_every_check() {
 
 #[tokio::test]
 async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     crate::world::waiting(&database).await;
     execute(
         &database,
@@ -125,7 +125,7 @@ async fn a_database_that_is_away_or_not_migrated_is_one_failed_check_and_not_the
 
 #[tokio::test]
 async fn only_the_channels_that_are_switched_on_must_fit_the_timing() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let (signing_key, webhook_key) = (key(&scratch).await, scratch.arg("webhook.key"));
     run(&["keys", "generate-secret", &webhook_key]).await.ok();
     let nowhere = ["doctor", "--json", "--database-url", "postgresql://someone@127.0.0.1:1/x"];
@@ -153,7 +153,7 @@ async fn published(issuer: &Issuer, further: &[&str]) -> Vec<String> {
 
 #[tokio::test]
 async fn a_key_that_clients_cannot_find_at_the_issuer_is_named_with_the_way_out() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let files = ["old.pem", "new.pem", "other.pem"].map(|name| scratch.arg(name));
     for file in &files {
         run(&["keys", "generate", file]).await.ok();
@@ -187,7 +187,7 @@ async fn a_key_that_clients_cannot_find_at_the_issuer_is_named_with_the_way_out(
 
 #[tokio::test]
 async fn a_key_set_that_cannot_be_read_is_a_warning_with_the_next_step() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = key(&scratch).await;
     let issuer = Issuer::start(run(&["keys", "jwks", &key]).await.json()["keys"].take(), false).await;
     let at = |path: &str| format!("{}{path}", issuer.url);

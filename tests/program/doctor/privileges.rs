@@ -6,8 +6,8 @@ use sqlx::{ConnectOptions, Connection};
 use tokio::process::Command;
 
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, Serve, run};
-use support::{eventually, role};
+use support::program::{PATIENCE, Serve, run};
+use support::{TempDirExt, eventually, role, temp_dir};
 
 /// A check of `doctor`, as `result: found mend`.
 async fn checked(url: &str, name: &str) -> String {
@@ -22,9 +22,9 @@ async fn checked(url: &str, name: &str) -> String {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() {
-    let (scratch, binaries) = (Scratch::new(), Binaries::find(None).unwrap());
+    let (scratch, binaries) = (temp_dir(), Binaries::find(None).unwrap());
     let mut receiver = Command::new(binaries.folder().join("pg_receivewal"));
-    let options = Options::new(binaries, scratch.path("data")).throw_away().setting("max_connections", 50);
+    let options = Options::new(binaries, scratch.join("data")).throw_away().setting("max_connections", 50);
     let options = options.setting("synchronous_commit", "on").setting("wal_level", "replica");
     let server = PrivatePostgres::start(options.setting("max_wal_senders", 2)).await.unwrap();
     let connection = &mut server.connect_options("postgres").connect().await.unwrap();
@@ -42,7 +42,7 @@ async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() 
     let (superuser, plain) = (server.url("postgres"), role::log_in(&server.url("postgres")));
 
     // It confirms commits as a standby does, and connects again until the server has read the new rules.
-    std::fs::create_dir(scratch.path("wal")).unwrap();
+    std::fs::create_dir(scratch.join("wal")).unwrap();
     receiver.args(["--synchronous", "--directory", &scratch.arg("wal"), "--dbname", &superuser]);
     let mut receiver = receiver.kill_on_drop(true).spawn().unwrap();
     let standbys = "select count(*) from pg_stat_replication where sync_state = 'sync' and state = 'streaming'";

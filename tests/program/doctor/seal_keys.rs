@@ -4,12 +4,12 @@ use postrider::channels::mail::Mail;
 
 use crate::channels::mail::custom::{Post, secret};
 use crate::doctor::doctor;
-use support::program::Scratch;
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     let [(own, of_own), (other, of_other)] = [0x8a, 0x9b].map(secret);
-    let post = Post::start(Scratch::new(), &format!("POSTRIDER_SEAL_KEY={own}\n")).await;
+    let post = Post::start(temp_dir(), &format!("POSTRIDER_SEAL_KEY={own}\n")).await;
     let check = async |variables: &[(&str, &str)]| doctor(&post.database, variables, "seal keys").await.concat();
     assert_eq!(check(&[]).await, "");
     let delayed = "select postrider.send_mail('{bob@rcpt.example}', sealed => $1, delay => '1 hour')";
@@ -29,7 +29,7 @@ async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     assert!(check(&[]).await.contains(&lacks.replace("email", "announcement")));
     assert!(check(&[("POSTRIDER_SEAL_KEY", &other)]).await.contains("restart the replicas"));
 
-    std::fs::write(post.scratch.path("settings"), format!("POSTRIDER_SEAL_KEY={own},{other}\n")).unwrap();
+    std::fs::write(post.scratch.join("settings"), format!("POSTRIDER_SEAL_KEY={own},{other}\n")).unwrap();
     post.serve.signal("HUP");
     post.becomes(id, "succeeded").await;
     let Post { database, serve, .. } = post;

@@ -6,16 +6,16 @@ use serde_json::Value;
 use sqlx::AssertSqlSafe;
 
 use crate::channels::mail::custom::{Post, read, seal_key, text};
-use support::program::Scratch;
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let file: Value = serde_json::from_str(include_str!("../../data/sealed_mail.json")).unwrap();
     let vectors = file["vectors"].as_array().unwrap();
     let keys = [0, 2].map(|nth| {
-        std::fs::write(scratch.path(&format!("{nth}.key")), vectors[nth]["secret"].as_str().unwrap()).unwrap();
-        let key = SealKey::from_file(&scratch.path(&format!("{nth}.key"))).unwrap();
+        std::fs::write(scratch.join(&format!("{nth}.key")), vectors[nth]["secret"].as_str().unwrap()).unwrap();
+        let key = SealKey::from_file(&scratch.join(&format!("{nth}.key"))).unwrap();
         assert_eq!(key.id(), vectors[nth]["key_id"]);
         scratch.arg(&format!("{nth}.key"))
     });
@@ -59,8 +59,8 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
     let all = "select string_agg(concat(d, encode(decode(d.payload #>> '{message,sealed}', 'base64'), 'escape')), '')
                  from postrider.deliveries d";
     assert!(!text(&post.database, all).await.contains("token-4f9a"));
-    secret.write_file(&post.scratch.path("new.key")).unwrap();
-    std::fs::write(post.scratch.path("settings"), format!("{settings},{}", post.scratch.arg("new.key"))).unwrap();
+    secret.write_file(&post.scratch.join("new.key")).unwrap();
+    std::fs::write(post.scratch.join("settings"), format!("{settings},{}", post.scratch.arg("new.key"))).unwrap();
     post.serve.signal("HUP");
     assert_eq!(read(&post.arrived("late@rcpt.example").await)[1], "token-4f9a");
     post.becomes(id, "succeeded").await;

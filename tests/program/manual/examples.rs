@@ -6,7 +6,8 @@ use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use support::program::{Done, PATIENCE, Scratch, run_command};
+use support::program::{Done, PATIENCE, run_command};
+use support::{TempDirExt, temp_dir};
 
 /// Returns the program of an example. `make` has built them all, and Cargo may be busy with other work there. Otherwise this
 /// builds it, without a deadline, because a build takes as long as the machine needs.
@@ -22,9 +23,9 @@ pub async fn built(example: &str) -> PathBuf {
 #[tokio::test]
 async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_order() {
     let database = support::empty_granted_database().await;
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let mut command = Command::new(built("audit_witness").await);
-    command.arg(scratch.path("witness.jsonl")).env("DATABASE_URL", database.url()).kill_on_drop(true);
+    command.arg(scratch.join("witness.jsonl")).env("DATABASE_URL", database.url()).kill_on_drop(true);
     let output = timeout(PATIENCE, command.output()).await.unwrap().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let lines = String::from_utf8(output.stdout).unwrap();

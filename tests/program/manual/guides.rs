@@ -20,7 +20,7 @@ use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{PgConnection, PgPool};
 
-use support::program::Scratch;
+use support::{TempDirExt, temp_dir};
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -128,8 +128,8 @@ async fn through_a_transaction_pool(options: PgConnectOptions) -> Anything<()> {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() -> Anything<()> {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
-    let (pool, key) = (database.pool(), scratch.path("webhook.key"));
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
+    let (pool, key) = (database.pool(), scratch.join("webhook.key"));
     LinkKey::generate()?.write_file(&key)?;
     let config = HttpsConfig { name_server: Some("127.0.0.1:9".parse()?), ..HttpsConfig::default() };
 

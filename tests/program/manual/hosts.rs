@@ -3,6 +3,7 @@
 
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -10,8 +11,8 @@ use tokio::time::timeout;
 
 use crate::world::Receiving;
 use support::peer::{installed, python};
-use support::program::{PATIENCE, Scratch, Serve, run, run_command};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, run, run_command};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
@@ -25,12 +26,12 @@ struct Login {
     receiving: Receiving,
     mailbox: Mailbox,
     serve: Serve,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Login {
     async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
         let (url, key) = (database.url(), scratch.arg("link.key"));
         run(&["keys", "generate-link-key", &key]).await.ok();

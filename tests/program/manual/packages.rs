@@ -4,14 +4,15 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::world::{Receiving, sign_out, status};
-use support::program::{PATIENCE, Scratch, Serve, run, run_command};
+use support::program::{PATIENCE, Serve, run, run_command};
 use support::relay::Relay;
-use support::{TestDatabase, eventually};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 /// Packs the program under test; returns the file.
-fn package(kind: &str, scratch: &Scratch) -> String {
+fn package(kind: &str, scratch: &TempDir) -> String {
     let mut pack = support::peer::command("scripts/package.sh");
     pack.args([kind, env!("CARGO_BIN_EXE_postrider"), &scratch.arg("packed")]).current_dir(env!("CARGO_MANIFEST_DIR"));
     did(&mut pack).lines().last().unwrap().to_owned()
@@ -32,9 +33,9 @@ async fn delivers(database: &TestDatabase, receiving: &Receiving) {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_package_installs_a_service_whose_settings_every_command_reads() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let file = package("deb", &scratch);
-    let root = scratch.path("root");
+    let root = scratch.join("root");
     // A machine without any package.
     std::fs::create_dir_all(root.join("var/lib/dpkg/info")).unwrap();
     std::fs::create_dir_all(root.join("var/lib/dpkg/updates")).unwrap();
@@ -81,9 +82,9 @@ async fn the_package_installs_a_service_whose_settings_every_command_reads() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_image_delivers_with_nothing_else_in_its_root() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let file = package("image", &scratch);
-    let (layout, bundle) = (scratch.path("layout"), scratch.path("bundle"));
+    let (layout, bundle) = (scratch.join("layout"), scratch.join("bundle"));
     std::fs::create_dir(&layout).unwrap();
     did(Command::new("tar").arg("-xf").arg(&file).arg("-C").arg(&layout));
     let image = format!("{}:latest", layout.display());

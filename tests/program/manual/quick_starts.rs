@@ -5,7 +5,8 @@ use std::path::Path;
 use tokio::net::UdpSocket;
 use tokio::process::Command;
 
-use support::program::{Scratch, Serve, command, run_command};
+use support::program::{Serve, command, run_command};
+use support::{TempDirExt, temp_dir};
 
 /// The id in the manual. A reader puts in the one that an earlier command printed.
 const EXAMPLE_ID: &str = "0190b5a4-8c7e-7c3a-9d52-3f1e6a7b8c9d";
@@ -35,14 +36,13 @@ async fn name_server() -> String {
 }
 
 async fn follow(page: &str) {
-    let (scratch, database, name_server) =
-        (Scratch::new(), support::empty_granted_database().await, name_server().await);
+    let (scratch, database, name_server) = (temp_dir(), support::empty_granted_database().await, name_server().await);
     let (program, url) = (command(&[]), database.url());
     let folder = Path::new(program.as_std().get_program()).parent().unwrap();
     let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
     let shell = |line: &str| {
         let mut shell = Command::new("sh");
-        shell.args(["-c", line]).current_dir(scratch.path(".")).stdin(std::process::Stdio::null()).kill_on_drop(true);
+        shell.args(["-c", line]).current_dir(scratch.join(".")).stdin(std::process::Stdio::null()).kill_on_drop(true);
         shell.env_clear().envs([("PATH", &*path), ("DATABASE_URL", &url), ("TOKEN", "of-the-receiver")]);
         shell.envs([("POSTRIDER_LISTEN", "127.0.0.1:0"), ("POSTRIDER_NAME_SERVER", &name_server)]);
         shell

@@ -24,14 +24,15 @@ use postrider::local::ca::Ca;
 use postrider::local::https::{Answer, Receiver};
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::process::Command;
 
 use self::scene::Scene;
 use self::shown::{Ids, matching};
 use super::examples::built;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, Serve, command, run_command};
-use support::{eventually, sized};
+use support::program::{PATIENCE, Serve, command, run_command};
+use support::{TempDirExt, eventually, sized, temp_dir};
 
 /// The guides' receivers. One local server plays all of them.
 const HOSTS: [&str; 2] = ["shop.example", "hooks.acme.example"];
@@ -90,7 +91,7 @@ struct Reader {
     /// A second replica on the same machine.
     beside: Option<Serve>,
     is_dev: bool,
-    scratch: Scratch,
+    scratch: TempDir,
     scene: Scene,
     outside: Outside,
     /// The lines that have set variables so far. Each command has a new shell, which repeats them.
@@ -111,7 +112,7 @@ impl Reader {
         let folder = Path::new(program.as_std().get_program()).parent().unwrap().display();
         let script = self.outside.with_ports(&format!("{}exec {line} 1>&2", self.exports));
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", &script]).current_dir(self.scratch.path(".")).stdin(std::process::Stdio::null());
+        shell.args(["-ec", &script]).current_dir(self.scratch.join(".")).stdin(std::process::Stdio::null());
         shell.kill_on_drop(true).env_clear().envs([
             ("PATH", &*format!("{folder}:{folder}/examples:/usr/bin:/bin")),
             ("DATABASE_URL", &self.scene.url),
@@ -206,7 +207,7 @@ impl Reader {
 
 async fn follow(page: &str, scene: Scene, outside: Outside) {
     let text = std::fs::read_to_string(support::repository("docs").join(page)).unwrap().replace("\\\n", " ");
-    let (scratch, exports, ids) = (Scratch::new(), String::new(), Ids::new());
+    let (scratch, exports, ids) = (temp_dir(), String::new(), Ids::new());
     let mut reader = Reader { serve: None, beside: None, is_dev: false, scratch, scene, outside, exports, ids };
     let (mut lines, mut compared) = (text.lines(), 0);
     while let Some(line) = lines.next() {

@@ -2,20 +2,21 @@
 
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::ConnectOptions;
+use tempfile::TempDir;
 
 use crate::http::request;
 use crate::serve::either::Process;
 use crate::world::{Receiving, sign_out};
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve};
+use support::program::{PATIENCE, Serve};
+use support::{TempDirExt, eventually, temp_dir};
 
-async fn server(scratch: &Scratch, name: &str) -> PrivatePostgres {
-    let options = Options::new(Binaries::find(None).unwrap(), scratch.path(name)).throw_away();
+async fn server(scratch: &TempDir, name: &str) -> PrivatePostgres {
+    let options = Options::new(Binaries::find(None).unwrap(), scratch.join(name)).throw_away();
     PrivatePostgres::start(options.setting("max_connections", 100)).await.unwrap()
 }
 
 /// A primary with the migrated databases `serve` and `host`, and a standby from its files.
-async fn primary_and_standby(scratch: &Scratch) -> (PrivatePostgres, PrivatePostgres) {
+async fn primary_and_standby(scratch: &TempDir) -> (PrivatePostgres, PrivatePostgres) {
     let first = server(scratch, "old").await;
     let mut connection = first.connect_options("template1").connect().await.unwrap();
     support::migrate(&mut connection).await;
@@ -30,7 +31,7 @@ async fn primary_and_standby(scratch: &Scratch) -> (PrivatePostgres, PrivatePost
     drop(first);
     let copy = std::process::Command::new("cp").args(["-a", &scratch.arg("old"), &scratch.arg("new")]).status();
     assert!(copy.unwrap().success());
-    std::fs::write(scratch.path("new/pg/standby.signal"), "").unwrap();
+    std::fs::write(scratch.join("new/pg/standby.signal"), "").unwrap();
     tokio::join!(server(scratch, "old"), server(scratch, "new"))
 }
 
@@ -45,7 +46,7 @@ async fn readiness_becomes(process: &Serve, status: u16, words: &str) {
 /// Both go through one failover, because the servers cost more than the rest.
 #[tokio::test]
 async fn serve_and_a_host_are_not_ready_without_a_primary_and_deliver_from_the_promoted_standby() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let ((old, new), receiving) = (primary_and_standby(&scratch).await, Receiving::content(&scratch).await);
     let sockets = [&old, &new].map(|server| server.connect_options("").get_socket().unwrap().display().to_string());
     let start = async |process: Process, database: &str| {

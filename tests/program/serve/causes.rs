@@ -8,8 +8,8 @@ use tokio::task::JoinSet;
 
 use crate::world::{Receiving, name_server, sign_out, waiting};
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, Serve, run};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, run};
+use support::{TestDatabase, eventually, temp_dir};
 
 /// How often each outage is looked at: the default would make the tests slow.
 const QUICK: [&str; 4] = ["--poll-interval", "250ms", "--queue-timeout", "2s"];
@@ -62,7 +62,7 @@ async fn administer(database: &TestDatabase, statements: &[String]) {
 /// As after a change that was made by hand.
 #[tokio::test]
 async fn a_database_that_refuses_is_not_called_unreachable() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let url = database.url();
     let serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &QUICK].concat()).await;
@@ -124,7 +124,7 @@ async fn a_role_without_privileges_learns_what_to_grant() {
 /// Busy channels use two connections each, and all need more to read what they send.
 #[tokio::test]
 async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (role, url) = role(&database).await;
     administer(&database, &[format!("alter role {role} connection limit 6")]).await;
@@ -166,7 +166,7 @@ async fn operators_learn_of(database: &TestDatabase, fault: &str) {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_missing_right_and_exhausted_connections_are_named() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (role, url) = role(&database).await;
     let mut connection = database.connect().await;
@@ -214,7 +214,7 @@ fn carry(listener: TcpListener, socket: PathBuf) -> JoinSet<()> {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_stopped_server_and_one_that_is_frozen_are_told_apart() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let options = database.options();
     let folder = options.get_socket().expect("the test server listens on a socket");

@@ -9,25 +9,26 @@ use postrider::outbound::{AddressPolicy, Bytes, Destination, DestinationError, H
 use postrider_actors::Reason;
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
+use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::http::request;
-use support::eventually;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, Serve, command, key, run, run_command};
+use support::program::{PATIENCE, Serve, command, key, run, run_command};
+use support::{TempDirExt, eventually, temp_dir};
 
 const WITH_IMAGE: &str = "From: webmaster@localhost\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nMIME-Version: 1.0\r\n\
     Content-Type: multipart/related; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n\
     <!DOCTYPE html><LINK rel=preconnect href=//shop.invalid><img src=cid:logo>\r\n--b\r\n\
     Content-Type: image/gif; name=logo.gif\r\nContent-ID: <logo>\r\nContent-Transfer-Encoding: base64\r\n\r\nR0lG\r\n--b--\r\n";
 
-fn in_folder(scratch: &Scratch, arguments: &[&str]) -> Command {
+fn in_folder(scratch: &TempDir, arguments: &[&str]) -> Command {
     let mut command = command(arguments);
-    command.current_dir(scratch.path("")).env("POSTRIDER_NAME_SERVER", "127.0.0.1:9");
+    command.current_dir(scratch.join("")).env("POSTRIDER_NAME_SERVER", "127.0.0.1:9");
     command
 }
 
-fn dev(scratch: &Scratch, arguments: &[&str]) -> Command {
+fn dev(scratch: &TempDir, arguments: &[&str]) -> Command {
     in_folder(scratch, &[&["dev", "--listen", "127.0.0.1:0"], arguments].concat())
 }
 
@@ -52,7 +53,7 @@ fn printed(dev: &Serve, start: &str) -> String {
 
 #[tokio::test]
 async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_and_keeps_its_keys() {
-    let (scratch, relay) = (Scratch::new(), Mailbox::start(None).await.unwrap());
+    let (scratch, relay) = (temp_dir(), Mailbox::start(None).await.unwrap());
     let mut first = dev(&scratch, &[]);
     first.env("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", relay.address()));
     first.env("POSTRIDER_MAX_AGE", "sms=2h,email=2h");
@@ -138,12 +139,12 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
     assert!(html.contains("data:image/gif;base64,R0lG"), "{html}");
     assert_eq!((part("attachments/0").await, &mail["attachment_sizes"]), ("GIF".to_owned(), &json!([3])));
     let keys = (seal_key, running.get("/jwks.json").await.2);
-    assert!(std::fs::read_to_string(scratch.path(".postrider/.gitignore")).unwrap().ends_with("\n*\n"));
+    assert!(std::fs::read_to_string(scratch.join(".postrider/.gitignore")).unwrap().ends_with("\n*\n"));
     running.terminate().await;
 
-    std::fs::create_dir(scratch.path("templates")).unwrap();
-    std::fs::write(scratch.path("templates/code.txt.hbs"), "Subject: Code {{code}}\n\nHello").unwrap();
-    std::fs::write(scratch.path("templates/code.json"), r#"{"code": "1"}"#).unwrap();
+    std::fs::create_dir(scratch.join("templates")).unwrap();
+    std::fs::write(scratch.join("templates/code.txt.hbs"), "Subject: Code {{code}}\n\nHello").unwrap();
+    std::fs::write(scratch.join("templates/code.json"), r#"{"code": "1"}"#).unwrap();
     let mut again = dev(&scratch, &["--mail-templates", "templates"]);
     again.env("DATABASE_URL", &url);
     let running = Serve::of(&scratch, again).await;
@@ -162,7 +163,7 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let [own, other] = [1, 2].map(|byte| LinkKey::from_bytes(&[byte; 32]).unwrap());
     let mut start = in_folder(&scratch, &["dev", "--listen", "127.0.0.2:0", "--in-container"]);
     start.env("DATABASE_URL", database.url()).env("POSTRIDER_SEAL_KEY", own.to_text());
@@ -229,7 +230,7 @@ async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives()
 
 #[tokio::test]
 async fn it_gives_way_to_a_real_service_which_stays_strict_on_the_same_database() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let here = ["--database-url", url.as_str()];
     let postrider = async |arguments: &[&str]| run(&[arguments, &here].concat()).await;
@@ -269,7 +270,7 @@ async fn it_gives_way_to_a_real_service_which_stays_strict_on_the_same_database(
     Serve::of(&scratch, dev(&scratch, &take_over)).await.terminate().await;
 
     run_command(dev(&scratch, &["--folder", "."])).await.failed(2, &["did not make", "--folder"]);
-    assert!(!scratch.path(".gitignore").exists());
+    assert!(!scratch.join(".gitignore").exists());
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
 //! Runs one test against `postrider serve` and against the example that embeds Postrider.
 
+use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::manual::examples::built;
 use crate::world::{ISSUER, Receiving, name_server};
-use support::program::{Scratch, Serve, command, key};
+use support::program::{Serve, command, key};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Process {
@@ -14,7 +15,7 @@ pub enum Process {
 
 impl Process {
     /// Starts with the settings for `receiving` and with `flags` of `serve`. The host gets them as variables.
-    pub async fn start(self, scratch: &Scratch, receiving: &Receiving, flags: &[&str]) -> Serve {
+    pub async fn start(self, scratch: &TempDir, receiving: &Receiving, flags: &[&str]) -> Serve {
         if matches!(self, Self::Serve) {
             return receiving.serve(scratch, flags).await;
         }

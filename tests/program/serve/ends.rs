@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use super::either::{Process, in_serve_and_host};
 use crate::world::{NO_TIMEOUTS, Receiving, has_left_the_list, in_full_size_within, sign_out, status, withheld_answer};
-use support::eventually;
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Scratch, command, key, signal};
+use support::program::{PATIENCE, command, key, signal};
+use support::{TempDirExt, eventually, temp_dir};
 
 in_serve_and_host!(sigterm_lets_attempts_finish_and_records_them);
 async fn sigterm_lets_attempts_finish_and_records_them(process: Process) {
     for signal in ["TERM", "INT"] {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let (answer, withholding) = withheld_answer();
         let receiving = Receiving::answering(&scratch, vec![answer]).await;
         let url = database.url();
@@ -39,7 +39,7 @@ async fn sigterm_lets_attempts_finish_and_records_them(process: Process) {
 
 in_serve_and_host!(attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pending);
 async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pending(process: Process) {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
     let url = database.url();
     // No send outlasts the deadline, because its timeout may not be longer. Only the write of its outcome can.
@@ -66,8 +66,8 @@ async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pendin
 /// The start writes the first table in its last step, and reads the second one in its checks.
 #[tokio::test]
 async fn sigterm_during_the_start_exits_with_0_and_leaves_no_replica_behind() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    let (url, key, log) = (database.url(), key(&scratch).await, scratch.path("serve.log"));
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let (url, key, log) = (database.url(), key(&scratch).await, scratch.join("serve.log"));
     let count =
         async |query: &'static str| sqlx::query_scalar::<_, i64>(query).fetch_one(database.pool()).await.unwrap();
     let said = || std::fs::read_to_string(&log).unwrap();
@@ -98,7 +98,7 @@ async fn sigterm_during_the_start_exits_with_0_and_leaves_no_replica_behind() {
 
 #[tokio::test]
 async fn a_second_signal_ends_it_at_once() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
     let url = database.url();
     let mut serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &NO_TIMEOUTS].concat()).await;
@@ -115,7 +115,7 @@ async fn a_second_signal_ends_it_at_once() {
 
 in_serve_and_host!(a_database_that_is_away_does_not_hold_up_the_end);
 async fn a_database_that_is_away_does_not_hold_up_the_end(process: Process) {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let database = support::granted_database().await;
     let receiving = Receiving::content(&scratch).await;
     let mut serve = process.start(&scratch, &receiving, &["--database-url", &database.url()]).await;

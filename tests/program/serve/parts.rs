@@ -3,16 +3,16 @@
 use postrider::local::mailbox::Mailbox;
 
 use crate::world::Receiving;
-use support::eventually;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, Serve, run};
+use support::program::{PATIENCE, Serve, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 const ON_THIS_MACHINE: [&str; 2] = ["--name-server", "127.0.0.1:9"];
 
 #[tokio::test]
 async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let (url, key, receiving) = (database.url(), scratch.arg("webhook.key"), Receiving::content(&scratch).await);
     let postrider = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
     run(&["keys", "generate-link-key", &key]).await.ok();
@@ -76,7 +76,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
 
 #[tokio::test]
 async fn mail_and_provisioning_need_no_issuer_and_no_signing_key() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (url, key, mailbox) = (database.url(), scratch.arg("link.key"), Mailbox::start(None).await.unwrap());
     run(&["keys", "generate-link-key", &key]).await.ok();
     let relay = format!("smtp+plain://{}", mailbox.address());

@@ -8,8 +8,8 @@ use crate::channels::mail::custom::text;
 use crate::channels::webhook::{LOOPBACK, Site};
 use crate::world::{NO_RETRIES, Receiving, name_server, sign_out};
 use support::outbound::{Step, http};
-use support::program::{PATIENCE, Scratch, Serve, command, run, run_command};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, run, run_command};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const FILTER: &str = "info,postrider::refusals=debug";
 const DIRECT: &str = "postrider test email --direct --to ADDRESS";
@@ -26,7 +26,7 @@ async fn all_have_an_error(database: &TestDatabase) {
 
 #[tokio::test]
 async fn a_test_mail_from_an_unverified_sender_leads_to_the_relays_text() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let database = support::granted_database().await;
     let url = database.url();
     let relay = relay(&["220 r", "250-r\r\n250 AUTH PLAIN", "235 ok", "250 ok", "554 Ask the miller first"]).await;
@@ -105,7 +105,7 @@ async fn a_receivers_text_is_escaped_and_cut_and_a_body_that_never_comes_changes
         (http("403 Forbidden", &["Content-Length: 3004"], &long), cut.as_str()),
         (withheld, r#"text="403 www-authenticate: Basic""#),
     ] {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         let database = support::granted_database().await;
         let receiving = Receiving::answering(&scratch, vec![Step::Send(answer), Step::AwaitClose]).await;
         let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
@@ -124,14 +124,14 @@ async fn a_receivers_text_is_escaped_and_cut_and_a_body_that_never_comes_changes
 #[tokio::test]
 async fn a_named_status_is_retried_for_logouts_security_events_and_scim() {
     for (statuses, status) in [("404", "failed"), ("404, 403", "pending")] {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         let database = support::granted_database().await;
         let refusal = Step::Send(crate::world::empty_answer("403 Forbidden"));
         let receiving = Receiving::answering(&scratch, vec![refusal]).await;
         let url = database.url();
         let uri = receiving.uri();
         sign_out(&mut database.connect().await, &uri).await;
-        std::fs::write(scratch.path("app"), "Bearer of-the-app\n").unwrap();
+        std::fs::write(scratch.join("app"), "Bearer of-the-app\n").unwrap();
         let add =
             ["scim", "add", "--name", "app", "--url", &uri, "--authorization", "file:app", "--database-url", &url];
         run(&[&add[..], &LOOPBACK].concat()).await.ok();

@@ -4,8 +4,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
 use crate::world::NO_RETRIES;
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, run};
+use support::program::{PATIENCE, Serve, run};
+use support::{eventually, temp_dir};
 
 /// Starts a relay that gives these replies, the first as its greeting, and then falls silent. Returns its URL.
 pub(super) async fn relay(replies: &'static [&'static str]) -> String {
@@ -26,7 +26,7 @@ pub(super) async fn relay(replies: &'static [&'static str]) -> String {
 }
 
 async fn says(replies: &'static [&'static str], advice: &str, doctor_sees_it: bool) {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (url, relay) = (database.url(), relay(replies).await);
     let flags = ["--database-url", &url, "--smtp-url", &relay, "--mail-from", "post@mill.example"];
     let flags = [&flags[..], &["--name-server", "127.0.0.1:9"]].concat();

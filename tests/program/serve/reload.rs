@@ -3,15 +3,15 @@
 use serde_json::Value;
 
 use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status, withheld_answer};
-use support::eventually;
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Scratch, Serve, command, key, run};
+use support::program::{PATIENCE, Serve, command, key, run};
 use support::relay::Relay;
+use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.join("settings"));
     run(&["keys", "generate", &new]).await.ok();
     // The first answer is withheld, so that an attempt is under way while the settings are read.
     let (slow, withholding) = withheld_answer();
@@ -60,8 +60,8 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_url() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
-    let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.path("settings"));
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let (old, new, settings) = (key(&scratch).await, scratch.arg("new.pem"), scratch.join("settings"));
     run(&["keys", "generate", &new]).await.ok();
     let relay = Relay::start(&database.options()).await;
     let (user, port) = (database.options().get_username().to_owned(), relay.options().get_port());

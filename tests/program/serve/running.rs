@@ -7,12 +7,12 @@ use serde_json::Value;
 use super::either::{Process, in_serve_and_host};
 use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Scratch, Serve, command, key, run};
-use support::{eventually, is_full, sized};
+use support::program::{PATIENCE, Serve, command, key, run};
+use support::{TempDirExt, eventually, is_full, sized, temp_dir};
 
 #[tokio::test]
 async fn it_delivers_and_publishes_keys_metrics_and_health() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
 
@@ -46,7 +46,7 @@ async fn it_delivers_and_publishes_keys_metrics_and_health() {
 
 #[tokio::test]
 async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url(), "--log", "trace"]).await;
     let secret = format!("{}/s3cret-path?code=s3cret-query", receiving.uri());
@@ -70,7 +70,7 @@ async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
 
 in_serve_and_host!(the_health_of_every_actor_is_told);
 async fn the_health_of_every_actor_is_told(process: Process) {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = process.start(&scratch, &receiving, &["--database-url", &database.url()]).await;
     let report = async || -> Value { serde_json::from_str(&serve.get("/health/actors").await.2).unwrap() };
@@ -104,7 +104,7 @@ async fn the_health_of_every_actor_is_told(process: Process) {
 
 in_serve_and_host!(it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after);
 async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after(process: Process) {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve =
         process.start(&scratch, &receiving, &["--database-url", &database.url(), "--poll-interval", "100ms"]).await;
@@ -132,7 +132,7 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
 
 #[tokio::test]
 async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving =
         Receiving::scripted(&scratch, vec![vec![Step::AwaitClose], vec![Step::Send(empty_answer("200 OK"))]]).await;
     let url = database.url();
@@ -162,7 +162,7 @@ async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
 
 #[tokio::test]
 async fn the_environment_sets_the_maximum_age_of_several_channels() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (key, url) = (key(&scratch).await, database.url());
     let mut command = command(&["serve", "--listen", "127.0.0.1:0", "--issuer", ISSUER, "--signing-key", &key]);
     command.args(["--name-server", "127.0.0.1:9", "--database-url", &url]);
@@ -178,7 +178,7 @@ async fn the_environment_sets_the_maximum_age_of_several_channels() {
 
 #[tokio::test]
 async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let busy = empty_answer("503 Service Unavailable");
     let receiving = Receiving::answering(&scratch, vec![Step::Send(busy)]).await;
     let backoff = ["--database-url", &database.url(), "--backoff", "backchannel_logout=30m..45m"];
@@ -199,7 +199,7 @@ async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
 
 #[tokio::test]
 async fn with_sending_off_deliveries_wait_and_all_else_works() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let delivery = sign_out(&mut database.connect().await, &receiving.uri()).await;
     let url = database.url();
@@ -234,7 +234,7 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
 
 #[tokio::test]
 async fn events_are_deleted_at_their_age_only_if_the_operator_asks() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (key, url, pool) = (scratch.arg("webhook.key"), database.url(), database.pool());
     run(&["keys", "generate-link-key", &key]).await.ok();
     // The last event is from a host whose clock is years behind.

@@ -6,6 +6,7 @@ use postrider::local::postgres::Binaries;
 use serde_json::{Value, json};
 
 use crate::web::api::{Client, Site};
+use support::TempDirExt;
 use support::program::Serve;
 
 const ZOE: &str = "zoe.quill@rcpt.example";
@@ -242,7 +243,7 @@ async fn the_other_receivers_a_streams_pause_and_an_announcement_are_in_the_hist
     }
 
     site.sql("select postrider.put_account(n::text, n::text, n || '@rcpt.example') from generate_series(1, 2) n").await;
-    std::fs::write(site.scratch.path("text"), "We move.").unwrap();
+    std::fs::write(site.scratch.join("text"), "We move.").unwrap();
     let announce = ["announce", "--subject", "News", "--text-file", &site.scratch.arg("text"), "--by", "marketing"];
     site.run(&[&announce[..], &["--dry-run"]].concat()).await.ok();
     site.run(&announce).await.ok();
@@ -276,7 +277,7 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     let waiting = site.send("acme").await;
 
     // She is an operator too.
-    std::fs::write(site.scratch.path("text"), "We move.").unwrap();
+    std::fs::write(site.scratch.join("text"), "We move.").unwrap();
     site.run(&["announce", "--subject", "News", "--text-file", &site.scratch.arg("text"), "--by", ZOE]).await.ok();
     site.run(&["deliveries", "hold", "--channel", "webhook", "--all", "--by", ZOE]).await.ok();
     site.token(&[ZOE, "--by", ZOE]).await;

@@ -1,13 +1,14 @@
 //! Failed deliveries in the default log.
 
 use postrider::local::mailbox::Mailbox;
+use tempfile::TempDir;
 
-use support::program::{PATIENCE, Scratch, Serve};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve};
+use support::{TestDatabase, eventually, temp_dir};
 
 const ALL_FAILED: &str = "select bool_and(status = 'failed') from postrider.deliveries";
 
-async fn serve_with(scratch: &Scratch, database: &TestDatabase, relay: &Mailbox, more: &[&str]) -> Serve {
+async fn serve_with(scratch: &TempDir, database: &TestDatabase, relay: &Mailbox, more: &[&str]) -> Serve {
     let (url, smtp) = (database.url(), format!("smtp+plain://{}", relay.address()));
     let flags = ["--database-url", &url, "--smtp-url", &smtp, "--mail-from=post@idp.example"];
     Serve::start(scratch, &[&flags, &["--name-server=127.0.0.1:9"][..], more].concat()).await
@@ -29,7 +30,7 @@ fn counts<'a>(log: &'a str, line: &str) -> Vec<&'a str> {
 
 #[tokio::test]
 async fn refused_mail_is_counted_in_the_log_without_the_relays_words_or_an_address() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let relay = Mailbox::start(None).await.unwrap();
     relay.refuse_saying("ada@rcpt.example", "554 go away");
     let serve = serve_with(&scratch, &database, &relay, &[]).await;
@@ -48,7 +49,7 @@ async fn refused_mail_is_counted_in_the_log_without_the_relays_words_or_an_addre
 
 #[tokio::test]
 async fn deliveries_that_expire_during_an_automatic_hold_are_counted_in_the_log() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let relay = Mailbox::start(None).await.unwrap();
     relay.refuse("ada@rcpt.example", 450);
     let serve = serve_with(&scratch, &database, &relay, &["--hold-after=email=1"]).await;

@@ -6,10 +6,11 @@ use std::process::Stdio;
 
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::world::{Receiving, sign_out, status};
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, run};
+use support::program::{PATIENCE, Serve, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 pub fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -95,7 +96,7 @@ fn the_dashboard_adds_up_the_chosen_databases_but_not_their_replicas() {
     for panel in panels() {
         assert_eq!(panel.matches("postrider_").count(), panel.matches("{database=~").count(), "{panel}");
     }
-    let (scratch, panels) = (Scratch::new(), dashboard_panels());
+    let (scratch, panels) = (temp_dir(), dashboard_panels());
     let shows = |title: &str, database: &str, samples: &[(&str, u32)]| {
         let panel = panels.iter().find(|panel| panel["title"] == title).unwrap();
         let samples: Vec<Value> =
@@ -114,7 +115,7 @@ fn the_dashboard_adds_up_the_chosen_databases_but_not_their_replicas() {
         shows("Queue depth by database", ".*", &[("{database='eu'}", 70), ("{database='us'}", 5)]),
     ];
     let test = json!({ "tests": [{ "interval": "1m", "input_series": series, "promql_expr_test": shown }] });
-    std::fs::write(scratch.path("dashboard.json"), test.to_string()).unwrap();
+    std::fs::write(scratch.join("dashboard.json"), test.to_string()).unwrap();
     promtool(&["test", "rules", &scratch.arg("dashboard.json")]);
 }
 
@@ -137,7 +138,7 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    fn start(scratch: &Scratch, serve: &Serve) -> Self {
+    fn start(scratch: &TempDir, serve: &Serve) -> Self {
         let rules = file("ops/prometheus");
         let config = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
@@ -146,7 +147,7 @@ impl Prometheus {
             rules.display(),
             serve.address()
         );
-        std::fs::write(scratch.path("prometheus.yml"), config).unwrap();
+        std::fs::write(scratch.join("prometheus.yml"), config).unwrap();
         let address = format!("127.0.0.1:{}", support::outbound::reserved());
         let mut prometheus = support::peer::command("prometheus");
         prometheus.arg(format!("--config.file={}", scratch.arg("prometheus.yml")));
@@ -180,7 +181,7 @@ impl Drop for Prometheus {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_docs_name() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (mailbox, link) = (Mailbox::start(None).await.unwrap(), scratch.arg("link.key"));
     run(&["keys", "generate-link-key", &link]).await.ok();
@@ -241,7 +242,7 @@ fn series(metrics: &str) -> BTreeSet<String> {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let mut connection = database.connect().await;

@@ -2,13 +2,14 @@
 
 use postrider::local::mailbox::Mailbox;
 use sqlx::AssertSqlSafe;
+use tempfile::TempDir;
 
 use crate::channels::mail::content::folder::write;
-use support::program::{PATIENCE, Scratch, Serve, command, run_command};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, run_command};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 struct Site {
-    scratch: Scratch,
+    scratch: TempDir,
     database: TestDatabase,
     relay: Mailbox,
 }
@@ -16,7 +17,7 @@ struct Site {
 impl Site {
     async fn new() -> Self {
         Self {
-            scratch: Scratch::new(),
+            scratch: temp_dir(),
             database: support::granted_database().await,
             relay: Mailbox::start(None).await.unwrap(),
         }
@@ -24,7 +25,7 @@ impl Site {
 
     fn command(&self, words: &[&str], variables: &[(&str, &str)]) -> tokio::process::Command {
         let mut command = command(words);
-        command.current_dir(self.scratch.path("")).env("DATABASE_URL", self.database.url());
+        command.current_dir(self.scratch.join("")).env("DATABASE_URL", self.database.url());
         command.env("POSTRIDER_NAME_SERVER", "127.0.0.1:9").env("POSTRIDER_LISTEN", "127.0.0.1:0");
         command.env("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", self.relay.address()));
         command.env("POSTRIDER_MAIL_FROM", "post@idp.example").envs(variables.iter().copied());
@@ -91,7 +92,7 @@ async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named(
     );
     for (is_named, subject) in [(false, "Anmelden"), (true, "Connexion")] {
         if is_named {
-            std::fs::create_dir(site.scratch.path("templates/en")).unwrap();
+            std::fs::create_dir(site.scratch.join("templates/en")).unwrap();
         }
         let serve = site.serve(&[("POSTRIDER_MAIL_TEMPLATES", "templates")]).await;
         site.record(1, "template => 'sign_in', language => 'de-CH,de;q=0.9,fr;q=0.8'").await.unwrap();

@@ -18,14 +18,15 @@ use std::time::{Duration, Instant};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use postrider::HISTOGRAM_BUCKETS;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::world::{ISSUER, World, signing_key_files};
 use crate::upgrade::{dump, http};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Scratch, Serve, run};
+use support::program::{Serve, run};
 use support::releases::{DUMP, Part, keep_names, kept, promised, released, unpack};
-use support::{TestDatabase, migrate};
+use support::{TempDirExt, TestDatabase, migrate, temp_dir};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -87,12 +88,12 @@ struct Site {
     world: World,
     database: TestDatabase,
     serve: Serve,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Site {
     async fn start() -> Self {
-        let (world, scratch) = (World::new(Mood::Well).await, Scratch::new());
+        let (world, scratch) = (World::new(Mood::Well).await, temp_dir());
         // A field of JSON shows only if a row has it, and the largest dump has rows of every kind.
         let files = released(DUMP).into_iter().map(|(_, file)| file);
         let file = files.max_by_key(|file| unpack(file).len()).unwrap();

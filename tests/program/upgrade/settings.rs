@@ -19,9 +19,9 @@ use tokio::time::timeout;
 use crate::channels::webhook::{LOOPBACK, Site};
 use crate::http::request;
 use crate::world::RSA_KEY;
-use support::eventually;
 use support::outbound::receiver::{Step, http};
 use support::program::{PATIENCE, Serve, command, run};
+use support::{TempDirExt, eventually};
 
 /// A site whose receiver answers each request with a status and JSON.
 async fn site(answer: impl Fn(&str) -> (&'static str, Value) + Send + Sync + 'static) -> Site {
@@ -175,7 +175,7 @@ async fn a_name_links_an_account_only_at_the_named_destination() {
         }
         create_account(&mut site.database.connect().await, "ada").await.unwrap();
         scim(&["sync"]).await;
-        std::fs::write(site.scratch.path("app"), "Bearer of-the-app\n").unwrap();
+        std::fs::write(site.scratch.join("app"), "Bearer of-the-app\n").unwrap();
         let settings = [("scim-link-by-name", &*ids[0]), ("secrets", &site.scratch.arg(""))];
         let _serve = serve(&site, as_variables, &["--scim"], &settings).await;
         becomes_true(&site, "select count(*) = 2 from postrider.deliveries where status in ('succeeded', 'failed')")

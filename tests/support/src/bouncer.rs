@@ -4,13 +4,14 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use sqlx::postgres::PgConnectOptions;
+use tempfile::TempDir;
 
-use crate::{TestDatabase, eventually};
+use crate::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const PORT: u16 = 6432;
 
@@ -41,7 +42,7 @@ impl Settings {
 /// A running PgBouncer. It ends when this value is dropped, or with the test's thread.
 pub struct Bouncer {
     child: Child,
-    folder: PathBuf,
+    folder: TempDir,
 }
 
 impl Bouncer {
@@ -51,9 +52,8 @@ impl Bouncer {
         let (host, port) = (server.get_socket(), server.get_port());
         let host = host.map_or_else(|| server.get_host().to_owned(), |socket| socket.display().to_string());
         let mode = format!("{:?}", settings.mode).to_lowercase();
-        let folder = std::env::temp_dir().join(format!("postrider-pooler-{}", uuid::Uuid::new_v4().simple()));
-        fs::create_dir(&folder).unwrap();
-        let (path, size, more) = (folder.display(), settings.size, settings.more);
+        let folder = temp_dir();
+        let (path, size, more) = (folder.path().display(), settings.size, settings.more);
         let (user, password) = (server.get_username(), password(database));
         let parameters = settings.parameters;
         let configuration = format!(
@@ -62,12 +62,12 @@ impl Bouncer {
              pool_mode = {mode}\ndefault_pool_size = {size}\nmax_client_conn = 100\n{more}\n"
         );
         fs::write(folder.join("pgbouncer.ini"), configuration).unwrap();
-        let child = start(program, &folder, Path::new(&host));
+        let child = start(program, folder.path(), Path::new(&host));
         let mut bouncer = Self { child, folder };
         eventually(Duration::from_secs(20), "PgBouncer listens", async || {
             let ended = bouncer.child.try_wait().unwrap();
             assert!(ended.is_none(), "PgBouncer ended ({ended:?}): {}", bouncer.log());
-            UnixStream::connect(bouncer.folder.join(format!(".s.PGSQL.{PORT}"))).is_ok()
+            UnixStream::connect(bouncer.folder.join(&format!(".s.PGSQL.{PORT}"))).is_ok()
         })
         .await;
         bouncer
@@ -79,7 +79,7 @@ impl Bouncer {
     }
 
     pub fn url(&self, database: &TestDatabase) -> String {
-        let folder = self.folder.display();
+        let folder = self.folder.path().display();
         format!("postgresql:///{}?host={folder}&port={PORT}&user=anybody&sslmode=disable", database.name())
     }
 
@@ -92,7 +92,6 @@ impl Drop for Bouncer {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
-        _ = fs::remove_dir_all(&self.folder);
     }
 }
 

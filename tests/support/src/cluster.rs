@@ -6,9 +6,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 use std::sync::{LazyLock, Mutex, OnceLock};
 
+use crate::{TempDirExt, temp_dir};
+
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection};
+use tempfile::TempDir;
 use uuid::Uuid;
 
 const CATALOGS: &str = "pg_attribute, pg_class, pg_constraint, pg_depend, pg_index, pg_proc, pg_trigger, pg_type";
@@ -119,13 +122,13 @@ fn migrations_hash() -> u64 {
 }
 
 /// The private cluster, which `end` stops.
-static CLUSTER: Mutex<Option<(PrivatePostgres, PathBuf)>> = Mutex::new(None);
+static CLUSTER: Mutex<Option<(PrivatePostgres, TempDir)>> = Mutex::new(None);
 
 /// Starts a cluster that lasts as long as this process.
 fn start() -> String {
-    let folder = env::temp_dir().join(format!("postrider-test-{}", Uuid::new_v4().simple()));
+    let folder = temp_dir();
     let binaries = Binaries::find(None).unwrap_or_else(|error| panic!("{error}"));
-    let options = Options::new(binaries, &folder).throw_away().setting("max_connections", 400);
+    let options = Options::new(binaries, folder.join("db")).throw_away().setting("max_connections", 400);
     let cluster = PrivatePostgres::start_blocking(options).unwrap_or_else(|error| panic!("{error}"));
     let url = cluster.url("postgres");
     *CLUSTER.lock().unwrap() = Some((cluster, folder));
@@ -139,6 +142,6 @@ extern "C" fn end() {
         && let Some((cluster, folder)) = cluster.take()
     {
         drop(cluster);
-        _ = fs::remove_dir_all(folder);
+        drop(folder);
     }
 }

@@ -35,6 +35,7 @@ pub mod rewriting;
 pub mod role;
 pub mod scorecard;
 mod size;
+mod temp;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -46,6 +47,7 @@ pub use database::{
 };
 pub use orphans::end_with_parent;
 pub use size::{is_full, sized};
+pub use temp::{TempDirExt, temp_dir};
 
 /// A path in the repository.
 pub fn repository(path: &str) -> PathBuf {

@@ -7,41 +7,16 @@ use std::time::Duration;
 use postrider::channels::mail::links::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::eventually;
+use crate::{TempDirExt, eventually};
 
 /// Longer than anything takes that is not stuck.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-
-/// A folder that goes with the test. Others may enter it, as a server that root starts runs as another user.
-pub struct Scratch(PathBuf);
-
-impl Scratch {
-    pub fn new() -> Self {
-        let path = std::env::temp_dir().join(format!("postrider-cli-{}", uuid::Uuid::new_v4().simple()));
-        std::fs::create_dir(&path).unwrap();
-        Self(path)
-    }
-
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name)
-    }
-
-    /// The path as an argument.
-    pub fn arg(&self, name: &str) -> String {
-        self.path(name).to_str().unwrap().to_owned()
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 /// The exit code and output of a command.
 #[derive(Debug)]
@@ -120,15 +95,15 @@ pub struct Serve {
 
 impl Serve {
     /// Starts on a free port and waits until it listens.
-    pub async fn start(scratch: &Scratch, arguments: &[&str]) -> Self {
+    pub async fn start(scratch: &TempDir, arguments: &[&str]) -> Self {
         let mut command = command(&["serve", "--listen", "127.0.0.1:0"]);
         command.args(arguments);
         Self::of(scratch, command).await
     }
 
     /// Starts a command that serves, and waits until it listens.
-    pub async fn of(scratch: &Scratch, mut command: Command) -> Self {
-        let log = scratch.path(&format!("serve-{}.log", uuid::Uuid::new_v4().simple()));
+    pub async fn of(scratch: &TempDir, mut command: Command) -> Self {
+        let log = scratch.join(&format!("serve-{}.log", uuid::Uuid::new_v4().simple()));
         command.stdout(Stdio::null()).stderr(std::fs::File::create(&log).unwrap());
         let mut serve = Self { child: command.spawn().unwrap(), address: String::new(), log };
         eventually(PATIENCE, "serve listens", async || {
@@ -211,7 +186,7 @@ pub fn signal(pid: u32, name: &str) {
 }
 
 /// A key in a file of the scratch folder.
-pub async fn key(scratch: &Scratch) -> String {
+pub async fn key(scratch: &TempDir) -> String {
     let file = scratch.arg("key.pem");
     if !Path::new(&file).exists() {
         SigningKey::generate(SigningAlgorithm::default()).unwrap().write_pem_file(Path::new(&file)).unwrap();
@@ -220,7 +195,7 @@ pub async fn key(scratch: &Scratch) -> String {
 }
 
 /// A new secret in a file of the scratch folder, as `keys generate-secret` writes it.
-pub fn secret(scratch: &Scratch, name: &str) -> String {
-    LinkKey::generate().unwrap().write_file(&scratch.path(name)).unwrap();
+pub fn secret(scratch: &TempDir, name: &str) -> String {
+    LinkKey::generate().unwrap().write_file(&scratch.join(name)).unwrap();
     scratch.arg(name)
 }

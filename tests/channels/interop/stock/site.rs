@@ -9,8 +9,9 @@ use super::server::{Kind, Limit, Server};
 use super::table::{add_row, is_long};
 use super::transcript::Transcript;
 use support::outbound::without_names;
-use support::program::{PATIENCE, Scratch, Serve, command, run};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, run};
+use support::{TestDatabase, eventually, temp_dir};
+use tempfile::TempDir;
 
 /// From this many errors on a connection, Postfix delays each reply by a second (`smtpd_soft_error_limit`).
 const POSTFIX_SLOWS_DOWN: usize = 10;
@@ -51,7 +52,7 @@ pub struct Site {
     /// By the recipient's local part. Each recipient gets one mail.
     sent: HashMap<String, Sent>,
     database: TestDatabase,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Site {
@@ -61,7 +62,7 @@ impl Site {
         let source = if setup.is_stranger { Ipv4Addr::new(127, 0, 0, 2) } else { Ipv4Addr::LOCALHOST };
         let transcript = Transcript::start(source, server.port).await;
 
-        let (database, scratch) = (support::granted_database().await, Scratch::new());
+        let (database, scratch) = (support::granted_database().await, temp_dir());
         let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--mail-from", "no-reply@company.test"]);
         serve.env("DATABASE_URL", database.url()).env("POSTRIDER_NAME_SERVER", without_names().to_string());
         serve.arg(format!("--smtp-url=smtp+plain://{}", transcript.address));

@@ -2,19 +2,12 @@
 
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 
 use postrider::keys::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
+use support::{TempDirExt, temp_dir};
 
 use crate::keys::support::{key, token};
 use crate::logout::token::checker::{Expected, failed_checks};
-
-/// A path in the build's own temporary folder where no file exists.
-fn new_path(name: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}.pem", std::process::id()));
-    let _ = std::fs::remove_file(&path);
-    path
-}
 
 #[test]
 fn a_generated_key_signs_and_comes_back_from_its_pem_as_the_same_key() {
@@ -42,24 +35,24 @@ fn two_generated_keys_differ() {
 
 #[test]
 fn a_key_file_is_readable_by_its_owner_alone() {
-    let path = new_path("private");
+    let folder = temp_dir();
+    let path = folder.join("private.pem");
     let generated = SigningKey::generate(SigningAlgorithm::Es256).unwrap();
     generated.write_pem_file(&path).unwrap();
     let mode = std::fs::metadata(&path).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert_eq!(SigningKey::from_pem_file(&path).unwrap().kid(), generated.kid());
-    std::fs::remove_file(&path).unwrap();
 }
 
 #[test]
 fn a_key_file_that_exists_is_never_overwritten() {
-    let path = new_path("existing");
+    let folder = temp_dir();
+    let path = folder.join("existing.pem");
     key("ed25519_pkcs8.pem").write_pem_file(&path).unwrap();
     let error = key("p256_pkcs8.pem").write_pem_file(&path).unwrap_err();
     assert_eq!(error.problem, KeyProblem::Unwritable(ErrorKind::AlreadyExists));
     assert_eq!(error.path, path);
     assert_eq!(SigningKey::from_pem_file(&path).unwrap().kid(), key("ed25519_pkcs8.pem").kid());
-    std::fs::remove_file(&path).unwrap();
 }
 
 #[test]

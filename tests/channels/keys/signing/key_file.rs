@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use postrider::keys::signing::{KeyProblem, SigningAlgorithm, SigningKey, SigningKeyError};
+use support::{TempDirExt, temp_dir};
 
 use crate::keys::support::{key, key_path, key_text};
 
@@ -50,11 +51,11 @@ fn line_ends_and_surrounding_text_do_not_matter() {
 /// As `openssl pkcs12` writes the name of a certificate from Windows.
 #[test]
 fn a_name_in_latin_1_above_a_key_does_not_matter() {
-    let file = std::env::temp_dir().join(format!("postrider-latin-1-{}.pem", std::process::id()));
+    let scratch = temp_dir();
+    let file = scratch.join("key.pem");
     let name = b"Bag Attributes\n    friendlyName: Schl\xfcssel\n";
     std::fs::write(&file, [&name[..], key_text("p256_pkcs8.pem").as_bytes()].concat()).unwrap();
     let read = SigningKey::from_pem_file(&file);
-    std::fs::remove_file(&file).unwrap();
     assert_eq!(read.unwrap().kid(), key("p256_pkcs8.pem").kid());
 }
 

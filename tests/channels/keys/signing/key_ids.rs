@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use postrider::keys::signing::{InvalidKeyId, KeyFile, KeyProblem, SigningKey, SigningKeys, SigningKeysError};
 use serde_json::{Value, json};
+use support::{TempDirExt, temp_dir};
 
 use crate::keys::support::{KEY_FILES, key, key_path, key_text, token};
 use crate::logout::token::checker::{Expected, failed_checks, take_apart};
@@ -90,13 +91,11 @@ fn a_setting_names_the_id_after_the_file() {
         assert_eq!(key("p256_pkcs8.pem").with_kid(refused).unwrap_err(), InvalidKeyId);
     }
 
-    let folder = std::env::temp_dir().join(format!("postrider-kid-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
+    let folder = temp_dir();
     let with_hash = folder.join("old#1.pem");
     std::fs::copy(key_path("p256_pkcs8.pem"), &with_hash).unwrap();
     let found = KeyFile::parse(&with_hash).unwrap();
     assert_eq!((found.path(), found.read().unwrap().kid()), (&*with_hash, key("p256_pkcs8.pem").kid()));
-    std::fs::remove_dir_all(folder).unwrap();
 }
 
 /// A change of the id needs both for a while, like a change of the key.

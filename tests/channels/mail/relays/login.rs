@@ -3,12 +3,13 @@
 //! The relays follow "Authenticate an IMAP, POP or SMTP connection using OAuth" (Microsoft Learn) and "OAuth 2.0
 //! Mechanism" (developers.google.com/workspace/gmail/imap/xoauth2-protocol).
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use postrider::channels::mail::smtp::{ConnectionLimits, Smtp, SmtpConfig};
 use postrider_actors::{Outcome, Reason};
+use tempfile::NamedTempFile;
 
 use crate::mail::relays::mail::{code, message};
 use crate::mail::relays::script::{Point, Script, say};
@@ -16,11 +17,11 @@ use crate::mail::relays::tls::Trusted;
 use support::outbound::Captured;
 
 /// A file that goes with the test.
-struct File(PathBuf);
+struct File(NamedTempFile);
 
 impl File {
     fn new(content: &str) -> Self {
-        let file = Self(std::env::temp_dir().join(format!("postrider-login-{}", uuid::Uuid::new_v4())));
+        let file = Self(NamedTempFile::new().unwrap());
         file.write(content);
         file
     }
@@ -30,13 +31,7 @@ impl File {
     }
 
     fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for File {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
+        self.0.path()
     }
 }
 

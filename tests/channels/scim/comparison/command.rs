@@ -5,11 +5,12 @@ use serde_json::json;
 use crate::scim::mock::PLAIN;
 use crate::scim::server::TOKEN;
 use crate::scim::world::Imitated;
-use support::program::{Scratch, run};
+use support::program::run;
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is_confirmed() {
-    let (site, scratch) = (Imitated::new(PLAIN).await, Scratch::new());
+    let (site, scratch) = (Imitated::new(PLAIN).await, temp_dir());
     let (world, mock) = (&site.world, &site.mock);
     site.staff().await;
     mock.put("Users", &json!({ "id": "guest", "userName": "guest\u{1b}[2J" }));
@@ -28,9 +29,9 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     settings.extend(["--allow-network-for-tests-and-demos", "127.0.0.0/8"]);
     let sync = async |arguments: &[&str]| run(&[&settings, arguments].concat()).await;
     sync(&["--read"]).await.failed(2, &["secret is not available", "--secrets"]);
-    std::fs::write(scratch.path("app"), "Bearer expired").unwrap();
+    std::fs::write(scratch.join("app"), "Bearer expired").unwrap();
     sync(&["--read"]).await.failed(1, &["nothing was repaired", "authentication_failed"]);
-    std::fs::write(scratch.path("app"), format!("Bearer {TOKEN}")).unwrap();
+    std::fs::write(scratch.join("app"), format!("Bearer {TOKEN}")).unwrap();
 
     let dry = sync(&["--dry-run"]).await;
     assert!(dry.stderr.contains("of another provider: 1; --take-over"), "{dry:?}");

@@ -11,8 +11,7 @@ use postrider_actors::{ActorState, ChildId, EngineConfig, Outcome, Queue, Search
 use crate::queue::by_hand::LEASE;
 use crate::queue::harness::{Postgres, postgres};
 use crate::queue::scripted::{Script, channels, patient};
-use support::eventually;
-use support::program::Scratch;
+use support::{TempDirExt, eventually, temp_dir};
 
 const SOON: Duration = Duration::from_secs(60);
 /// Puts the deliveries behind the cursor of any later claim, in their order.
@@ -77,10 +76,10 @@ async fn a_lease_that_never_began_keeps_its_place_in_the_line() {
 /// Compiles only the file that decides, because another panic strategy would build every crate again.
 #[test]
 fn only_a_program_that_aborts_at_a_panic_gets_the_warning() {
-    let (scratch, file) = (Scratch::new(), concat!(env!("CARGO_MANIFEST_DIR"), "/actors/src/unwinding.rs"));
+    let (scratch, file) = (temp_dir(), concat!(env!("CARGO_MANIFEST_DIR"), "/actors/src/unwinding.rs"));
     let main =
         format!("#[path = {file:?}] mod it; fn main() {{ print!(\"{{}}\", it::warning().unwrap_or_default()) }}");
-    std::fs::write(scratch.path("main.rs"), main).unwrap();
+    std::fs::write(scratch.join("main.rs"), main).unwrap();
     let [aborting, unwinding] = ["abort", "unwind"].map(|strategy| {
         let (program, flag) = (scratch.arg(strategy), format!("-Cpanic={strategy}"));
         let flags = ["--edition=2024", &flag, "-o", &program, &scratch.arg("main.rs")];

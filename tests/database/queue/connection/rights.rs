@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
 use crate::surroundings::older::{OLDER, migrate_as_older_release};
-use support::TestDatabase;
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 /// Runs `test` as a new role that may log in and has these attributes and grants. Drops the role afterwards.
 async fn as_role<F: Future<Output = ()>>(
@@ -203,7 +203,8 @@ async fn a_role_without_rights_on_accounts_finds_the_owner_of_mail_by_its_addres
 #[tokio::test]
 async fn serve_stops_at_its_start_with_the_grant_that_is_missing() {
     let database = database().await;
-    let key = std::env::temp_dir().join(format!("{}.pem", database.name()));
+    let scratch = temp_dir();
+    let key = scratch.join("key.pem");
     let names = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let postrider = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_postrider"));
@@ -231,7 +232,6 @@ async fn serve_stops_at_its_start_with_the_grant_that_is_missing() {
         }
     })
     .await;
-    std::fs::remove_file(key).unwrap();
 }
 
 const ROW_SECURITY: &str = "do $$ declare t regclass; begin

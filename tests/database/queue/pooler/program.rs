@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use support::bouncer::{Bouncer, Mode, Settings};
+use support::{TempDirExt, temp_dir};
 
 /// Runs the program, and returns its exit code and its standard error.
 async fn run(arguments: &[&str], url: &str) -> (Option<i32>, String) {
@@ -21,7 +22,8 @@ async fn run(arguments: &[&str], url: &str) -> (Option<i32>, String) {
 #[ignore = "needs third-party programs: make test-peers"]
 async fn c41_every_command_refuses_a_transaction_pool_and_says_what_to_set() {
     let database = support::empty_database().await;
-    let key = std::env::temp_dir().join(format!("postrider-pooler-{}.pem", uuid::Uuid::new_v4().simple()));
+    let scratch = temp_dir();
+    let key = scratch.join("key.pem");
     let file = key.to_str().unwrap();
     assert_eq!(run(&["keys", "generate", file], "").await.0, Some(0));
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", file, "--listen", "127.0.0.1:0"];
@@ -43,7 +45,6 @@ async fn c41_every_command_refuses_a_transaction_pool_and_says_what_to_set() {
             }
         }
     }
-    std::fs::remove_file(key).unwrap();
     let schema = sqlx::query_scalar("select to_regnamespace('postrider') is not null");
     let migrated: bool = schema.fetch_one(database.pool()).await.unwrap();
     assert!(!migrated, "nothing was changed");

@@ -4,13 +4,14 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::queue::PgQueue;
 use postrider_actors::{Queue, Retention};
 use sqlx::{ConnectOptions, PgConnection, PgPool};
+use tempfile::TempDir;
 
 use crate::queue::upkeep::clean_up::{finished, run};
-use support::program::{PATIENCE, Scratch};
-use support::{eventually, role};
+use support::program::PATIENCE;
+use support::{TempDirExt, eventually, role, temp_dir};
 
-fn options(scratch: &Scratch, name: &str) -> Options {
-    Options::new(Binaries::find(None).unwrap(), scratch.path(name)).throw_away()
+fn options(scratch: &TempDir, name: &str) -> Options {
+    Options::new(Binaries::find(None).unwrap(), scratch.join(name)).throw_away()
 }
 
 async fn connect(server: &PrivatePostgres) -> PgConnection {
@@ -39,7 +40,7 @@ async fn starts_over(server: &PrivatePostgres, connection: &mut PgConnection) ->
 
 #[tokio::test]
 async fn a_long_autovacuum_of_the_hosts_table_is_no_old_snapshot() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let options = options(&scratch, "db").setting("autovacuum", "on").setting("autovacuum_naptime", "1s");
     let server = PrivatePostgres::start(options).await.unwrap();
     let connection = &mut connect(&server).await;
@@ -57,7 +58,7 @@ async fn a_long_autovacuum_of_the_hosts_table_is_no_old_snapshot() {
 /// Since PostgreSQL 18, `pg_stat_activity` lists such a connection without a database, as it does a standby.
 #[tokio::test]
 async fn a_connection_that_is_still_starting_is_no_old_snapshot() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let server = PrivatePostgres::start(options(&scratch, "db")).await.unwrap();
     let connection = &mut connect(&server).await;
     install(connection).await;
@@ -76,12 +77,12 @@ async fn a_connection_that_is_still_starting_is_no_old_snapshot() {
 
 #[tokio::test]
 async fn the_feedback_of_a_standby_without_a_slot_is_an_old_snapshot() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     PrivatePostgres::start(options(&scratch, "primary")).await.unwrap().stop().await.unwrap();
     let copy =
         tokio::process::Command::new("cp").args(["-a", &scratch.arg("primary"), &scratch.arg("standby")]).status();
     assert!(copy.await.unwrap().success());
-    std::fs::write(scratch.path("standby/pg/standby.signal"), "").unwrap();
+    std::fs::write(scratch.join("standby/pg/standby.signal"), "").unwrap();
     let primary = PrivatePostgres::start(options(&scratch, "primary")).await.unwrap();
     let following = options(&scratch, "standby").setting("primary_conninfo", primary.url("postgres"));
     let standby = PrivatePostgres::start(following.setting("hot_standby_feedback", "on")).await.unwrap();

@@ -11,13 +11,14 @@ use postrider::identity::{
 use postrider::local::mailbox::Mailbox;
 use postrider::{Channel, Channels, Recorder};
 use sqlx::Connection;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use uuid::Uuid;
 
 use crate::world::RSA_KEY;
-use support::program::{PATIENCE, Scratch, Serve, command, key, run};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, key, run};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 pub async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
     let account = create_account(&mut database.connect().await, address).await.unwrap();
@@ -47,10 +48,10 @@ pub async fn announce(database: &TestDatabase) {
 }
 
 /// The secrets of a service, named as systemd names the files of a folder that packaging/postrider.service loads.
-async fn credentials(scratch: &Scratch, database: &TestDatabase, mailbox: &Mailbox) -> PathBuf {
+async fn credentials(scratch: &TempDir, database: &TestDatabase, mailbox: &Mailbox) -> PathBuf {
     let unit = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/postrider.service")).unwrap();
     assert!(unit.contains("\nLoadCredential=postrider:/"), "its files are called postrider_ and their names");
-    let folder = scratch.path("credentials");
+    let folder = scratch.join("credentials");
     std::fs::create_dir(&folder).unwrap();
     let file = |name: &str| folder.join(format!("postrider_{name}")).to_str().unwrap().to_owned();
     run(&["keys", "generate", &file("signing.pem")]).await.ok();
@@ -65,7 +66,7 @@ async fn credentials(scratch: &Scratch, database: &TestDatabase, mailbox: &Mailb
 
 #[tokio::test]
 async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "hunter2");
     let mut serving = command(&["serve", "--listen", "127.0.0.1:0", "--issuer", "https://id.example"]);
@@ -107,7 +108,7 @@ async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
 
 #[tokio::test]
 async fn mail_is_signed_with_the_dkim_key_that_the_flag_names() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "hunter2");
     let folder = credentials(&scratch, &database, &mailbox).await;
@@ -126,7 +127,7 @@ async fn mail_is_signed_with_the_dkim_key_that_the_flag_names() {
 /// Without a relay it drops mail, and says so when it starts.
 #[tokio::test]
 async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let key = key(&scratch).await;
     let url = database.url();
     let serve = ["--database-url", &url, "--issuer", "https://127.0.0.1", "--signing-key", &key];

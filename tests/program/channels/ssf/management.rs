@@ -14,12 +14,13 @@ use postrider::local::ca::Ca;
 use postrider::local::https::{self, Receiver, Server};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::http::{Answer, request};
 use crate::world::{NO_RETRIES, RSA_KEY, leave_deadlocks_unresolved};
-use support::program::{PATIENCE, Scratch, Serve, key, run, secret};
-use support::{TestDatabase, eventually, sized};
+use support::program::{PATIENCE, Serve, key, run, secret};
+use support::{TestDatabase, eventually, sized, temp_dir};
 
 const URL: &str = "https://signals.example";
 const PUSH: &str = "urn:ietf:rfc:8935";
@@ -70,12 +71,12 @@ struct Transmitter {
     serve: Serve,
     issuer: Issuer,
     database: TestDatabase,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Transmitter {
     async fn start(further: &[&str]) -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let issuer = Issuer::start("/tenant/.well-known/openid-configuration").await;
         let (ssf_key, url) = (secret(&scratch, "ssf.key"), database.url());
         leave_deadlocks_unresolved(&database).await;
@@ -389,7 +390,7 @@ async fn only_an_access_token_of_the_issuer_for_this_audience_counts() {
 
 #[tokio::test]
 async fn settings_with_which_no_receiver_could_work_are_refused() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let signing_key = key(&scratch).await;
     let serve =
         ["serve", "--issuer", "https://id.example", "--signing-key", &signing_key, "--name-server", "127.0.0.1:9"];

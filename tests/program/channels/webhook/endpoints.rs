@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 
 use crate::channels::webhook::{LOOPBACK, Site, accepted};
-use support::eventually;
 use support::outbound::receiver::Receiver;
 use support::program::{Done, PATIENCE, Serve, command, run, run_command};
+use support::{TempDirExt, eventually};
 
 const BROUGHT: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
@@ -52,7 +52,7 @@ async fn tested(site: &Site, id: &str) -> Request {
 }
 
 fn file(site: &Site, name: &str, content: &str) -> String {
-    std::fs::write(site.scratch.path(name), content).unwrap();
+    std::fs::write(site.scratch.join(name), content).unwrap();
     site.scratch.arg(name)
 }
 

@@ -14,18 +14,19 @@ use postrider::host::testing;
 use serde_json::{Value, json};
 use sqlx::Connection;
 use standardwebhooks::Webhook;
+use tempfile::TempDir;
 
 use crate::world::{NO_TIMEOUTS, Receiving, empty_answer};
 use support::outbound::receiver::Step;
 use support::peer::{Peer, installed, script};
-use support::program::{Done, PATIENCE, Scratch, Serve, run, secret};
-use support::{TestDatabase, eventually, sized};
+use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::{TestDatabase, eventually, sized, temp_dir};
 
 pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
 /// A service without a login of its own: no issuer, no signing key.
 pub struct Site {
-    pub scratch: Scratch,
+    pub scratch: TempDir,
     pub database: TestDatabase,
     pub receiving: Receiving,
     pub key: String,
@@ -33,7 +34,7 @@ pub struct Site {
 
 impl Site {
     pub async fn new(steps: Vec<Step>) -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let receiving = Receiving::answering(&scratch, steps).await;
         let key = secret(&scratch, "webhook.key");
         Self { scratch, database, receiving, key }

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::world::{Receiving, sign_out, status};
-use support::eventually;
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, Scratch, run};
+use support::program::{PATIENCE, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
 async fn each_attempt_keeps_its_code_and_duration_and_the_content_of_mail_is_withheld() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
     let receiving = Receiving::scripted(&scratch, ["202 Accepted", "503 Busy", "204 None"].map(answer).into()).await;
     let mailbox = Mailbox::start(None).await.unwrap();

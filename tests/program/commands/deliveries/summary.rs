@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::world::{NO_RETRIES, Receiving, empty_answer, in_full_size_within, sign_out, status};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Scratch, run};
-use support::{TestDatabase, eventually, is_full};
+use support::program::{PATIENCE, run};
+use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 /// Within this time, an operator sees each fault.
 const SEEN_WITHIN: Duration = Duration::from_secs(30);
@@ -22,7 +22,7 @@ async fn from_sql(database: &TestDatabase, call: &'static str) {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_it() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;
     let healthy = Receiving::content(&scratch).await;
@@ -41,7 +41,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "changed yesterday");
     run(&["keys", "generate-link-key", &scratch.arg("link.key")]).await.ok();
-    std::fs::write(scratch.path("okta"), "Bearer of-okta\n").unwrap();
+    std::fs::write(scratch.join("okta"), "Bearer of-okta\n").unwrap();
     let (push, relay) = (
         format!("https://127.0.0.1:{}/events", stream.port()),
         format!("smtp+plain://idp:hunter2@{}", mailbox.address()),
@@ -140,7 +140,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
 
 #[tokio::test]
 async fn a_whole_channel_is_held_and_a_period_is_searched() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;
     let receiving = Receiving::content(&scratch).await;

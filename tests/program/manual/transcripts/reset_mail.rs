@@ -8,8 +8,8 @@ use tokio::process::Command;
 
 use super::{Outside, built};
 use crate::world::has_left_the_list;
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, run_command, secret};
+use support::program::{PATIENCE, Serve, run_command, secret};
+use support::{TempDirExt, eventually, temp_dir};
 
 const GUIDE: &str = include_str!("../../../../docs/embedding.md");
 const EXAMPLE: &str = include_str!("../../../../examples/reset_mail.rs");
@@ -45,13 +45,13 @@ fn the_guide_prints_the_whole_example_and_the_readme_takes_its_lines_from_it() {
 
 #[tokio::test]
 async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
-    let (scratch, outside, database) = (Scratch::new(), Outside::new().await, support::empty_database().await);
+    let (scratch, outside, database) = (temp_dir(), Outside::new().await, support::empty_database().await);
     secret(&scratch, "seal.key");
     let program = built("reset_mail").await;
     let started_after = |line: &str| {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-ec", &outside.with_ports(&format!("{}{line}\nexec \"$0\"", exports()))]).arg(&program);
-        shell.current_dir(scratch.path(".")).kill_on_drop(true).env_clear().envs([
+        shell.current_dir(scratch.join(".")).kill_on_drop(true).env_clear().envs([
             ("PATH", "/usr/bin:/bin"),
             ("DATABASE_URL", &database.url()),
             ("POSTRIDER_NAME_SERVER", &outside.names.address().to_string()),

@@ -2,9 +2,9 @@
 
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use tempfile::TempDir;
 
-use support::TestDatabase;
-use support::program::Scratch;
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 pub struct Scene {
     /// The guide's `LAST_DATABASE_URL_FILE`.
@@ -19,7 +19,7 @@ enum Servers {
     /// The first is the primary.
     Own {
         servers: Vec<PrivatePostgres>,
-        _folder: Scratch,
+        _folder: TempDir,
     },
 }
 
@@ -60,14 +60,14 @@ impl Scene {
 
     /// A primary `db1` and its synchronous standby `db2`.
     pub async fn with_a_standby() -> Self {
-        let folder = Scratch::new();
-        let options = |name: &str| Options::new(Binaries::find(None).unwrap(), folder.path(name));
+        let folder = temp_dir();
+        let options = |name: &str| Options::new(Binaries::find(None).unwrap(), folder.join(name));
         let new = PrivatePostgres::start(options("db1").throw_away()).await.unwrap();
         new.ensure_database("shop").await.unwrap();
         new.stop().await.unwrap();
         let copy = tokio::process::Command::new("cp").args(["-a", &folder.arg("db1"), &folder.arg("db2")]).status();
         assert!(copy.await.unwrap().success());
-        std::fs::write(folder.path("db2/pg/standby.signal"), "").unwrap();
+        std::fs::write(folder.join("db2/pg/standby.signal"), "").unwrap();
 
         let socket =
             |server: &PrivatePostgres| server.connect_options("shop").get_socket().unwrap().display().to_string();

@@ -16,8 +16,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::telemetry::metrics::{file, promtool};
 use support::dice::Dice;
-use support::program::Scratch;
-use support::{TestDatabase, sized};
+use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;
@@ -283,9 +282,9 @@ fn alert_test(name: &str, gauges: &str, severities: &str, fires: bool) -> Value 
 }
 
 fn run_alert_tests(tests: &[Value]) {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let rules = ["ops/prometheus/recording.yml", "ops/prometheus/alerts.yml"].map(file);
-    std::fs::write(scratch.path("worlds.json"), json!({ "rule_files": rules, "tests": tests }).to_string()).unwrap();
+    std::fs::write(scratch.join("worlds.json"), json!({ "rule_files": rules, "tests": tests }).to_string()).unwrap();
     promtool(&["test", "rules", &scratch.arg("worlds.json")]);
 }
 

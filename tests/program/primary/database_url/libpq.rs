@@ -8,7 +8,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::process::Command;
 
-use support::program::{PATIENCE, Scratch, command};
+use support::program::{PATIENCE, command};
+use support::{TempDirExt, temp_dir};
 
 /// A URL, and variables behind it. The server listens at `{port}` of 127.0.0.1 and in `{folder}`, but not in `{empty}`.
 const FORMS: [&str; 25] = [
@@ -55,7 +56,7 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
 
 /// Runs `client` with the URL as its last argument, until it has sent a password.
 async fn login_of(mut client: Command, form: &str) -> Login {
-    let (scratch, tcp) = (Scratch::new(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (scratch, tcp) = (temp_dir(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     // The folders of Cloud SQL have colons.
     let (folder, empty, port) = (scratch.arg("a:b"), scratch.arg("empty"), tcp.local_addr().unwrap().port());
     std::fs::create_dir(&folder).unwrap();

@@ -12,13 +12,13 @@ use sqlx::{AssertSqlSafe, PgPool};
 use crate::channels::mail::custom::text;
 use crate::channels::mail::email::{account_at, announce};
 use crate::world::Receiving;
-use support::eventually;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Scratch, run};
+use support::program::{PATIENCE, run};
+use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
 async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let execute = async |statements: String| {
         sqlx::raw_sql(AssertSqlSafe(statements)).execute(database.pool()).await.unwrap();
     };
@@ -90,7 +90,7 @@ async fn doctor_reports_hidden_rows_only_if_a_policy_hides_one() {
 #[tokio::test]
 async fn the_start_and_doctor_warn_of_a_condition_that_hides_no_row_yet() {
     const WARNING: &str = "on postrider.deliveries, so Postrider must scan for hidden rows";
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let database = support::granted_database().await;
     let url = database.url();
     let receiving = Receiving::content(&scratch).await;

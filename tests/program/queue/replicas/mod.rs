@@ -4,20 +4,21 @@ mod report;
 
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::world::{ISSUER, Receiving, name_server, sign_out};
-use support::program::{PATIENCE, Scratch, Serve, key, run, secret};
-use support::{TestDatabase, eventually, sized};
+use support::program::{PATIENCE, Serve, key, run, secret};
+use support::{TempDirExt, TestDatabase, eventually, sized, temp_dir};
 
 struct Site {
-    scratch: Scratch,
+    scratch: TempDir,
     database: TestDatabase,
     receiving: Receiving,
 }
 
 impl Site {
     async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         for name in ["one.key", "other.key"] {
             secret(&scratch, name);
         }

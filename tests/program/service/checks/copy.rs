@@ -1,11 +1,12 @@
 //! `serve` on a copy of production.
 
 use support::outbound::dns::{Dns, Found};
-use support::program::{Scratch, Serve, run};
+use support::program::{Serve, run};
+use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
 async fn another_webhook_key_gets_a_warning_and_a_rotation_gets_none() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (url, dns) = (database.url(), Dns::saying(Found::at(&[])).await);
     let names = dns.address().to_string();
     let [first, second, third] = ["first", "second", "third"].map(|name| scratch.arg(name));

@@ -9,8 +9,8 @@ use crate::channels::mail::custom::secret;
 use crate::channels::webhook::Site;
 use crate::doctor::doctor;
 use crate::world::{RSA_KEY, name_server};
-use support::eventually;
-use support::program::{PATIENCE, Scratch, Serve, command, run_command};
+use support::program::{PATIENCE, Serve, command, run_command};
+use support::{TempDirExt, eventually, temp_dir};
 
 fn pem(algorithm: SigningAlgorithm) -> String {
     SigningKey::generate(algorithm).unwrap().to_pkcs8_pem().unwrap()
@@ -18,12 +18,12 @@ fn pem(algorithm: SigningAlgorithm) -> String {
 
 #[tokio::test]
 async fn every_key_can_be_in_a_variable_and_none_is_shown() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let mailbox = Mailbox::start(None).await.unwrap();
     let [(in_file, of_file), (new, of_new), (old, of_old), (link, _), (webhook, _), (ssf, _)] =
         [0x8a, 0x9b, 0xac, 0xbd, 0xce, 0xdf].map(secret);
-    std::fs::write(scratch.path("seal.key"), &in_file).unwrap();
-    std::fs::write(scratch.path("webhook.key"), &webhook).unwrap();
+    std::fs::write(scratch.join("seal.key"), &in_file).unwrap();
+    std::fs::write(scratch.join("webhook.key"), &webhook).unwrap();
     let first = std::fs::read_to_string(RSA_KEY).unwrap();
     let [second, dkim, of_shop] = [SigningAlgorithm::Es256, SigningAlgorithm::EdDsa, SigningAlgorithm::EdDsa].map(pem);
     let variables = [

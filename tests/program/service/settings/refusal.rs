@@ -4,8 +4,8 @@ use tokio::net::TcpListener;
 
 use crate::commands::migrate::has_schema;
 use crate::world::name_server;
-use support::TestDatabase;
-use support::program::{Done, Scratch, key, run};
+use support::program::{Done, key, run};
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 /// Runs `serve --migrate` on an empty database, which must stay as it is.
 async fn refused(database: &TestDatabase, arguments: &[&str], code: i32, words: &[&str]) -> Done {
@@ -22,7 +22,7 @@ async fn refused(database: &TestDatabase, arguments: &[&str], code: i32, words: 
 
 #[tokio::test]
 async fn what_serve_needs_is_named() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     refused(&database, &["--signing-key", &key], 2, &["--issuer"]).await;
     refused(&database, &["--issuer", "https://id.example"], 2, &["--signing-key", "postrider keys generate"]).await;
@@ -34,7 +34,7 @@ async fn what_serve_needs_is_named() {
 
 #[tokio::test]
 async fn an_unusable_file_is_named_and_nothing_of_it_is_told() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let text = scratch.arg("not-a-key");
     std::fs::write(&text, "correct horse battery staple").unwrap();
@@ -61,7 +61,7 @@ async fn only_a_private_network_can_be_opened_to_receivers() {
 
 #[tokio::test]
 async fn timing_that_cannot_hold_is_refused_with_both_settings() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let cases: [(&[&str], &[&str]); 7] = [
         (&["--lease", "20s"], &["send timeout (10s)", "recording margin (10s)", "lease (20s)", "--lease"]),
@@ -102,7 +102,7 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
 
 #[tokio::test]
 async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let link = scratch.arg("link.key");
     run(&["keys", "generate-link-key", &link]).await.ok();
@@ -160,7 +160,7 @@ async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_named() {
-    let (scratch, database) = (Scratch::new(), support::empty_granted_database().await);
+    let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = taken.local_addr().unwrap().to_string();
@@ -171,7 +171,7 @@ async fn a_port_that_is_taken_is_named() {
 #[tokio::test]
 async fn an_unmigrated_database_is_refused_by_what_does_not_migrate() {
     let database = support::empty_granted_database().await;
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let key = key(&scratch).await;
     let serve = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", "127.0.0.1:0"];
     for command in [&serve[..], &["deliveries", "list"]] {

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 
 use crate::world::name_server;
-use support::TestDatabase;
 use support::outbound::dns::{Dns, Found};
-use support::program::{Scratch, command, run, run_command};
+use support::program::{command, run, run_command};
+use support::{TempDirExt, TestDatabase, temp_dir};
+use tempfile::TempDir;
 
 /// Each secret, and the part of it that no output may have.
 type Secret = (&'static str, &'static str);
@@ -60,7 +61,7 @@ enum Source {
 }
 
 /// Settings under which each command reads all its files, and then ends because the database is away.
-struct Stage(Scratch, TestDatabase);
+struct Stage(TempDir, TestDatabase);
 
 impl Stage {
     const SETTINGS: [(&str, &str); 11] = [
@@ -78,7 +79,7 @@ impl Stage {
     ];
 
     async fn new() -> Self {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         run(&["keys", "generate", "--algorithm", "EdDSA", &scratch.arg("key.pem")]).await.ok();
         Self(scratch, support::granted_database().await)
     }
@@ -87,7 +88,7 @@ impl Stage {
     async fn keeps(&self, flag: &Flag, source: Source, (secret, part): Secret) -> String {
         let words: Vec<&str> = flag.command.iter().map(String::as_str).collect();
         let mut call = command(&words);
-        call.current_dir(self.0.path("")).envs(Self::SETTINGS).args(match words[..] {
+        call.current_dir(self.0.join("")).envs(Self::SETTINGS).args(match words[..] {
             ["webhooks", "add"] => &["--customer=acme", "--url=https://hooks.example/"][..],
             ["keys", "dkim-record"] => &["--domain=shop.example"],
             ["announce"] => &["--subject=News"],
@@ -102,7 +103,7 @@ impl Stage {
         match (source, &flag.variable) {
             (Source::Variable, Some(variable)) => call.env(variable, value),
             (Source::SettingsFile, Some(variable)) if flag.name != "--settings" => {
-                std::fs::write(self.0.path("settings"), format!("{variable}={value}\n")).unwrap();
+                std::fs::write(self.0.join("settings"), format!("{variable}={value}\n")).unwrap();
                 call.env_remove(variable).arg("--settings=settings")
             }
             _ if flag.name.is_empty() => call.arg(value),
@@ -166,7 +167,7 @@ async fn neither_doctor_nor_the_help_repeats_a_secret() {
     let stage = Stage::new().await;
     for (last, (secret, part)) in [("--json", PASSWORD), ("--log-format=json", KEY), ("--help", PASSWORD)] {
         let mut doctor = command(&["doctor", last]);
-        doctor.current_dir(stage.0.path("")).envs(Stage::SETTINGS).env("POSTRIDER_MAIL_FROM", KEY.0);
+        doctor.current_dir(stage.0.join("")).envs(Stage::SETTINGS).env("POSTRIDER_MAIL_FROM", KEY.0);
         doctor.env("POSTRIDER_NAME_SERVER", name_server());
         doctor.envs(files.clone().map(|flag| (flag.variable.as_ref().unwrap(), secret)));
         let done = run_command(doctor).await;
@@ -181,7 +182,7 @@ async fn a_relays_password_in_place_of_its_file_is_not_logged() {
     let stage = Stage::new().await;
     let mut doctor = command(&["doctor"]);
     let relay = format!("smtp+plain://ada@{}?password-file=hunter2", mailbox.address());
-    doctor.current_dir(stage.0.path("")).envs(Stage::SETTINGS).env("POSTRIDER_SMTP_URLS", relay);
+    doctor.current_dir(stage.0.join("")).envs(Stage::SETTINGS).env("POSTRIDER_SMTP_URLS", relay);
     let dns = Dns::saying(Found::at(&["127.0.0.1"])).await;
     doctor.env("POSTRIDER_NAME_SERVER", dns.address().to_string());
     let done = run_command(doctor).await;

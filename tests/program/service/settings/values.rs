@@ -12,11 +12,12 @@ use argon2::password_hash::{PasswordHash, PasswordVerifier};
 use postrider::channels::mail::links::LinkKey;
 use postrider::keys::secrets::{LocalSecrets, Secrets};
 use postrider::local::ca::Ca;
+use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
 use crate::world::RSA_KEY;
-use support::program::{Done, Scratch, command, key, run, run_command};
-use support::{TestDatabase, is_full};
+use support::program::{Done, command, key, run, run_command};
+use support::{TempDirExt, TestDatabase, is_full, temp_dir};
 
 type Save = fn(&str) -> Vec<u8>;
 
@@ -58,8 +59,8 @@ const JWK: &str = r#"{"kty":"OKP","crv":"Ed25519","d":"nWGxne_9WmC6hEr0kuwsxERJx
 
 const PASSWORD: &str = "correct horse battery staple";
 
-async fn files(scratch: &Scratch) -> Vec<(&'static str, String, Result)> {
-    let read = |path: &str| std::fs::read_to_string(scratch.path(path)).unwrap();
+async fn files(scratch: &TempDir) -> Vec<(&'static str, String, Result)> {
+    let read = |path: &str| std::fs::read_to_string(scratch.join(path)).unwrap();
 
     let secret = |path: &Path| {
         let secrets = LocalSecrets::new(path.parent().map(Path::to_owned));
@@ -91,7 +92,7 @@ async fn hash(typed: &[u8]) -> Done {
 
 /// Runs `serve` without a database: it accepts its settings and files, and then ends with 7. Settings that are tried
 /// replace the usual ones.
-async fn serve(scratch: &Scratch, environment: &[(&str, &str)], flags: &[&str], tried: &[&str]) -> Done {
+async fn serve(scratch: &TempDir, environment: &[(&str, &str)], flags: &[&str], tried: &[&str]) -> Done {
     let (no_database, key) = (format!("postgresql:///x?host={}", scratch.arg("")), key(scratch).await);
     let usual = [("--issuer", "https://id.example"), ("--listen", "127.0.0.1:0"), ("--name-server", "127.0.0.1:9")];
     let mut command = command(&["serve", "--signing-key", &key, "--database-url", &no_database]);
@@ -102,8 +103,8 @@ async fn serve(scratch: &Scratch, environment: &[(&str, &str)], flags: &[&str], 
     run_command(command).await
 }
 
-async fn result(of: &Result, scratch: &Scratch, database: &TestDatabase, saved: Vec<u8>) -> String {
-    let path = scratch.path("saved");
+async fn result(of: &Result, scratch: &TempDir, database: &TestDatabase, saved: Vec<u8>) -> String {
+    let path = scratch.join("saved");
     std::fs::write(&path, &saved).unwrap();
     std::fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
     let file = path.to_str().unwrap();
@@ -138,7 +139,7 @@ async fn result(of: &Result, scratch: &Scratch, database: &TestDatabase, saved: 
 
 #[tokio::test]
 async fn a_file_gives_the_same_result_however_it_was_saved() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     key(&scratch).await;
     for (nth, (name, clean, of)) in files(&scratch).await.into_iter().enumerate() {
         let expected = result(&of, &scratch, &database, clean.clone().into_bytes()).await;
@@ -194,7 +195,7 @@ const VALUES: [(&str, &str, &str, &str); 39] = [
 ];
 
 /// The ways to give settings to the program: flags, variables, variables in quotes, and the settings file.
-async fn given(scratch: &Scratch, settings: &[(&str, &str, &str)], source: usize) -> Done {
+async fn given(scratch: &TempDir, settings: &[(&str, &str, &str)], source: usize) -> Done {
     let quoted: Vec<String> = settings.iter().map(|(_, _, typed)| format!("\"{}\"", typed.trim_end())).collect();
     let (mut environment, mut flags) = (Vec::new(), Vec::new());
     let (mut lines, file) = (String::new(), scratch.arg("settings"));
@@ -216,7 +217,7 @@ async fn given(scratch: &Scratch, settings: &[(&str, &str, &str)], source: usize
 
 #[tokio::test]
 async fn a_value_is_read_as_people_type_it_from_a_flag_a_variable_and_the_settings_file() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     // All values that are accepted are tried together, as far as they are for different settings.
     let mut accepted: Vec<Vec<(&str, &str, &str)>> = Vec::new();
     for (nth, (flag, variable, typed, message)) in VALUES.into_iter().enumerate() {
@@ -244,7 +245,7 @@ async fn a_value_is_read_as_people_type_it_from_a_flag_a_variable_and_the_settin
 
 #[tokio::test]
 async fn an_empty_variable_counts_as_unset() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let mut variables: Vec<&str> = VALUES.iter().map(|(_, variable, _, _)| *variable).collect();
     variables.retain(|variable| *variable != "POSTRIDER_ISSUER");
     for empty in ["", " ", "\"\""] {

@@ -7,9 +7,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{Page, between, header, send, shows, unescaped};
 use crate::world::empty_answer;
-use support::eventually;
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, run};
+use support::{TempDirExt, eventually};
 
 const ENDPOINT: &str = "/receivers/endpoint";
 

@@ -10,11 +10,12 @@ pub mod served;
 
 use postrider::local::mailbox::Mailbox;
 use sqlx::{AssertSqlSafe, Row};
+use tempfile::TempDir;
 
 use crate::web::admin::served::{Answer, header, send, token};
 use crate::world::{NO_RETRIES, Receiving};
-use support::TestDatabase;
-use support::program::{Scratch, Serve, secret};
+use support::program::{Serve, secret};
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 /// `serve` with every channel, a receiver that accepts everything, and an operator's browser.
 struct Page {
@@ -24,12 +25,12 @@ struct Page {
     cookie: String,
     token: String,
     mailbox: Mailbox,
-    scratch: Scratch,
+    scratch: TempDir,
 }
 
 impl Page {
     async fn start() -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
         let (url, key, link) = (database.url(), secret(&scratch, "webhook.key"), secret(&scratch, "link.key"));
         let relay = format!("smtp+plain://{}", mailbox.address());

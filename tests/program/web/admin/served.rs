@@ -4,6 +4,7 @@ use std::process::Stdio;
 
 use chrono::Utc;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -12,8 +13,8 @@ use uuid::Uuid;
 
 use crate::world::{NO_RETRIES, Receiving, sign_out, status, waiting};
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, Scratch, Serve, command, run};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, run};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 use support::{peer, sized};
 
 /// Status, head and body.
@@ -70,7 +71,7 @@ async fn fail_all(database: &TestDatabase) {
 }
 
 /// A program that sends nothing, as its receivers are held.
-async fn quiet(scratch: &Scratch, database: &TestDatabase, further: &[&str]) -> Serve {
+async fn quiet(scratch: &TempDir, database: &TestDatabase, further: &[&str]) -> Serve {
     let url = database.url();
     let arguments = [&["--database-url", &url, "--poll-interval", "1h"][..], further].concat();
     Receiving::content(scratch).await.serve(scratch, &arguments).await
@@ -78,7 +79,7 @@ async fn quiet(scratch: &Scratch, database: &TestDatabase, further: &[&str]) -> 
 
 #[tokio::test]
 async fn nothing_changes_but_by_a_form_of_the_page_itself() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let id = waiting(&database).await;
     fail_all(&database).await;
     let serve = quiet(&scratch, &database, &[]).await;
@@ -114,7 +115,7 @@ async fn nothing_changes_but_by_a_form_of_the_page_itself() {
 
 #[tokio::test]
 async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     for _ in 0..3 {
         waiting(&database).await;
     }
@@ -146,7 +147,7 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
 
 #[tokio::test]
 async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (id, url) = (waiting(&database).await, database.url());
     fail_all(&database).await;
     let key = support::program::key(&scratch).await;
@@ -170,7 +171,7 @@ async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
         hashing.stdin.take().unwrap().write_all(b"correct horse battery\n").await.unwrap();
         lines += &String::from_utf8(hashing.wait_with_output().await.unwrap().stdout).unwrap();
     }
-    std::fs::write(scratch.path("people"), &lines).unwrap();
+    std::fs::write(scratch.join("people"), &lines).unwrap();
     let serve = quiet(&scratch, &database, &["--admin-credentials", &scratch.arg("people")]).await;
     let page = format!("GET /admin/deliveries/{id}");
     let turned_away = send(&serve, &page, &[], "").await;
@@ -196,11 +197,11 @@ async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after_a_restart() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let mut hashing = command(&["keys", "hash-password", "--name", "ann", "--role", "operator"]);
     let mut hashing = hashing.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     hashing.stdin.take().unwrap().write_all(b"correct horse battery\n").await.unwrap();
-    std::fs::write(scratch.path("people"), hashing.wait_with_output().await.unwrap().stdout).unwrap();
+    std::fs::write(scratch.join("people"), hashing.wait_with_output().await.unwrap().stdout).unwrap();
     let flags = ["--database-url", &database.url(), "--admin-credentials", &scratch.arg("people")];
     let flags = [&flags[..], &["--scim", "--name-server", "127.0.0.1:9"]].concat();
     let (login, right) = ("POST /admin/login", "name=ann&password=correct+horse+battery");
@@ -253,7 +254,7 @@ const HOSTILE: &str = r#""'><script>window.hit=1</script><img src=x onerror=wind
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_and_seen_to_succeed() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
     let receiving = Receiving::scripted(&scratch, vec![answer("410 Gone"), answer("200 OK")]).await;
     let hostile = waiting(&database).await;
@@ -296,7 +297,7 @@ async fn browse(serve: &Serve, id: Uuid, hostile: Uuid, owner: String) {
 
 #[tokio::test]
 async fn without_its_database_the_page_says_so_and_what_to_do() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let serve = quiet(&scratch, &database, &[]).await;
     database.set_reachable(false).await;
     let (code, _, body) = serve.get("/admin/deliveries").await;
@@ -310,7 +311,7 @@ async fn without_its_database_the_page_says_so_and_what_to_do() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
@@ -361,7 +362,7 @@ fn link(page: &str, start: &str) -> String {
 
 #[tokio::test]
 async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_and_again() {
-    let (scratch, database) = (Scratch::new(), support::granted_database().await);
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
     let answer = |status| vec![Step::Send(http(status, &["content-length: 6", "connection: close"], "Sorry!"))];
     let receiving = Receiving::scripted(&scratch, vec![answer("503 Busy"), answer("202 Accepted")]).await;
     let (url, key, pool) = (database.url(), scratch.arg("webhook.key"), database.pool());

@@ -9,7 +9,7 @@ use crate::world::Receiving;
 use support::outbound::receiver::{Step, http};
 use support::peer::installed;
 use support::program::Done;
-use support::repository;
+use support::{TempDirExt, repository};
 
 fn tools() -> PathBuf {
     support::peer::needed();
@@ -19,7 +19,7 @@ fn tools() -> PathBuf {
 /// Runs a program in the scratch folder. Generators and type checkers can take long on a busy machine.
 async fn run(site: &Site, program: impl AsRef<Path>, arguments: &[&str]) {
     let mut command = Command::new(program.as_ref());
-    command.args(arguments).current_dir(site.scratch.path(".")).env("no_proxy", "*").kill_on_drop(true);
+    command.args(arguments).current_dir(site.scratch.join(".")).env("no_proxy", "*").kill_on_drop(true);
     let done = Done::of(command.output().await.expect("run scripts/install-test-peers.sh"));
     assert_eq!(done.code, Some(0), "{}: {}{}", program.as_ref().display(), done.stdout, done.stderr);
 }
@@ -37,14 +37,14 @@ async fn a_portal_works_with_generated_clients_and_needs_no_cast() {
         site.serve(&["--extra-roots", receiving.roots(), "--allow-network-for-tests-and-demos", "127.0.0.0/8"]).await;
     let token = site.token(&["portal", "--allow", "events,mail,tokens"]).await;
     let document = Client { serve: &serve, token: &token }.ask("GET /openapi.json").await.is(200);
-    std::fs::write(site.scratch.path("openapi.json"), document.to_string()).unwrap();
+    std::fs::write(site.scratch.join("openapi.json"), document.to_string()).unwrap();
     for file in ["portal.ts", "portal.py", "package.json"] {
-        std::fs::copy(repository("tests/clients").join(file), site.scratch.path(file)).unwrap();
+        std::fs::copy(repository("tests/clients").join(file), site.scratch.join(file)).unwrap();
     }
     let api = format!("http://{}/api/v1", serve.address());
     let receiver = format!("https://127.0.0.1:{}", receiving.receiver.port());
 
-    std::os::unix::fs::symlink(tools.join("node_modules"), site.scratch.path("node_modules")).unwrap();
+    std::os::unix::fs::symlink(tools.join("node_modules"), site.scratch.join("node_modules")).unwrap();
     run(&site, tools.join("node_modules/.bin/openapi-typescript"), &["openapi.json", "-o", "api.d.ts"]).await;
     let types = installed().join("node_modules/@types");
     let strict = ["--strict", "--skipLibCheck", "--module", "nodenext", "--types", "node", "--typeRoots"];
@@ -54,7 +54,7 @@ async fn a_portal_works_with_generated_clients_and_needs_no_cast() {
 
     let python = tools.join("python/bin/python");
     // The generator's hooks only format the result.
-    std::fs::write(site.scratch.path("generator.json"), r#"{"post_hooks": []}"#).unwrap();
+    std::fs::write(site.scratch.join("generator.json"), r#"{"post_hooks": []}"#).unwrap();
     let generate = "-m openapi_python_client generate --path openapi.json --config generator.json --meta none \
                     --output-path postrider_api --fail-on-warning";
     run(&site, &python, &Vec::from_iter(generate.split_whitespace())).await;

@@ -16,19 +16,20 @@ mod stalls;
 mod tokens;
 
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use support::TestDatabase;
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, PATIENCE, Scratch, Serve, run, secret};
+use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::{TestDatabase, temp_dir};
 
 /// A rate that no test reaches by chance.
 pub const UNLIMITED: [&str; 2] = ["--api-per-second", "100000"];
 
 pub struct Site {
-    pub scratch: Scratch,
+    pub scratch: TempDir,
     pub database: TestDatabase,
     pub dns: Dns,
     pub key: String,
@@ -36,7 +37,7 @@ pub struct Site {
 
 impl Site {
     pub async fn new() -> Self {
-        let (scratch, database) = (Scratch::new(), support::granted_database().await);
+        let (scratch, database) = (temp_dir(), support::granted_database().await);
         let key = secret(&scratch, "webhook.key");
         Self { scratch, database, dns: Dns::saying(Found::at(&[])).await, key }
     }

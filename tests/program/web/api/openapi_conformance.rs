@@ -4,6 +4,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::{Client, Site};
+use support::TempDirExt;
 use support::peer::installed;
 use support::program::Done;
 
@@ -49,7 +50,7 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
             "[[operations]]\ninclude-path-regex = '^/{kind}/'\nexclude-method = 'DELETE'\nparameters = {{ 'path.id' = '{id}' }}\n"
         )
     };
-    std::fs::write(site.scratch.path("schemathesis.toml"), known.map(for_kind).concat()).unwrap();
+    std::fs::write(site.scratch.join("schemathesis.toml"), known.map(for_kind).concat()).unwrap();
 
     assert_eq!(api.ask("GET /openapi.json").await.is(200)["servers"], json!([{ "url": "/api/v1" }]));
     let long = std::env::var("POSTRIDER_TEST_EXAMPLES").ok();
@@ -61,7 +62,7 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
         .args(["--checks", CHECKS, "--phases", phases, "--seed", "1", "--max-examples", long.as_deref().unwrap_or("4")])
         .args(["--generation-database", "none", "--suppress-health-check", "all", "--request-timeout", "60"])
         .args(["--max-redirects", "0", "--no-color"])
-        .current_dir(site.scratch.path("."))
+        .current_dir(site.scratch.join("."))
         .env("no_proxy", "*")
         .kill_on_drop(true);
     let Done { code, stdout, stderr } =

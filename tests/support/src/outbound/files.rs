@@ -1,23 +1,18 @@
 //! The resolv.conf and the hosts file of a test.
 
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
-
 use postrider::outbound::NameFiles;
+use tempfile::TempDir;
 
 use super::dns::Dns;
+use crate::{TempDirExt, temp_dir};
 
 /// Both files are deleted when the value is dropped.
-pub struct Files(PathBuf);
+pub struct Files(TempDir);
 
 impl Files {
     /// Neither file exists yet.
     pub fn none() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("postrider-names-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir(&folder).unwrap();
-        Self(folder)
+        Self(temp_dir())
     }
 
     /// Writes a resolv.conf that names these servers in order, followed by `more`.
@@ -35,11 +30,5 @@ impl Files {
 
     pub fn names(&self) -> NameFiles {
         NameFiles { resolv_conf: self.0.join("resolv.conf"), hosts: self.0.join("hosts") }
-    }
-}
-
-impl Drop for Files {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }

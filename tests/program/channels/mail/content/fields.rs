@@ -9,8 +9,8 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::channels::mail::content::folder::write;
 use crate::channels::mail::custom::{Post, read, refusal};
 use support::dice::Dice;
-use support::program::{PATIENCE, Scratch};
-use support::{Cases, eventually, sized};
+use support::program::PATIENCE;
+use support::{Cases, TempDirExt, eventually, sized, temp_dir};
 
 const EXAMPLE: &str = r#"{
     "team": {"name": "Mill", "owner": {"name": "Ada"}}, "roles": ["miller"], "len": 1, "is_new": true, "unused": [1],
@@ -33,7 +33,7 @@ const FILES: [(&str, &str); 5] = [
 ];
 
 async fn start() -> Post {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     write(&scratch, &FILES);
     let settings = format!("POSTRIDER_MAIL_TEMPLATES={}\n", scratch.arg("templates"));
     Post::start(scratch, &settings).await

@@ -5,10 +5,11 @@ use std::fs;
 use postrider::channels::mail::Mail;
 use postrider::channels::mail::content::{Letterhead, Rendered, Renderer};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::channels::mail::custom::{Post, read, refusal};
-use support::eventually;
-use support::program::{PATIENCE, Scratch, command, run, run_command};
+use support::program::{PATIENCE, command, run, run_command};
+use support::{TempDirExt, eventually, temp_dir};
 
 const FILES: [(&str, &str); 9] = [
     ("invitation.json", r#"{"team": "Mill", "token": "abc", "members": [{"name": "Ada"}]}"#),
@@ -22,9 +23,9 @@ const FILES: [(&str, &str); 9] = [
     ("layout.txt.hbs", "{{> @partial-block}}\nYour mill"),
 ];
 
-pub fn write(scratch: &Scratch, files: &[(&str, &str)]) {
+pub fn write(scratch: &TempDir, files: &[(&str, &str)]) {
     for (name, text) in files {
-        let path = scratch.path("templates").join(name);
+        let path = scratch.join("templates").join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
@@ -32,9 +33,9 @@ pub fn write(scratch: &Scratch, files: &[(&str, &str)]) {
 
 #[tokio::test]
 async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     write(&scratch, &FILES);
-    fs::create_dir(scratch.path("templates/en")).unwrap();
+    fs::create_dir(scratch.join("templates/en")).unwrap();
     let folder = scratch.arg("templates");
     let post = Post::start(scratch, &format!("POSTRIDER_MAIL_TEMPLATES={folder}\n")).await;
     let mail = |name: &str, fields: Value| Mail::template(name, fields.as_object().unwrap().clone());
@@ -88,7 +89,7 @@ fn blocks(page: &str) -> Vec<(&str, &str)> {
 #[tokio::test]
 async fn the_example_of_the_manual_has_the_output_that_it_shows() {
     let (guide, _) = include_str!("../../../../../docs/templates.md").split_once("## What a template can use").unwrap();
-    let (scratch, blocks) = (Scratch::new(), blocks(guide));
+    let (scratch, blocks) = (temp_dir(), blocks(guide));
     let [.., (_, call), (_, arrives), (wrong_field, error)] = blocks[..] else { panic!("too few blocks") };
     let named = |folder: &str| -> Vec<(&str, &str)> {
         blocks.iter().filter_map(|(line, code)| Some((line.strip_suffix("`:")?.split_once(folder)?.1, *code))).collect()
@@ -98,11 +99,11 @@ async fn the_example_of_the_manual_has_the_output_that_it_shows() {
     write(&scratch, &[("en/.gitkeep", "")]);
     let preview = blocks.iter().find_map(|(_, code)| code.strip_prefix("postrider ")).unwrap();
     let mut preview = command(&preview.split_whitespace().collect::<Vec<_>>());
-    preview.current_dir(scratch.path(""));
+    preview.current_dir(scratch.join(""));
     let done = run_command(preview).await;
     assert_eq!((done.code, done.stderr.as_str(), named("`preview/").len()), (Some(0), "", 2));
     for (file, shown) in named("`preview/") {
-        assert_eq!(fs::read_to_string(scratch.path("preview").join(file)).unwrap(), shown);
+        assert_eq!(fs::read_to_string(scratch.join("preview").join(file)).unwrap(), shown);
     }
 
     let settings = format!("POSTRIDER_MAIL_TEMPLATES={}\n", scratch.arg("templates"));
@@ -122,10 +123,10 @@ async fn the_example_of_the_manual_has_the_output_that_it_shows() {
 /// The mail `own` of a folder with these files, in `language`.
 fn previewed(files: &[(&str, &str)], language: &str) -> Rendered {
     let (scratch, letterhead) =
-        (Scratch::new(), Letterhead { service: "Mill".into(), home: "https://mill.example/".into() });
+        (temp_dir(), Letterhead { service: "Mill".into(), home: "https://mill.example/".into() });
     write(&scratch, &[("own.json", "{}"), ("own.txt.hbs", "Subject: Hi\n\nText")]);
     write(&scratch, files);
-    let previews = Renderer::from_folder(&letterhead, &scratch.path("templates")).unwrap().previews(language).unwrap();
+    let previews = Renderer::from_folder(&letterhead, &scratch.join("templates")).unwrap().previews(language).unwrap();
     previews.into_iter().find(|(name, _)| name == "own").unwrap().1
 }
 
@@ -176,7 +177,7 @@ fn the_subject_is_found_as_people_type_it() {
 
 #[tokio::test]
 async fn ignored_files_and_untranslated_parts_are_named() {
-    let (scratch, text) = (Scratch::new(), "Subject: Hallo\n\nText");
+    let (scratch, text) = (temp_dir(), "Subject: Hallo\n\nText");
     let framed = "Subject: Hallo\n\n{{#> layout reason=\"es sein muss\"}}{{#each done}}{{this}}{{/each}}{{> _sign}}{{> _rule}}{{/layout}}";
     let files = [
         ("recovery_link.txt", "", Some("recovery_link.txt is ignored")),
@@ -239,10 +240,10 @@ fn a_fault_in_the_folder_is_named_with_its_file_and_line() {
         ("alert.txt.hbs", "Subject: a\n\n\tb\0", "line 3 has the control character U+0000"),
         ("alert.hbs", "", "NAME.txt.hbs"),
     ] {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         write(&scratch, &FILES);
         write(&scratch, &[(name, text)]);
-        let error = Renderer::from_folder(&letterhead, &scratch.path("templates")).unwrap_err().to_string();
+        let error = Renderer::from_folder(&letterhead, &scratch.join("templates")).unwrap_err().to_string();
         assert!(error.contains(words), "{name}: {error}");
     }
 }

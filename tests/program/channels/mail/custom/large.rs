@@ -9,8 +9,8 @@ use postrider_actors::{Queue, Retention};
 use serde_json::json;
 
 use crate::channels::mail::custom::{Post, read, refusal, seal_key, text};
-use support::program::{PATIENCE, Scratch};
-use support::{eventually, sized};
+use support::program::PATIENCE;
+use support::{TempDirExt, eventually, sized, temp_dir};
 
 const BODIES: &str = "select count(*)::text from postrider.bodies";
 
@@ -21,7 +21,7 @@ fn file(bytes: u32) -> Vec<u8> {
 
 #[tokio::test]
 async fn files_arrive_whole_with_their_names_and_types() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = Post::start(temp_dir(), "").await;
     let mail = Mail::new("Invoice", "See the file.").with_html(r#"<img src="cid:logo">"#).to("ada@rcpt.example");
     let mail = mail.with_attachment(Attachment::new("Rechnung für \"Mai\".pdf", "application/pdf", file(140_000)));
     let mail = mail.with_attachment(Attachment::new("logo.png", "image/png", file(57)).inline("logo"));
@@ -53,8 +53,8 @@ async fn files_arrive_whole_with_their_names_and_types() {
 
 #[tokio::test]
 async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient() {
-    let (scratch, (secret, key), content) = (Scratch::new(), seal_key(3), file(sized(1, 10) << 20));
-    secret.write_file(&scratch.path("seal.key")).unwrap();
+    let (scratch, (secret, key), content) = (temp_dir(), seal_key(3), file(sized(1, 10) << 20));
+    secret.write_file(&scratch.join("seal.key")).unwrap();
     let settings = format!("POSTRIDER_SEAL_KEYS={}", scratch.arg("seal.key"));
     let post = Post::start(scratch, &settings).await;
     post.mailbox.refuse("bob@rcpt.example", 550);
@@ -78,7 +78,7 @@ async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient(
 
 #[tokio::test]
 async fn a_large_finished_message_or_text_arrives_as_it_was() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = Post::start(temp_dir(), "").await;
     // Exactly one read long, with the byte before it.
     let mut mime = format!("Subject: s\r\n\r\n{}", ".123456789abcd\r\n".repeat(65_535));
     mime.insert_str(mime.len() - 2, &"x".repeat((1 << 20) - 1 - mime.len()));
@@ -121,7 +121,7 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
 
 #[tokio::test]
 async fn a_compressed_body_of_several_parts_is_unpacked_once() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = Post::start(temp_dir(), "").await;
     let lines: String = (0..110_000).map(|nth| format!("This is the line {nth:11}\r\n")).collect();
     post.send(Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example")).await;
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&lines));
@@ -148,7 +148,7 @@ fn large(arguments: &str) -> String {
 
 #[tokio::test]
 async fn large_mail_leaves_a_slot_to_a_reset() {
-    let post = Post::start(Scratch::new(), "POSTRIDER_SLOTS_PER_SENDER=1").await;
+    let post = Post::start(temp_dir(), "POSTRIDER_SLOTS_PER_SENDER=1").await;
     let (connection, email) = (&mut post.database.connect().await, "email".parse().unwrap());
     let by = Operator::new("kim").unwrap();
     post.mailbox.answer_after(PATIENCE);

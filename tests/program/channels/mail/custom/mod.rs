@@ -16,13 +16,14 @@ use postrider_actors::{DeliveryId, Queue, Retention};
 use serde_json::json;
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection};
+use tempfile::TempDir;
 
-use support::program::{PATIENCE, Scratch, Serve, run};
-use support::{TestDatabase, eventually, is_full};
+use support::program::{PATIENCE, Serve, run};
+use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 /// A `serve` that has only a relay and a sender.
 pub struct Post {
-    pub scratch: Scratch,
+    pub scratch: TempDir,
     pub database: TestDatabase,
     pub mailbox: Mailbox,
     pub serve: Serve,
@@ -30,20 +31,20 @@ pub struct Post {
 
 impl Post {
     /// `settings` are the lines of its settings file. The small size copies a migrated database, which costs less.
-    pub async fn start(scratch: Scratch, settings: &str) -> Self {
+    pub async fn start(scratch: TempDir, settings: &str) -> Self {
         if is_full() {
             return Self::without_identity_schema(scratch, settings).await;
         }
         Self::on(support::granted_database().await, &[], scratch, settings).await
     }
 
-    async fn without_identity_schema(scratch: Scratch, settings: &str) -> Self {
+    async fn without_identity_schema(scratch: TempDir, settings: &str) -> Self {
         Self::on(support::empty_granted_database().await, &["--migrate", "--without-identity"], scratch, settings).await
     }
 
-    async fn on(database: TestDatabase, further: &[&str], scratch: Scratch, settings: &str) -> Self {
+    async fn on(database: TestDatabase, further: &[&str], scratch: TempDir, settings: &str) -> Self {
         let mailbox = Mailbox::start(None).await.unwrap();
-        std::fs::write(scratch.path("settings"), settings).unwrap();
+        std::fs::write(scratch.join("settings"), settings).unwrap();
         let flags = [
             ["--database-url", &database.url()],
             ["--smtp-url", &format!("smtp+plain://{}", mailbox.address())],
@@ -104,7 +105,7 @@ pub fn secret(byte: u8) -> (String, SealKey) {
 
 #[tokio::test]
 async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let dkim = scratch.arg("dkim.pem");
     run(&["keys", "generate", "--algorithm", "EdDSA", &dkim]).await.ok();
     let post = Post::without_identity_schema(
@@ -187,7 +188,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
 async fn bounces_go_to_the_address_of_the_senders_domain_or_else_to_the_first() {
     let settings = "POSTRIDER_MAIL_DOMAINS=shop.example,hop.example\n\
                     POSTRIDER_BOUNCE_ADDRESSES=back@mill.example, back@mail.shop.example";
-    let post = Post::start(Scratch::new(), settings).await;
+    let post = Post::start(temp_dir(), settings).await;
     let (composed, mime) = (|| Mail::new("s", "t"), || Mail::mime("From: a@shop.example\n\nt"));
     for (to, mail, from, envelope) in [
         ("1@rcpt.example", composed(), "post@mill.example", "back@mill.example"),
@@ -209,7 +210,7 @@ async fn bounces_go_to_the_address_of_the_senders_domain_or_else_to_the_first() 
 /// The calls refuse such content, but the packages of 0.2.0 could seal it.
 #[tokio::test]
 async fn a_mail_that_cannot_be_made_names_its_cause() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = Post::start(temp_dir(), "").await;
     let mime = |text: &str| json!({ "mime": BASE64_STANDARD.encode(text) });
     let long = "x".repeat(2000);
     for (change, state) in [
@@ -316,7 +317,7 @@ async fn bad_arguments_are_refused_at_the_call_with_a_hint() {
 #[tokio::test]
 async fn a_relay_without_starttls_is_named_at_the_start_and_no_certificate_is_blamed() {
     let (scratch, database, mailbox) =
-        (Scratch::new(), support::granted_database().await, Mailbox::start(None).await.unwrap());
+        (temp_dir(), support::granted_database().await, Mailbox::start(None).await.unwrap());
     let (url, relay) = (database.url(), format!("smtp://{}", mailbox.address()));
     let flags = ["--database-url", &url, "--name-server", "127.0.0.1:9", "--smtp-url", &relay];
     run(&[&["serve"], &flags[..]].concat()).await.failed(2, &["e-mail needs --mail-from"]);
@@ -328,7 +329,7 @@ async fn a_relay_without_starttls_is_named_at_the_start_and_no_certificate_is_bl
 
 #[tokio::test]
 async fn a_delayed_mail_is_dated_when_it_is_due() {
-    let post = Post::on(support::granted_database().await, &[], Scratch::new(), "").await;
+    let post = Post::on(support::granted_database().await, &[], temp_dir(), "").await;
     let record = r#"
         select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello', delay => '10 minutes'),
                postrider.send_mail('{early@rcpt.example}', 'Hi', 'Hello', delay => '5 hours'),

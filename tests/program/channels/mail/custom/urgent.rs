@@ -7,8 +7,8 @@ use postrider::queue::{self, Operator};
 use sqlx::{AssertSqlSafe, Connection, Row};
 
 use crate::channels::mail::custom::{Post, read, refusal, seal_key, text};
-use support::program::{PATIENCE, Scratch};
-use support::{eventually, sized};
+use support::program::PATIENCE;
+use support::{eventually, sized, temp_dir};
 
 /// Many times the slots of [`start`].
 fn batch_size() -> usize {
@@ -16,7 +16,7 @@ fn batch_size() -> usize {
 }
 
 async fn start() -> Post {
-    Post::start(Scratch::new(), sized("POSTRIDER_SLOTS_PER_SENDER=2", "")).await
+    Post::start(temp_dir(), sized("POSTRIDER_SLOTS_PER_SENDER=2", "")).await
 }
 
 /// Records a mail after a batch, and returns how many of the batch arrived before it.
@@ -150,7 +150,7 @@ async fn a_mail_waits_only_for_an_earlier_one_that_will_soon_be_sent() {
 
 #[tokio::test]
 async fn bulk_mail_has_a_channel_of_its_own_if_the_replicas_can_send_it_there() {
-    let post = Post::start(Scratch::new(), "").await;
+    let post = Post::start(temp_dir(), "").await;
     let mail = Mail::new("News", "Text").to("ada@rcpt.example").bulk();
     post.becomes(post.send(mail.clone()).await, "succeeded").await;
     let last = "select channel from postrider.deliveries order by id desc limit 1";

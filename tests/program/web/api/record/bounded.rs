@@ -5,7 +5,7 @@ use serde_json::{Map, json};
 
 use crate::web::api::{Client, Site};
 use support::program::{PATIENCE, Serve, secret};
-use support::{eventually, sized};
+use support::{TempDirExt, eventually, sized};
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
@@ -29,7 +29,7 @@ fn peak_bytes(serve: &Serve) -> usize {
 #[ignore = "slow: make test-long"]
 async fn a_long_list_in_a_mail_takes_little_memory_and_cannot_render_without_end() {
     let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
-    let folder = site.scratch.path("templates");
+    let folder = site.scratch.join("templates");
     std::fs::create_dir(&folder).unwrap();
     let row =
         "{{#if @first}}<{{/if}}{{n}}{{#if wide}}WIDE{{/if}}{{#if @last}}>{{/if}}".replace("WIDE", &"w".repeat(9000));

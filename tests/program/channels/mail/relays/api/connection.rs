@@ -9,7 +9,8 @@ use uuid::Uuid;
 
 use super::mock::{Behavior, KEY, MockApi, Provider};
 use support::outbound::receiver::{Receiver, Step, http};
-use support::program::{PATIENCE, Scratch};
+use support::program::PATIENCE;
+use support::{TempDirExt, temp_dir};
 
 fn client(ca: &Ca, urls: &[String]) -> Smtp {
     let mut config = SmtpConfig::new(urls.iter().map(|url| Relay::parse(url).unwrap()).collect(), "mill.example");
@@ -141,13 +142,13 @@ async fn a_connection_is_kept_and_replaced_within_the_attempt_once_the_api_has_c
 #[tokio::test]
 async fn a_new_key_in_the_file_applies_to_a_kept_connection() {
     let api = MockApi::start(Provider::Resend).await;
-    let scratch = Scratch::new();
+    let scratch = temp_dir();
     let url = format!("{}?password-file={}", api.url().replace(&format!(":{KEY}"), ""), scratch.arg("key"));
     let client = client(&api.ca, &[url]);
     assert_eq!(describe(client.send(&hello()).await), "retry secret");
-    std::fs::write(scratch.path("key"), "old_key\n").unwrap();
+    std::fs::write(scratch.join("key"), "old_key\n").unwrap();
     assert_eq!(describe(client.send(&hello()).await), "retry api_key_refused 401");
-    std::fs::write(scratch.path("key"), format!("\u{feff}{KEY}\r\n")).unwrap();
+    std::fs::write(scratch.join("key"), format!("\u{feff}{KEY}\r\n")).unwrap();
     assert_eq!(client.send(&hello()).await, Outcome::Succeeded);
 }
 

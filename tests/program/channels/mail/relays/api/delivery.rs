@@ -18,8 +18,8 @@ use super::service::Service;
 use crate::channels::mail::custom::text;
 use crate::channels::mail::email::{account_at, announce};
 use crate::world::name_server;
-use support::eventually;
 use support::program::PATIENCE;
+use support::{TempDirExt, eventually};
 
 for_each_provider!(each_recipient_gets_one_copy_of_each_kind_of_mail);
 async fn each_recipient_gets_one_copy_of_each_kind_of_mail(provider: Provider) {
@@ -63,7 +63,7 @@ for_each_provider!(a_verification_link_arrives_whole);
 async fn a_verification_link_arrives_whole(provider: Provider) {
     let api = MockApi::start(provider).await;
     let service = Service::start(&api, &[]).await;
-    let keys = LinkKeys::new(&[LinkKey::from_file(&service.scratch.path("link.key")).unwrap()]).unwrap();
+    let keys = LinkKeys::new(&[LinkKey::from_file(&service.scratch.join("link.key")).unwrap()]).unwrap();
     let links = Links { pages: Pages::new("https://mill.example").unwrap(), keys: keys.clone() };
     let from =
         postrider::channels::mail::Mailbox { name: None, address: EmailAddress::parse("post@mill.example").unwrap() };

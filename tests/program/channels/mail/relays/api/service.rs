@@ -2,17 +2,18 @@
 
 use postrider::channels::mail::Mail;
 use postrider_actors::DeliveryId;
+use tempfile::TempDir;
 
 use super::mock::MockApi;
 use crate::channels::mail::custom::text;
 use crate::world::{RSA_KEY, name_server};
-use support::program::{PATIENCE, Scratch, Serve, command, run, secret};
-use support::{TestDatabase, eventually};
+use support::program::{PATIENCE, Serve, command, run, secret};
+use support::{TestDatabase, eventually, temp_dir};
 
 pub struct Service {
     pub database: TestDatabase,
     pub serve: Serve,
-    pub scratch: Scratch,
+    pub scratch: TempDir,
 }
 
 impl Service {
@@ -21,7 +22,7 @@ impl Service {
     }
 
     pub async fn with_url(api: &MockApi, url: &str, flags: &[&str]) -> Self {
-        let scratch = Scratch::new();
+        let scratch = temp_dir();
         let database = support::granted_database().await;
         let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--database-url", &database.url()]);
         serve.args(["--smtp-url", url, "--name-server", name_server(), "--extra-roots"]).arg(api.ca.path());
