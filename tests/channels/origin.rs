@@ -110,12 +110,12 @@ async fn all_200_mails_of_a_host_arrive_beside_serve() {
         Club::join(&mut transaction, "old", &format!("old{number}@club.example")).await;
     }
     site.announce(&mut transaction, &host.recorder()).await;
-    site.idp.execute("update postrider.channels set held_since = now(), held_by = 'a test'").await;
+    site.idp.database.execute("update postrider.channels set held_since = now(), held_by = 'a test'").await;
     transaction.commit().await.unwrap();
     // The host's reads wait for this lock, so `serve` claims some of the mail on any machine.
     let mut lock = site.idp.database.pool().begin().await.unwrap();
     sqlx::query("lock table members").execute(&mut *lock).await.unwrap();
-    site.idp.execute("update postrider.channels set held_since = null, held_by = null").await;
+    site.idp.database.execute("update postrider.channels set held_since = null, held_by = null").await;
     let met = "select count(distinct channel) = 2 from postrider.deliveries where last_error = 'left_to_host' or status = 'succeeded'";
     eventually(SOON, "serve has met mail of both channels", async || {
         sqlx::query_scalar(met).fetch_one(&mut *lock).await.unwrap()
@@ -146,7 +146,7 @@ async fn mail_waits_with_its_reason_while_the_host_is_down_and_a_deleted_account
     recorder.record(&mut transaction, &event).await.unwrap();
     site.announce(&mut transaction, &recorder).await;
     transaction.commit().await.unwrap();
-    site.idp.execute("delete from members where name = 'gone'").await;
+    site.idp.database.execute("delete from members where name = 'gone'").await;
 
     let serve = site.serve().await;
     assert_eq!(site.ends().await, ["pending missing_directory"]);
@@ -185,8 +185,11 @@ async fn a_host_sends_and_ends_the_links_of_an_earlier_release_even_without_the_
     for name in ["ada", "gone"] {
         site.sign_up(&mut *site.idp.pooled().await, &recorder, name).await;
     }
-    site.idp.execute("update postrider.deliveries set metadata = null; delete from members where name = 'gone'").await;
-    site.idp.execute("drop schema postrider_identity cascade").await;
+    site.idp
+        .database
+        .execute("update postrider.deliveries set metadata = null; delete from members where name = 'gone'")
+        .await;
+    site.idp.database.execute("drop schema postrider_identity cascade").await;
     let host = site.host().await;
     assert_eq!(site.ends().await, ["succeeded", "succeeded verification_ended"]);
     host.shut_down().await;
@@ -289,7 +292,7 @@ async fn both_a_wrapper_and_serve_end_a_link_that_the_wrapper_has_recorded() {
 
     site.idp.forget().await;
     request_verification(connection, &host.recorder(), keys, address).await.unwrap().committed();
-    site.idp.execute("delete from postrider_identity.accounts").await;
+    site.idp.database.execute("delete from postrider_identity.accounts").await;
     let serve = site.serve().await;
     assert_eq!(site.ends().await, ["succeeded verification_ended"]);
     serve.terminate().await;

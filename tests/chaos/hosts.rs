@@ -16,7 +16,7 @@ use crate::channel::{Happened, recording};
 use crate::clock::Clock;
 use crate::record::Log;
 use crate::settings::Size;
-use support::dice::Dice;
+use support::SeededRng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Fate {
@@ -60,7 +60,7 @@ pub struct Host {
 impl Host {
     /// Spreads its transactions over the time of the storm. It goes on at that pace until `enough` is cancelled.
     pub async fn run(self, size: Size, enough: CancellationToken) {
-        let mut dice = Dice::new(size.seed, 100 + self.number);
+        let mut rng = SeededRng::new(size.seed, 100 + self.number);
         let recorder = Recorder::new(recording());
         // Pauses take three quarters of the time. The rest is for statements that wait for locks or for the standby.
         let pause = u64::try_from(size.storm.as_millis()).unwrap() * 15 / 10 / size.transactions_per_host;
@@ -70,13 +70,13 @@ impl Host {
             if enough.is_cancelled() && (made >= size.transactions_per_host || self.clock.now() > latest) {
                 return;
             }
-            tokio::time::sleep(dice.millis(0, pause)).await;
+            tokio::time::sleep(rng.millis_between(0, pause)).await;
             // A few keys get so many deliveries that these pile up during faults, and are then sent in runs.
-            let keys = if dice.percent(20) { size.keys / 50 } else { size.keys };
-            let key = dice.percent(75).then(|| format!("k{}", dice.below(keys.max(1))));
-            let unordered = key.is_none() || dice.percent(20);
-            let happened = Happened { key, unordered, text: dice.roll(), destination: self.destination.clone() };
-            let rolls_back = dice.percent(5) || made == 1;
+            let keys = if rng.percent_chance(20) { size.keys / 50 } else { size.keys };
+            let key = rng.percent_chance(75).then(|| format!("k{}", rng.below(keys.max(1))));
+            let unordered = key.is_none() || rng.percent_chance(20);
+            let happened = Happened { key, unordered, text: rng.next_u64(), destination: self.destination.clone() };
+            let rolls_back = rng.percent_chance(5) || made == 1;
             connection = self.transaction(connection, &recorder, &happened, rolls_back).await;
         }
     }

@@ -8,7 +8,7 @@ use crate::fault::{FaultKind, Scope};
 use crate::logins::OTHER_HOST;
 use crate::nemesis::World;
 use crate::settings::lease;
-use support::dice::Dice;
+use support::SeededRng;
 
 /// How long to look for rows to lock. There is not always a delivery in flight, nor an owner with a lane.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,23 +52,23 @@ impl Rows {
     }
 }
 
-pub async fn lock_deliveries(world: &World, dice: &mut Dice) {
-    lock_rows(world, dice, Rows::Deliveries).await;
+pub async fn lock_deliveries(world: &World, rng: &mut SeededRng) {
+    lock_rows(world, rng, Rows::Deliveries).await;
 }
 
-pub async fn lock_keys(world: &World, dice: &mut Dice) {
-    lock_rows(world, dice, Rows::Keys).await;
+pub async fn lock_keys(world: &World, rng: &mut SeededRng) {
+    lock_rows(world, rng, Rows::Keys).await;
 }
 
-pub async fn lock_lanes(world: &World, dice: &mut Dice) {
-    lock_rows(world, dice, Rows::Lanes).await;
+pub async fn lock_lanes(world: &World, rng: &mut SeededRng) {
+    lock_rows(world, rng, Rows::Lanes).await;
 }
 
 /// Locks a few of `rows`, keeps them for seconds, and commits or rolls back.
-async fn lock_rows(world: &World, dice: &mut Dice, rows: Rows) {
+async fn lock_rows(world: &World, rng: &mut SeededRng, rows: Rows) {
     let lease = u64::try_from(lease().as_millis()).unwrap();
     let longest = if world.size.long { lease * 3 } else { lease };
-    let (lasts, commits) = (dice.millis(1000, longest), dice.percent(50));
+    let (lasts, commits) = (rng.millis_between(1000, longest), rng.percent_chance(50));
     let mut connection = {
         let cluster = world.cluster.lock().await;
         cluster.options().application_name(OTHER_HOST).connect().await.unwrap()

@@ -3,12 +3,13 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
+use sqlx::{ConnectOptions, PgConnection};
 
 use crate::cluster::Cluster;
 use crate::run_folder::RunFolder;
 use support::eventually;
 use support::logins::{Blocker, Excuse, Incident, Login, Logins, Mishap, Rule, Seen, Settings, Verdict, Wait, Who};
+use support::sql::execute;
 
 const SOON: Duration = Duration::from_secs(60);
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
@@ -33,10 +34,6 @@ impl Rig {
                 .await;
         Self { logins, other, cluster, _scratch: scratch }
     }
-
-    async fn execute(&mut self, statements: &str) {
-        sqlx::raw_sql(AssertSqlSafe(statements)).execute(&mut self.other).await.unwrap();
-    }
 }
 
 const RECORDS: &str = "insert into outbox values ($1)";
@@ -57,8 +54,11 @@ async fn the_end_of_each_session_is_noticed_unless_the_server_was_down() {
     let verdict = rig.logins.verdict();
     assert!(verdict.is_clean() && verdict.excused[&Rule::SessionEnded] >= 4, "{verdict}");
 
-    rig.execute("select pg_terminate_backend(pid, 30000) from pg_stat_activity where application_name = 'logins'")
-        .await;
+    execute(
+        &mut rig.other,
+        "select pg_terminate_backend(pid, 30000) from pg_stat_activity where application_name = 'logins'",
+    )
+    .await;
     let verdict = rig.logins.stop().await;
     assert_eq!(broken(&verdict), [(Rule::SessionEnded, 4)], "{verdict}");
 }
@@ -66,7 +66,7 @@ async fn the_end_of_each_session_is_noticed_unless_the_server_was_down() {
 #[tokio::test]
 async fn a_failed_transaction_is_noticed_with_its_error() {
     let mut rig = Rig::start(RECORDS).await;
-    rig.execute("revoke insert on outbox from app").await;
+    execute(&mut rig.other, "revoke insert on outbox from app").await;
     eventually(SOON, "a login fails", async || !rig.logins.verdict().is_clean()).await;
     let verdict = rig.logins.stop().await;
     assert_eq!(verdict.violations.keys().collect::<Vec<_>>(), [&Rule::TransactionFailed], "{verdict}");
@@ -79,8 +79,8 @@ async fn a_failed_transaction_is_noticed_with_its_error() {
 async fn a_server_that_takes_no_writes_is_noticed_unless_it_was_down() {
     let mut rig = Rig::start(RECORDS).await;
     let from = Instant::now();
-    rig.execute("alter system set default_transaction_read_only = on").await;
-    rig.execute("select pg_reload_conf()").await;
+    execute(&mut rig.other, "alter system set default_transaction_read_only = on").await;
+    execute(&mut rig.other, "select pg_reload_conf()").await;
     eventually(SOON, "a login fails", async || !rig.logins.verdict().is_clean()).await;
     rig.logins.excuse(Excuse::ServerDown(from..Instant::now() + 10 * SOON));
     let verdict = rig.logins.stop().await;
@@ -90,7 +90,7 @@ async fn a_server_that_takes_no_writes_is_noticed_unless_it_was_down() {
 #[tokio::test]
 async fn a_long_wait_for_a_lock_is_noticed_with_its_blocker() {
     let mut rig = Rig::start(RECORDS).await;
-    rig.execute("begin; lock table outbox").await;
+    execute(&mut rig.other, "begin; lock table outbox").await;
     let mut looking = rig.cluster.connect().await;
     // A watcher may still have to prepare its statement. Then it looks, and notes the result before it looks again.
     for _ in 0..3 {
@@ -110,7 +110,7 @@ async fn a_long_wait_for_a_lock_is_noticed_with_its_blocker() {
         })
         .await;
     }
-    rig.execute("commit").await;
+    execute(&mut rig.other, "commit").await;
     let verdict = rig.logins.stop().await;
     assert_eq!(broken(&verdict), [(Rule::WaitedForLock, 2)], "{verdict}");
     assert!(verdict.to_string().contains(r#""other" (idle in transaction: begin; lock table outbox)"#), "{verdict}");

@@ -24,7 +24,7 @@ use crate::settings::{Size, lease, slowed};
 use crate::silence::{self, outlast_a_call};
 use crate::silent_operator::silence_an_operator;
 use crate::standby::lose_the_standby;
-use support::dice::Dice;
+use support::SeededRng;
 use support::logins::Excuse;
 
 /// Time for a busy machine to carry out an order, and for the fault to show.
@@ -55,8 +55,8 @@ impl World {
         self.log.fault(Fault { kind, scope, from, until: self.clock.now() + SETTLING });
     }
 
-    fn place(&self, dice: &mut Dice) -> usize {
-        self.unless_spared(usize::try_from(dice.below(self.fleet.len() as u64)).unwrap())
+    fn place(&self, rng: &mut SeededRng) -> usize {
+        self.unless_spared(rng.index(self.fleet.len()))
     }
 
     fn unless_spared(&self, place: usize) -> usize {
@@ -72,14 +72,14 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
         ($part:literal, $nemesis:ident, $pause:expr, $act:expr) => {
             if size.nemeses.contains(&Nemesis::$nemesis) {
                 let (world, over) = (Arc::clone(world), over.clone());
-                let mut dice = Dice::new(world.size.seed, $part);
+                let mut rng = SeededRng::new(world.size.seed, $part);
                 nemeses.spawn(async move {
                     loop {
                         tokio::select! {
                             () = over.cancelled() => return,
                             () = tokio::time::sleep(slowed($pause)) => {}
                         }
-                        $act(&world, &mut dice).await;
+                        $act(&world, &mut rng).await;
                     }
                 });
             }
@@ -102,7 +102,7 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
         ended.unwrap();
     }
     if size.nemeses.contains(&Nemesis::Silence) {
-        silence::catch_up(world, &mut Dice::new(size.seed, 22)).await;
+        silence::catch_up(world, &mut SeededRng::new(size.seed, 22)).await;
     }
 }
 
@@ -124,11 +124,11 @@ pub async fn keep_replicas_running(world: Arc<World>, over: CancellationToken) {
     }
 }
 
-async fn kill_an_actor(world: &World, dice: &mut Dice) {
-    let (place, from) = (world.place(dice), world.clock.now());
-    let channel = usize::try_from(dice.below(2)).unwrap();
-    let (kind, child) = match dice.below(100) {
-        0..50 => (FaultKind::SenderKilled, format!("sender {channel} {}", dice.below(2))),
+async fn kill_an_actor(world: &World, rng: &mut SeededRng) {
+    let (place, from) = (world.place(rng), world.clock.now());
+    let channel = rng.index(2);
+    let (kind, child) = match rng.below(100) {
+        0..50 => (FaultKind::SenderKilled, format!("sender {channel} {}", rng.below(2))),
         50..92 => (FaultKind::ClaimerKilled, format!("claimer {channel}")),
         92..98 => (FaultKind::CleanupOrGaugeKilled, ["cleanup", "gauge"][channel].to_owned()),
         // `keep_replicas_running` notes this fault once the process has ended.
@@ -147,10 +147,10 @@ async fn kill_an_actor(world: &World, dice: &mut Dice) {
     world.fault(kind, scope, from);
 }
 
-async fn kill_a_replica(world: &World, dice: &mut Dice) {
-    let (place, from) = (world.place(dice), world.clock.now());
+async fn kill_a_replica(world: &World, rng: &mut SeededRng) {
+    let (place, from) = (world.place(rng), world.clock.now());
     // Every second time, make sure that the receiver has unread requests. Otherwise only luck would hit that gap.
-    let unread = dice.turn().is_multiple_of(2);
+    let unread = rng.next_serial().is_multiple_of(2);
     if unread {
         world.receiver.set_deaf(true);
         tokio::time::sleep(UNREAD).await;
@@ -163,21 +163,21 @@ async fn kill_a_replica(world: &World, dice: &mut Dice) {
     world.fault(FaultKind::ReplicaKilled, Scope::Replica { replica }, from);
 }
 
-async fn freeze_a_replica(world: &World, dice: &mut Dice) {
-    let (place, from) = (world.place(dice), world.clock.now());
+async fn freeze_a_replica(world: &World, rng: &mut SeededRng) {
+    let (place, from) = (world.place(rng), world.clock.now());
     let replica = world.fleet.replica(place).await;
     world.fleet.signal(place, replica, Signal::Stop).await;
     let lease = u64::try_from(lease().as_millis()).unwrap();
-    tokio::time::sleep(dice.millis(lease / 2, lease * 3)).await;
+    tokio::time::sleep(rng.millis_between(lease / 2, lease * 3)).await;
     world.fleet.signal(place, replica, Signal::Continue).await;
     world.fault(FaultKind::ReplicaFrozen, Scope::Replica { replica }, from);
 }
 
-async fn break_the_database(world: &World, dice: &mut Dice) {
+async fn break_the_database(world: &World, rng: &mut SeededRng) {
     let mut cluster = world.cluster.lock().await;
     let (from, since) = (world.clock.now(), Instant::now());
     // In turn, so that each kind comes even in a short run.
-    let kind = match dice.turn() % 4 {
+    let kind = match rng.next_serial() % 4 {
         0 | 2 => {
             cluster.kill().await;
             cluster.start_again().await;
@@ -202,15 +202,15 @@ async fn break_the_database(world: &World, dice: &mut Dice) {
     world.fault(kind, Scope::Database, from);
 }
 
-async fn cut_a_connection(world: &World, dice: &mut Dice) {
+async fn cut_a_connection(world: &World, rng: &mut SeededRng) {
     // The hosts' proxy counts as one more place.
-    let place = world.unless_spared(usize::try_from(dice.below(world.fleet.len() as u64 + 1)).unwrap());
+    let place = world.unless_spared(rng.index(world.fleet.len() + 1));
     let (proxy, scope) = match world.fleet.proxies.get(place) {
         Some(proxy) => (proxy, Scope::Replica { replica: world.fleet.replica(place).await }),
         None => (&world.hosts, Scope::Harmless),
     };
     let from = world.clock.now();
-    match dice.below(100) {
+    match rng.below(100) {
         0..25 => {
             proxy.cut_all();
             world.fault(FaultKind::ConnectionsCut, scope, from);
@@ -234,9 +234,9 @@ async fn cut_a_connection(world: &World, dice: &mut Dice) {
             }
         }
         _ => {
-            let direction = usize::try_from(dice.below(2)).unwrap();
+            let direction = rng.index(2);
             proxy.stall(direction, true);
-            tokio::time::sleep(dice.millis(300, 2500)).await;
+            tokio::time::sleep(rng.millis_between(300, 2500)).await;
             proxy.stall(direction, false);
             world.fault(FaultKind::Stalled, scope, from);
             // A replica that was started meanwhile was stalled too.
@@ -250,7 +250,7 @@ async fn cut_a_connection(world: &World, dice: &mut Dice) {
     }
 }
 
-async fn silence_the_receiver(world: &World, _: &mut Dice) {
+async fn silence_the_receiver(world: &World, _: &mut SeededRng) {
     let from = world.clock.now();
     world.receiver.set_out(true);
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -258,15 +258,15 @@ async fn silence_the_receiver(world: &World, _: &mut Dice) {
     world.fault(FaultKind::ReceiverOut, Scope::Receiver, from);
 }
 
-async fn break_the_name_server(world: &World, dice: &mut Dice) {
-    let (failure, kind) = match dice.turn() % 3 {
+async fn break_the_name_server(world: &World, rng: &mut SeededRng) {
+    let (failure, kind) = match rng.next_serial() % 3 {
         0 => (Failure::ServFail, FaultKind::NamesServFail),
         1 => (Failure::Silent, FaultKind::NamesSilent),
         _ => (Failure::SilentOnAaaa, FaultKind::NamesSilentOnAaaa),
     };
     let (from, before) = (world.clock.now(), world.names.failed());
     world.names.fail(Some(failure));
-    tokio::time::sleep(dice.millis(1000, 3000)).await;
+    tokio::time::sleep(rng.millis_between(1000, 3000)).await;
     world.names.fail(None);
     // An attempt without an address reaches no receiver, so it explains no repeat.
     if world.names.failed() > before {

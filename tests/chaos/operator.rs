@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::clock::Clock;
 use crate::hosts::Fate;
 use crate::record::Log;
-use support::dice::Dice;
+use support::SeededRng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Kind {
@@ -49,11 +49,11 @@ pub struct Desk {
 impl Desk {
     /// Cancels and retries deliveries until it is told to stop.
     pub async fn work(&self, seed: u64, over: CancellationToken) {
-        let mut dice = Dice::new(seed, 2);
+        let mut rng = SeededRng::new(seed, 2);
         while !over.is_cancelled() {
-            tokio::time::sleep(dice.millis(100, 400)).await;
-            if dice.percent(50) {
-                let recent = self.log.recent_commit(&mut dice);
+            tokio::time::sleep(rng.millis_between(100, 400)).await;
+            if rng.percent_chance(50) {
+                let recent = self.log.recent_commit(&mut rng);
                 if let Some(commit) = recent.filter(|commit| commit.fate != Fate::RolledBack) {
                     self.act(Kind::Cancel, commit.delivery).await;
                 }

@@ -21,7 +21,7 @@ use uuid::Uuid;
 use crate::channel::Message;
 use crate::clock::Clock;
 use crate::names::RECEIVER;
-use support::dice::Dice;
+use support::SeededRng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Answer {
@@ -147,9 +147,9 @@ fn answer(shared: &Shared, message: &Message) -> (Answer, &'static str, Duration
     }
     let mut hasher = DefaultHasher::new();
     (message.text, message.attempt).hash(&mut hasher);
-    let mut dice = Dice::new(shared.seed, hasher.finish());
-    let thinks_for = dice.millis(0, 60);
-    let (answer, text) = match dice.below(100) {
+    let mut rng = SeededRng::new(shared.seed, hasher.finish());
+    let thinks_for = rng.millis_between(0, 60);
+    let (answer, text) = match rng.below(100) {
         0..80 => (Answer::Success, "204 No Content"),
         80..86 => (Answer::Retry, "503 Service Unavailable"),
         86..89 => (Answer::Retry, "429 Too Many Requests\r\nretry-after: 1"),

@@ -7,7 +7,7 @@ use crate::fault::Fault;
 use crate::hosts::Commit;
 use crate::operator::Act;
 use crate::standby::{Backends, Excess};
-use support::dice::Dice;
+use support::SeededRng;
 
 #[derive(Default)]
 pub struct Log {
@@ -54,9 +54,9 @@ impl Log {
     }
 
     /// One of the last twenty commits.
-    pub fn recent_commit(&self, dice: &mut Dice) -> Option<Commit> {
+    pub fn recent_commit(&self, rng: &mut SeededRng) -> Option<Commit> {
         let commits = self.commits.lock().unwrap();
-        let back = usize::try_from(dice.below(20)).unwrap();
+        let back = rng.index(20);
         commits.iter().rev().nth(back).cloned()
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::fault::{FaultKind, Scope};
 use crate::nemesis::World;
 use crate::proxy::Proxy;
-use support::dice::Dice;
+use support::SeededRng;
 
 /// The longest wait for a call. The replica may be frozen, or the server down.
 const UNTIL_A_CALL: Duration = Duration::from_secs(1);
@@ -34,31 +34,31 @@ fn count(world: &World, kind: FaultKind) -> usize {
 
 /// Tries the missing kinds in turn. Once every kind has happened, only a long run goes on, and skips most turns,
 /// because each silence takes a replica out for seconds.
-pub async fn outlast_a_call(world: &World, dice: &mut Dice) {
-    let (turn, mut kinds) = (usize::try_from(dice.turn()).unwrap(), KINDS);
+pub async fn outlast_a_call(world: &World, rng: &mut SeededRng) {
+    let (turn, mut kinds) = (usize::try_from(rng.next_serial()).unwrap(), KINDS);
     kinds.rotate_left(turn % KINDS.len());
     let rarest =
         kinds.into_iter().filter(|kind| world.size.can_have(*kind)).min_by_key(|kind| count(world, *kind)).unwrap();
     if count(world, rarest) == 0 || (world.size.long && turn % 6 == 5) {
-        cause(world, dice, rarest).await;
+        cause(world, rng, rarest).await;
     }
 }
 
 /// Causes the kinds that have not happened yet.
-pub async fn catch_up(world: &World, dice: &mut Dice) {
+pub async fn catch_up(world: &World, rng: &mut SeededRng) {
     let begun = std::time::Instant::now();
     for kind in KINDS.into_iter().filter(|kind| world.size.can_have(*kind)) {
         while count(world, kind) == 0 && begun.elapsed() < LATE_TRIES {
-            cause(world, dice, kind).await;
+            cause(world, rng, kind).await;
         }
     }
 }
 
-async fn cause(world: &World, dice: &mut Dice, kind: FaultKind) {
+async fn cause(world: &World, rng: &mut SeededRng, kind: FaultKind) {
     let fits = |place: &usize| world.size.hosting.is_superuser(*place) == kind.needs_superuser();
     let places: Vec<_> = (0..world.fleet.len()).filter(fits).collect();
-    let place = places[usize::try_from(dice.below(places.len() as u64)).unwrap()];
-    let (direction, away) = (usize::try_from(dice.below(2)).unwrap(), dice.millis(300, 1000));
+    let place = places[rng.index(places.len())];
+    let (direction, away) = (rng.index(2), rng.millis_between(300, 1000));
     *world.spared.lock().unwrap() = Some(place);
     let (proxy, from, first) = (&world.fleet.proxies[place], world.clock.now(), world.fleet.replica(place).await);
 

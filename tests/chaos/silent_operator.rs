@@ -6,10 +6,9 @@ use std::time::Duration;
 use crate::fault::{FaultKind, Scope};
 use crate::nemesis::World;
 use crate::proxy::CommitCut;
-use support::dice::Dice;
-use support::{program, sized};
+use support::{SeededRng, program, sized};
 
-pub async fn silence_an_operator(world: &World, _: &mut Dice) {
+pub async fn silence_an_operator(world: &World, _: &mut SeededRng) {
     cancel_reminder(world).await;
 }
 

@@ -14,7 +14,7 @@ use crate::hosting::Hosting;
 use crate::nemesis::World;
 use crate::replica::connections;
 use crate::roles::role;
-use support::dice::Dice;
+use support::SeededRng;
 use support::logins::Excuse;
 
 /// How long the server may take to end the session of a closed connection: one statement's timeout.
@@ -40,8 +40,8 @@ pub struct Backends {
 }
 
 /// Makes commits wait for a standby that does not exist, for some seconds.
-pub async fn lose_the_standby(world: &World, dice: &mut Dice) {
-    let (lasts, from) = (dice.millis(2500, 5000), world.clock.now());
+pub async fn lose_the_standby(world: &World, rng: &mut SeededRng) {
+    let (lasts, from) = (rng.millis_between(2500, 5000), world.clock.now());
     let mut places: Vec<Place> = Vec::new();
     for place in 0..world.fleet.len() {
         places.push(Place::new(world, place).await);

@@ -13,6 +13,7 @@ use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use support::TestDatabase;
 use support::outbound::Captured;
+use support::sql::execute;
 
 const URI: &str = "https://127.0.0.1/logout";
 const SECRET: &str = "code 493 817";
@@ -27,12 +28,8 @@ const HOST: &str = "
 async fn host() -> (TestDatabase, PgConnection) {
     let database = support::database().await;
     let mut connection = database.connect().await;
-    run(&mut connection, HOST).await;
+    execute(&mut connection, HOST).await;
     (database, connection)
-}
-
-async fn run(connection: &mut PgConnection, sql: &'static str) {
-    sqlx::raw_sql(sql).execute(connection).await.unwrap();
 }
 
 async fn users_and_deliveries(connection: &mut PgConnection) -> (i64, i64) {
@@ -112,7 +109,7 @@ async fn a_logout_takes_numbers_as_ids_and_the_algorithm_of_the_first_key() {
 async fn a_refusal_records_nothing_shows_no_content_and_keeps_the_sign_up() {
     let (_database, mut connection) = host().await;
     let (outbox, key, mut tx) = (Outbox::new(), seal_key(), connection.begin().await.unwrap());
-    run(&mut tx, SIGN_UP).await;
+    execute(&mut tx, SIGN_UP).await;
     let (with_nul, large) = (json!([SECRET, "\0"]), json!(SECRET.repeat(30_000)));
     let signed = Logout::registered_clients().subject(7).signed_with(SigningAlgorithm::Rs256);
     for (sent, code, advice) in [
@@ -131,7 +128,7 @@ async fn a_refusal_records_nothing_shows_no_content_and_keeps_the_sign_up() {
         assert!(refusal.code() == code && refusal.is_about_message(), "{shown}");
         assert!(shown.contains(advice) && !shown.contains(SECRET), "{shown}");
     }
-    run(&mut tx, "set transaction read only").await;
+    execute(&mut tx, "set transaction read only").await;
     assert!(!refusal(outbox.send(&mut tx, code_mail()).await).is_about_message());
     tx.commit().await.unwrap();
     assert_eq!(users_and_deliveries(&mut connection).await, (1, 0));
@@ -145,8 +142,8 @@ async fn the_calls_that_return_errors_of_sqlx_return_those_of_the_function_and_k
         (error.code().to_owned(), error.message().to_owned(), error.detail().map(str::to_owned))
     };
     for (begin, commit) in [("begin", "commit"), ("select", "select")] {
-        run(&mut connection, begin).await;
-        run(&mut connection, SIGN_UP).await;
+        execute(&mut connection, begin).await;
+        execute(&mut connection, SIGN_UP).await;
         let (host, odd) = (&mut connection, r"it's \' $$ 100%");
         for (error, call, value) in [
             (Mail::new("a", "b").to("a@b,c").send(host).await.err(), "send_mail(array[$1], 'a', 'b')", "a@b,c"),
@@ -173,7 +170,7 @@ async fn the_calls_that_return_errors_of_sqlx_return_those_of_the_function_and_k
             parts(mail::send_test_announcement(host, "ada@rcpt.example", "a", "\0").await.unwrap_err()).0,
             "22P05"
         );
-        run(&mut connection, commit).await;
+        execute(&mut connection, commit).await;
     }
     assert_eq!(users_and_deliveries(&mut connection).await, (2, 0));
 }
@@ -184,7 +181,7 @@ async fn a_refused_call_whose_future_is_dropped_keeps_the_sign_up() {
     let (outbox, mut tx) = (Outbox::new(), connection.begin().await.unwrap());
     // With the statement prepared, the first poll sends the call itself.
     outbox.send(&mut tx, code_mail()).await.unwrap();
-    run(&mut tx, SIGN_UP).await;
+    execute(&mut tx, SIGN_UP).await;
     let mut call = Box::pin(outbox.send(&mut tx, code_mail().to("bob@rcpt,example")));
     let _ = std::future::poll_fn(|context| Poll::Ready(call.as_mut().poll(context))).await;
     drop(call);

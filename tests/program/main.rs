@@ -6,7 +6,6 @@ mod commands;
 mod database;
 mod demo;
 mod doctor;
-mod http;
 mod issuer;
 mod keys;
 mod manual;

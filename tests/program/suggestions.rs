@@ -139,10 +139,6 @@ impl Operator {
         })
         .await;
     }
-
-    async fn sql(&self, statement: &'static str) {
-        sqlx::raw_sql(statement).execute(self.database.pool()).await.unwrap();
-    }
 }
 
 fn answer(status: &str) -> Vec<Vec<Step>> {
@@ -180,9 +176,9 @@ async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve:
     let id = added.stdout.trim();
     operator.copy_from(&added.stderr.replace("FILE", &key)).await;
     operator.followed.insert(format!("webhooks secret {id} --webhook-key FILE"));
-    operator.sql("select postrider.send_webhook('old', 'invoice.paid', '1')").await;
+    operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '1')").await;
     eventually(PATIENCE, "it is held", async || serve.stderr().contains("`postrider webhooks release")).await;
-    operator.sql("select postrider.send_webhook('old', 'invoice.paid', '2')").await;
+    operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '2')").await;
     operator.follow(&format!("webhooks set {id} --url {url}")).await;
     operator.adapt(&format!("webhooks release {id}"), &[]).await;
     assert!(commands(&serve.stderr()).contains(&format!("webhooks release {id}")));

@@ -63,7 +63,7 @@ async fn mod_auth_openidc_refuses_a_repeat_after_a_lost_answer_unless_it_has_ano
         subsystem.shut_down().await;
         assert_eq!((row.attempts, row.last_error.as_deref()), (2, error));
         site.assert_signed_out(&mut browser).await;
-        site.world.execute("delete from postrider.deliveries").await;
+        site.world.database.execute("delete from postrider.deliveries").await;
     }
 }
 

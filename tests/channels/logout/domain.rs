@@ -22,7 +22,7 @@ async fn each_session_revoked_is_one_event_with_a_delivery_for_each_client_that_
     for client in ["one", "two", "three"] {
         world.register(client, &receiver, "/").await;
     }
-    world.execute("insert into postrider_identity.oidc_clients (id, name) values ('silent', 'silent')").await;
+    world.database.execute("insert into postrider_identity.oidc_clients (id, name) values ('silent', 'silent')").await;
     let first = world.session(&["one", "two", "silent"]).await;
     let second = world.session(&["one"]).await;
     let third = world.session(&[]).await;
@@ -151,7 +151,7 @@ async fn a_payload_of_a_newer_release_is_left_for_a_newer_replica_and_never_fail
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     world.tell(&["rp"]).await;
-    world.execute(r#"update postrider.deliveries set payload = payload || '{"of_a_newer_release": 1}'"#).await;
+    world.database.execute(r#"update postrider.deliveries set payload = payload || '{"of_a_newer_release": 1}'"#).await;
     let subsystem = world.start().await;
     eventually(SOON, "it is deferred", async || {
         world.row("rp").await.last_error.as_deref() == Some("unreadable_payload")
@@ -161,7 +161,7 @@ async fn a_payload_of_a_newer_release_is_left_for_a_newer_replica_and_never_fail
     assert_eq!((row.status.as_str(), row.attempts), ("pending", 0), "the attempt is given back");
     assert_eq!(receiver.connections(), 0);
     // A newer replica arrives, which can read the payload.
-    world.execute("update postrider.deliveries set payload = payload - 'of_a_newer_release', due_at = now(), ready_at = now()").await;
+    world.database.execute("update postrider.deliveries set payload = payload - 'of_a_newer_release', due_at = now(), ready_at = now()").await;
     world.becomes("rp", "succeeded").await;
     subsystem.shut_down().await;
 }
@@ -275,7 +275,7 @@ async fn a_logout_without_sub_and_sid_is_refused_at_the_call_and_one_that_is_sto
 
     let stored = r#"select postrider.enqueue('backchannel_logout', 'shop', 'https://127.0.0.1:1/out',
                                              '{"client_id": "shop", "algorithm": "ES256"}')"#;
-    world.execute(stored).await;
+    world.database.execute(stored).await;
     let subsystem = world.start().await;
     assert_eq!(world.becomes("shop", "failed").await.attempts, 1);
     subsystem.shut_down().await;

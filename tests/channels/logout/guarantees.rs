@@ -24,7 +24,7 @@ async fn self_contained_deleting_account_session_and_client_later_changes_nothin
     assert_eq!((revoked.sessions(), revoked.deliveries()), (1, 1));
     transaction.commit().await.unwrap();
     revoked.committed();
-    world.execute("delete from postrider_identity.oidc_clients").await;
+    world.database.execute("delete from postrider_identity.oidc_clients").await;
     let left: i64 = sqlx::query_scalar("select count(*) from postrider_identity.sessions")
         .fetch_one(world.database.pool())
         .await
@@ -149,6 +149,7 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
     world.register("untrusted", &untrusted, secret).await;
     let clients = ["answering", "garbage", "closing", "untrusted", "nowhere", "private"];
     world
+        .database
         .execute(
             "insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri) values
              ('nowhere', 'nowhere', 'https://nonexistent.invalid/hook?token=SECRET123'),

@@ -76,8 +76,7 @@ impl Transport<Effect> for NumberingTransport {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_send_prepares_is_committed_before_it_and_no_connection_is_held_meanwhile() {
     let world = World::new().await;
-    world
-        .execute("create table numbers (delivery uuid primary key, number int generated always as identity, attempts int default 1)")
+    world.database.execute("create table numbers (delivery uuid primary key, number int generated always as identity, attempts int default 1)")
         .await;
     // More sends hang at once than there are connections to prepare with.
     let ok = vec![Step::Send(http("200 OK", &["Content-Length: 0"], ""))];

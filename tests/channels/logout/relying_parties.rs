@@ -117,6 +117,7 @@ async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
     world.tell(&clients).await;
     // As if a process had claimed it, and had died before it recorded an outcome.
     world
+        .database
         .execute(
             "update postrider.deliveries
                 set claim_token = gen_random_uuid(), attempt = 1, due_at = now() - interval '1 second'
@@ -124,6 +125,7 @@ async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
         )
         .await;
     world
+        .database
         .execute(
             "update postrider.deliveries
                 set attempt = 1, history = postrider.with_attempt(

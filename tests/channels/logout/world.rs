@@ -132,10 +132,6 @@ impl World {
         eventually(SOON, &what, async || self.row(client).await.status == status).await;
         self.row(client).await
     }
-
-    pub async fn execute(&self, statement: &'static str) {
-        sqlx::raw_sql(statement).execute(self.database.pool()).await.unwrap();
-    }
 }
 
 /// Header and claims of the token in a request's form.

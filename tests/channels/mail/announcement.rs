@@ -29,7 +29,7 @@ async fn an_announcement_leaves_out_those_who_opted_out_unless_it_is_essential()
         // These changes come after the commit and before the send.
         set_announcements(&mut connection, since, false).await.unwrap();
         set_state(&mut connection, disabled, AccountState::Disabled).await.unwrap();
-        idp.execute(format!(
+        idp.database.execute(&format!(
             "update postrider_identity.email_addresses set is_primary = false, removed_at = now() where account_id = '{gone}'"
         ))
         .await;
@@ -114,13 +114,14 @@ async fn a_purged_account_gets_nothing_of_what_was_announced() {
 #[tokio::test]
 async fn email_is_never_held_back_by_announcements() {
     let (idp, count) = (Idp::new().await, support::sized(2_100_u32, 100_000));
-    idp.execute(format!(
-        "insert into postrider_identity.accounts (id, handle)
+    idp.database
+        .execute(&format!(
+            "insert into postrider_identity.accounts (id, handle)
          select gen_random_uuid(), 'user' || n from generate_series(1, {count}) n;
          insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
          select gen_random_uuid(), a.id, a.handle || '@many.example', true, now() from postrider_identity.accounts a;",
-    ))
-    .await;
+        ))
+        .await;
     let (_, reach) = idp.announce("News", false).await;
     assert_eq!((reach.mailed(), idp.counts("announcement").await["pending"]), (u64::from(count), i64::from(count)));
     if !support::is_full() {

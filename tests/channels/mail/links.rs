@@ -29,7 +29,7 @@ async fn a_verification_link_arrives_and_verifies_the_address() {
     let address = idp.unverified(account, "ada@rcpt.example").await;
     idp.ask_to_verify(address).await;
     // The sender reads address and handle at send time.
-    idp.execute("update postrider_identity.accounts set handle = 'countess'").await;
+    idp.database.execute("update postrider_identity.accounts set handle = 'countess'").await;
     idp.deliver().await;
     let mail = idp.only_mail("ada@rcpt.example");
     assert!(mail.text.contains("countess") && mail.field("List-Unsubscribe").is_none(), "{mail:?}");
@@ -87,7 +87,9 @@ async fn no_verification_link_is_sent_once_there_is_nothing_to_verify() {
             }
             Disabled => drop(set_state(&mut connection, account, AccountState::Disabled).await.unwrap()),
             Closed => drop(set_state(&mut connection, account, AccountState::Closed).await.unwrap()),
-            Purged => idp.execute(format!("delete from postrider_identity.accounts where id = '{account}'")).await,
+            Purged => {
+                idp.database.execute(&format!("delete from postrider_identity.accounts where id = '{account}'")).await
+            }
         }
     }
     assert_no_link_is_sent(&idp, 6, "verification_ended").await;
@@ -112,7 +114,7 @@ impl Observer for Reasons {
 /// Each of the pending links succeeds without a message, and an observer hears `why`.
 async fn assert_no_link_is_sent(idp: &Idp, links: i64, why: &str) {
     // Some changes send notices of their own, which these tests leave out.
-    idp.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'").await;
+    idp.database.execute("delete from postrider.deliveries where payload #>> '{message,kind}' = 'notification'").await;
     let reasons = Arc::new(Reasons::default());
     let config = SubsystemConfig { observers: Observers::new(vec![reasons.clone()]), ..SubsystemConfig::default() };
     let subsystem = Subsystem::spawn(idp.database.options(), idp.channels(), config).await.unwrap();
@@ -142,12 +144,12 @@ async fn no_recovery_link_is_sent_once_it_is_used_cancelled_or_expired_or_the_ac
             "cancelled" => cancel_recovery(&mut connection, recovery).await.unwrap(),
             "expired" => {
                 let expire = "update postrider_identity.recoveries set expires_at = now() - interval '1 second'";
-                idp.execute(format!("{expire} where account_id = '{account}'")).await;
+                idp.database.execute(&format!("{expire} where account_id = '{account}'")).await;
             }
             "disabled" => drop(set_state(&mut connection, account, AccountState::Disabled).await.unwrap()),
             _ => {
                 let gone = "update postrider_identity.email_addresses set is_primary = false, removed_at = now()";
-                idp.execute(format!("{gone} where account_id = '{account}'")).await;
+                idp.database.execute(&format!("{gone} where account_id = '{account}'")).await;
             }
         }
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use postrider::channels::mail::unsubscribe::{Unsubscribe, router};
 use postrider::identity::AccountId;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use support::http::Request;
+use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
@@ -43,17 +43,8 @@ impl Site {
 
     /// Sends a request and returns the answer's status, its head in lower case, and its body.
     async fn ask(&self, method: &str, token: &str, content_type: &str, body: &str) -> (u16, String, String) {
-        let mut stream = TcpStream::connect(self.address).await.unwrap();
-        let length = body.len();
-        let request = format!(
-            "{method} /unsubscribe/{token} HTTP/1.1\r\nHost: id.example\r\nConnection: close\r\n\
-             Content-Type: {content_type}\r\nContent-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        (head[9..12].parse().unwrap(), head.to_ascii_lowercase(), body.to_owned())
+        let request = Request::new(self.address, &format!("{method} /unsubscribe/{token}")).http_1_1();
+        request.header("Host", "id.example").header("Content-Type", content_type).body(body).send().await.into_parts()
     }
 
     async fn post(&self, token: &str) -> (u16, String, String) {

@@ -22,8 +22,8 @@ async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
     assert!(destinations(&mut connection).await.unwrap()[0].is_paused);
     assert_eq!(pause_destination(&mut connection, paused, false).await.unwrap(), Some(true));
     // As release 0.1.0 has paused it, and as the migration finds it.
-    world.execute("update postrider_identity.scim_destinations set status = 'paused'").await;
-    world.execute(include_str!("../../../migrations/identity/0014_paused_destinations.sql")).await;
+    world.database.execute("update postrider_identity.scim_destinations set status = 'paused'").await;
+    world.database.execute(include_str!("../../../migrations/identity/0014_paused_destinations.sql")).await;
     world.account("ada").await;
     let subsystem = world.start().await;
     world.destination("other", &other.url()).await;
@@ -61,7 +61,7 @@ async fn what_waits_for_a_destination_that_is_removed_is_called_off_and_so_is_wh
 #[tokio::test]
 async fn a_destination_whose_secret_cannot_be_had_waits_for_it() {
     let played = Played::new(&[]).await;
-    played.world.execute("update postrider_identity.scim_destinations set secret = 'test:another'").await;
+    played.world.database.execute("update postrider_identity.scim_destinations set secret = 'test:another'").await;
     assert_eq!(played.attempt().await, Outcome::retry(Reason::Secret));
     assert_eq!(played.front.lines(), [""; 0]);
 }

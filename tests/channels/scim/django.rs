@@ -32,9 +32,10 @@ async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_
     let told = run(&announce).await.stderr;
     assert!(told.contains("knows no account") && told.contains("put_account"), "{told}");
 
-    world.execute(TABLES).await;
-    world.execute(include_str!("../../../examples/django_users.sql")).await;
+    world.database.execute(TABLES).await;
+    world.database.execute(include_str!("../../../examples/django_users.sql")).await;
     world
+        .database
         .execute(
             "insert into auth_user values (2, '!', null, false, 'bob', '', '', '', false, true, now());
              insert into auth_group values (1, 'Staff');
@@ -54,11 +55,12 @@ async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_
 
     // Django's `save` writes every column.
     let recorded = world.rows().await.len();
-    world.execute("update auth_user set last_login = now(), username = username, email = email").await;
+    world.database.execute("update auth_user set last_login = now(), username = username, email = email").await;
     assert_eq!(world.rows().await.len(), recorded);
     assert_eq!(world.sync(site.destination).await.recorded, 0);
 
     world
+        .database
         .execute(
             "delete from auth_user_groups where user_id = 2; delete from auth_user where id = 2;
              update auth_user set username = 'bob', email = 'new@a.example', is_active = false where id = 1;
@@ -77,6 +79,7 @@ async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_
 
     // Without links, as after lost answers, only the host's id finds the resources.
     world
+        .database
         .execute(
             "delete from postrider_identity.scim_links;
              delete from auth_user_groups; delete from auth_group; delete from auth_user",

@@ -105,7 +105,7 @@ async fn a_sync_with_the_reference_tables_deletes_no_account_of_a_running_host()
     // A real host could claim the delivery first.
     let host = r#"insert into postrider.replicas (id, release, channels, started_at, seen_at)
                   values ('host', '1', '{"scim": {"reads_host_tables": true}}', now(), now() + interval '1 hour')"#;
-    site.world.execute(host).await;
+    site.world.database.execute(host).await;
     let serve = site.world.start().await;
     assert_eq!(last_end(&site.world).await, "pending left_to_host");
     ZOE.deliver(&site.world).await;

@@ -10,14 +10,13 @@ use uuid::Uuid;
 use crate::scim::front::Lost;
 use crate::scim::server::ScimServer;
 use crate::scim::world::{SOON, Site};
-use support::dice::Dice;
-use support::eventually;
+use support::{SeededRng, eventually};
 
 const ROUNDS: u64 = 30;
 
 /// Accounts and groups that are created, changed and deleted at random.
 struct Life {
-    dice: Dice,
+    rng: SeededRng,
     accounts: Vec<AccountId>,
     groups: Vec<GroupId>,
 }
@@ -25,9 +24,9 @@ struct Life {
 impl Life {
     async fn goes_on(&mut self, site: &Site) {
         let world = &site.world;
-        let name = format!("n{}", self.dice.turn());
+        let name = format!("n{}", self.rng.next_serial());
         let (account, group) = (self.one(&self.accounts.clone()), self.one(&self.groups.clone()));
-        match (self.dice.below(8), account, group) {
+        match (self.rng.below(8), account, group) {
             (0 | 1, ..) | (_, None, _) => self.accounts.push(world.account(&name).await),
             (2, ..) | (_, _, None) => self.groups.push(world.group(&name).await),
             (3, Some(account), _) => {
@@ -37,7 +36,7 @@ impl Life {
             (4 | 5, Some(account), Some(group)) => drop(world.join(group, account).await),
             (6, Some(account), Some(group)) => {
                 world.leave(group, account).await;
-                if self.dice.percent(30) {
+                if self.rng.percent_chance(30) {
                     world.act(async |connection, recorder| delete_group(connection, recorder, group).await).await;
                     self.groups.retain(|one| *one != group);
                 }
@@ -50,7 +49,7 @@ impl Life {
     }
 
     fn one<T: Copy>(&mut self, all: &[T]) -> Option<T> {
-        all.get(usize::try_from(self.dice.below(all.len() as u64)).unwrap()).copied()
+        all.get(self.rng.index(all.len())).copied()
     }
 }
 
@@ -73,15 +72,15 @@ async fn settled(site: &Site, subsystem: &Subsystem) {
 async fn interrupted(server: ScimServer, seed: u64) {
     let site = Site::with(server).await;
     let subsystem = site.world.start().await;
-    let mut life = Life { dice: Dice::new(seed, 0), accounts: Vec::new(), groups: Vec::new() };
+    let mut life = Life { rng: SeededRng::new(seed, 0), accounts: Vec::new(), groups: Vec::new() };
     for round in 0..ROUNDS {
         for _ in 0..2 {
-            let fault = match life.dice.below(3) {
+            let fault = match life.rng.below(3) {
                 0 => Lost::Request,
                 1 => Lost::Answer,
                 _ => Lost::Lease(site.world.pool().clone()),
             };
-            site.front.fault(usize::try_from(life.dice.below(6)).unwrap(), fault);
+            site.front.fault(life.rng.index(6), fault);
         }
         for _ in 0..4 {
             life.goes_on(&site).await;

@@ -46,7 +46,7 @@ async fn peak_memory(members: i32, patches: bool) -> u64 {
     populating.commit().await.unwrap();
 
     std::fs::write(scratch.join("app"), format!("Bearer {TOKEN}")).unwrap();
-    world.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
+    world.database.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
     let (url, key, folder) = (world.database.url(), key(&scratch).await, scratch.arg(""));
     let name_server = support::outbound::dns::without_names().to_string();
     let mut arguments = vec!["--database-url", &url, "--issuer", "https://id.example.com", "--signing-key", &key];

@@ -101,7 +101,7 @@ async fn a_leaver_leaves_a_group_that_shows_no_members_where_patch_is_not_found(
     let site =
         refusing(Profile { shows_members: false, ..PLAIN }, |request| request.method == "PATCH", NOT_FOUND, "").await;
     let (([ada, ..], staff), world) = (site.staff().await, &site.world);
-    world.execute("update postrider_identity.scim_destinations set patches = true").await;
+    world.database.execute("update postrider_identity.scim_destinations set patches = true").await;
     world.leave(staff, ada).await;
     world.deliver().await;
     assert_eq!(site.mock.members("Staff"), ["ben"]);
@@ -246,7 +246,7 @@ async fn a_501_to_the_reading_of_a_user_stores_no_method() {
 async fn users_get_patch_again_where_put_was_stored_and_groups_do_after_a_release() {
     let site = Imitated::new(PLAIN).await;
     let (([ada, ..], staff), world) = (site.staff().await, &site.world);
-    world.execute("update postrider_identity.scim_destinations set patches = false").await;
+    world.database.execute("update postrider_identity.scim_destinations set patches = false").await;
     site.mock.set("ada", "title", json!("Countess"));
     world.change(ada, RENAME).await;
     world.deliver().await;
@@ -264,7 +264,7 @@ async fn a_destination_that_needs_the_stored_put_is_asked_and_tried_only_once() 
     for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed", "422 Unprocessable"] {
         let site = refusing(PLAIN, |request| request.method == "PATCH", head, "").await;
         let (world, ada) = (&site.world, site.world.account("ada").await);
-        world.execute("update postrider_identity.scim_destinations set patches = false").await;
+        world.database.execute("update postrider_identity.scim_destinations set patches = false").await;
         let subsystem = world.start().await;
         for _ in 0..2 {
             world.settled().await;

@@ -39,15 +39,15 @@ async fn an_account_waits_until_the_previous_holder_has_given_its_address_up() {
         };
         let front = world.front(Behind::Script(Arc::new(slow))).await;
         world.destination("app", &front.url()).await;
-        world.execute(OLD).await;
+        world.database.execute(OLD).await;
         if is_known {
-            world.execute(NEW).await;
+            world.database.execute(NEW).await;
         }
         let subsystem = world.start().await;
         world.settled().await;
         let both = "select postrider.put_account('2', 'new', 'ida@rcpt.example');
                     select postrider.put_account('1', 'old', 'left@rcpt.example')";
-        world.execute(both).await;
+        world.database.execute(both).await;
         let moved =
             async || [address_of(&mock, "new"), address_of(&mock, "old")] == ["ida@rcpt.example", "left@rcpt.example"];
         eventually(SOON, "the address has moved", moved).await;
@@ -66,11 +66,11 @@ async fn two_accounts_swap_their_addresses_with_or_without_their_names() {
         let (world, mock) = (World::new().await, Mock::new(UNIQUE));
         let front = world.front(mock.behind()).await;
         world.destination("app", &front.url()).await;
-        world.execute(OLD).await;
-        world.execute(NEW).await;
+        world.database.execute(OLD).await;
+        world.database.execute(NEW).await;
         let subsystem = world.start().await;
         world.settled().await;
-        world.execute(swap).await;
+        world.database.execute(swap).await;
         let swapped = async || {
             let users = mock.everything().users;
             let names = if swap == addresses { ["old", "new"] } else { ["new", "old"] };
@@ -90,7 +90,7 @@ async fn an_address_that_stays_taken_fails_at_once_or_after_three_retries_if_its
         mock.add_user_with("stranger", "ida@rcpt.example");
         let front = world.front(mock.behind()).await;
         world.destination("app", &front.url()).await;
-        world.execute(OLD).await;
+        world.database.execute(OLD).await;
         let subsystem = world.start().await;
         world.settled().await;
         subsystem.shut_down().await;

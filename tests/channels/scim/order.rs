@@ -177,7 +177,7 @@ async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
         // Reading the requests forgets them.
         front.requests();
         eventually(SOON, "another attempt", async || {
-            world.execute(again).await;
+            world.database.execute(again).await;
             !front.requests().is_empty()
         })
         .await;
@@ -186,7 +186,7 @@ async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
     world.change(ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
     mock.accept(&format!("Bearer {}", crate::scim::server::TOKEN));
     let is_there = async || {
-        world.execute(again).await;
+        world.database.execute(again).await;
         mock.everything() == world.everything().await
     };
     eventually(SOON, "it arrives", is_there).await;

@@ -109,7 +109,7 @@ async fn a_deletion_proves_only_once_that_the_resource_is_gone() {
 async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
     let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
     let played = Played::new(&answers).await.linked("7", None, true).await;
-    played.world.execute("delete from postrider.deliveries; delete from postrider.delivery_orderings").await;
+    played.world.database.execute("delete from postrider.deliveries; delete from postrider.delivery_orderings").await;
     played.world.purge(played.ada).await;
     played.front.takes(Duration::from_millis(900));
     let subsystem = played.world.start_within(Duration::from_secs(3)).await;

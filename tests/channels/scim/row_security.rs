@@ -20,7 +20,7 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     site.world.change(ada, "update postrider_identity.accounts set handle = 'ida' where id = $1").await;
     let hide = "alter table postrider_identity.accounts enable row level security;
                 create policy own on postrider_identity.accounts using (handle not like 'id%')";
-    site.world.execute(hide).await;
+    site.world.database.execute(hide).await;
     // Policies do not apply to the superuser, so the actors need the role of the manual.
     let options: PgConnectOptions = site.world.database.url().parse().unwrap();
     let channels = Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap();
@@ -48,7 +48,7 @@ async fn only_policies_that_show_every_row_are_trusted() {
     for name in ["Staff", "Board", "Friends of the long names"] {
         site.world.group(name).await;
     }
-    site.world.execute(setup).await;
+    site.world.database.execute(setup).await;
     let recorder = Recorder::new(Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap());
     let connection = &mut PgConnection::connect(&site.world.database.url()).await.unwrap();
     let mut wrong = Vec::new();

@@ -5,9 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
+use support::http::Request;
 use support::peer::{python, script};
 use support::{TempDirExt, temp_dir};
 
@@ -62,17 +61,10 @@ impl ScimServer {
     /// Sends a request directly, as another client of the server would. Returns the status and the answer.
     pub async fn ask(&self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        let request = format!(
-            "{method} /v2{path} HTTP/1.0\r\nAuthorization: Bearer {TOKEN}\r\nContent-Type: application/scim+json\r\n\
-             Content-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).await.unwrap();
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        (head[9..12].parse().unwrap(), serde_json::from_str(body).unwrap_or_default())
+        let request = Request::new(format!("127.0.0.1:{}", self.port), &format!("{method} /v2{path}"));
+        let response =
+            request.bearer_auth(TOKEN).header("Content-Type", "application/scim+json").body(&body).send().await;
+        (response.status, response.json())
     }
 
     pub async fn resources(&self, endpoint: &str) -> Vec<Value> {

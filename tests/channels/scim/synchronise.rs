@@ -57,7 +57,7 @@ async fn what_is_gone_here_is_deleted_there() {
     site.arrives().await;
     let silently = "delete from postrider_identity.accounts where handle = 'ada';
                     delete from postrider_identity.groups";
-    site.world.execute(silently).await;
+    site.world.database.execute(silently).await;
     assert_eq!(sync(&site).await, Synchronised { compared: 4, recorded: 2, superseded: 0 });
     site.arrives().await;
     subsystem.shut_down().await;

@@ -135,10 +135,6 @@ impl World {
         Subsystem::spawn(self.database.options(), channels, config).await.unwrap()
     }
 
-    pub async fn execute(&self, statements: &'static str) {
-        sqlx::raw_sql(statements).execute(self.pool()).await.unwrap();
-    }
-
     /// Runs `act` in a transaction of its own.
     pub async fn act<T>(&self, act: impl AsyncFnOnce(&mut PgConnection, &Recorder) -> Result<Acted<T>, ActError>) -> T {
         let mut transaction = self.pool().begin().await.unwrap();

@@ -87,7 +87,10 @@ async fn c56_an_unknown_key_is_tried_again_for_an_hour_and_eight_attempts_and_th
     let stream = world.pushing("rp", &receiver).await;
     world.sign_out().await;
     world.sign_out().await;
-    world.execute("update postrider.deliveries set status_since = now() - interval '2 hours' where claimable").await;
+    world
+        .database
+        .execute("update postrider.deliveries set status_since = now() - interval '2 hours' where claimable")
+        .await;
     let subsystem = world.start().await;
     let rows = world.come_to(stream, &[("failed", Some("invalid_key")), ("pending", Some("invalid_key"))]).await;
     subsystem.shut_down().await;

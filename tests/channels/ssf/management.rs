@@ -8,10 +8,10 @@ use postrider::channels::ssf::management::{AccessToken, AccessTokens, Management
 use postrider::channels::ssf::{Poll, StreamKey};
 use postrider::identity::ReferenceDirectory;
 use sqlx::postgres::PgPoolOptions;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use crate::ssf::world::{ISSUER, World};
+use support::http::Request;
 use support::relay::Relay;
 
 struct OfShop;
@@ -33,15 +33,12 @@ async fn a_stalled_change_is_ended_and_repeated_and_the_hosts_session_keeps_its_
     let key = StreamKey::new(&LinkKey::generate().unwrap());
     let site = router(Management::new(poll, ISSUER, Arc::new(OfShop), key).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mut receiver = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let address = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, site).await.unwrap() });
 
     relay.lose_commits(1);
-    let request = "POST /ssf/stream HTTP/1.0\r\nAuthorization: Bearer any\r\nContent-Length: 2\r\n\r\n{}";
-    receiver.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    receiver.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.0 201"), "{answer}");
+    let response = Request::new(address, "POST /ssf/stream").bearer_auth("any").body("{}").send().await;
+    assert_eq!(response.status, 201, "{response:?}");
     assert!(relay.connections() > 1, "the server has ended the first session");
     let changed =
         sqlx::query_scalar("select name from pg_settings where source = 'session' and name !~ '^transaction_'");

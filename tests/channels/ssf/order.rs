@@ -195,7 +195,7 @@ async fn a_token_that_is_retried_and_refused_again_gives_the_later_ones_a_new_ma
     let blocked = "update postrider.deliveries
                       set status_since = now() - interval '2 days', attempt = claimable::integer,
                           status = case when claimable then 'failed' else status end";
-    world.execute(blocked).await;
+    world.database.execute(blocked).await;
     let (head, by) = (DeliveryId::from_uuid(world.rows(stream).await[0].id), queue::Operator::new("night").unwrap());
     queue::retry(&mut world.database.connect().await, head, &by).await.unwrap();
     let subsystem = world.start().await;

@@ -7,12 +7,12 @@ use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{ReferenceDirectory, StreamId, remove_stream};
 use postrider::queue;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::ssf::world::{ISSUER, SOON, World, joserfc};
 use support::eventually;
+use support::http::Request;
 use support::outbound::{Captured, capture_with};
 
 /// An identity provider that serves the polling endpoint to two receivers.
@@ -42,17 +42,15 @@ impl Site {
 
     /// Sends a request and returns the answer's status and body.
     async fn post(&self, stream: &str, authorization: &str, body: &str) -> (u16, String) {
-        let mut connection = TcpStream::connect(self.address).await.unwrap();
-        let length = body.len();
-        let request = format!(
-            "POST /ssf/poll/{stream} HTTP/1.1\r\nHost: idp.example\r\nConnection: close\r\n{authorization}\
-             Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
-        );
-        connection.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        connection.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        (head[9..12].parse().unwrap(), body.to_owned())
+        let response = Request::new(self.address, &format!("POST /ssf/poll/{stream}"))
+            .http_1_1()
+            .header("Host", "idp.example")
+            .raw_headers(authorization)
+            .header("Content-Type", "application/json")
+            .body(body)
+            .send()
+            .await;
+        (response.status, response.body)
     }
 
     /// The answer to a stream's receiver, which asks with its own authorization.
@@ -160,11 +158,8 @@ async fn checks_43_and_44_a_token_is_there_until_it_is_acknowledged_or_refused()
     .await;
     assert_eq!(ids(&site.fetch(site.one, at_once()).await), [rows[1].clone()]);
     // The receiver has not fetched it for a day.
-    site.world
-        .execute(
-            "update postrider.deliveries set status_since = now() - interval '25 hours', due_at = now(), ready_at = now()
-              where status = 'pending' and last_error = 'unfetched'",
-        )
+    site.world.database.execute("update postrider.deliveries set status_since = now() - interval '25 hours', due_at = now(), ready_at = now()
+              where status = 'pending' and last_error = 'unfetched'")
         .await;
     eventually(SOON, "it is too old", async || {
         site.world.rows(site.one).await[1].last_error.as_deref() == Some("expired")

@@ -114,6 +114,7 @@ async fn check_07_a_receiver_is_told_whom_it_is_about_as_it_asked_and_of_what_it
     world.sign_out().await; // the account has no address yet
     world.come_to(email, &[("succeeded", None)]).await;
     world
+        .database
         .execute(
             "insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
              select gen_random_uuid(), id, 'alice@example.com', true, now() from postrider_identity.accounts",

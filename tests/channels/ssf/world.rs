@@ -188,10 +188,6 @@ impl World {
         self.rows(stream).await
     }
 
-    pub async fn execute(&self, statement: &'static str) {
-        sqlx::raw_sql(statement).execute(self.database.pool()).await.unwrap();
-    }
-
     /// The claims that joserfc reads in a token for `audience`.
     pub fn read(&self, peer: &mut Peer, token: &str, audience: &str) -> Value {
         let asked = json!({ "token": token, "jwks": self.keys.jwks(), "issuer": ISSUER, "audience": audience });

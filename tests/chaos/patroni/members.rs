@@ -7,12 +7,11 @@ use postrider::local::postgres::Binaries;
 use serde_json::json;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use sqlx::{ConnectOptions, PgConnection, Row};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use super::programs::{ETCD, HAPROXY, PYTHON, Process, Programs, signal_postgres};
 use crate::processes::{Signal, send};
+use support::http::Request;
 use support::outbound::reserved;
 use support::program::Serve;
 
@@ -151,12 +150,8 @@ impl Members {
             json!({"leader": format!("m{}", self.leader), "candidate": format!("m{}", 1 - self.leader)}).to_string();
         let (api, standby) = (self.members[self.leader].api.clone(), self.watch_standby().await);
         let asking = async {
-            let mut stream = TcpStream::connect(api).await.unwrap();
-            let request = format!("POST /switchover HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-            stream.write_all(request.as_bytes()).await.unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.unwrap();
-            assert!(!answer.starts_with("HTTP/1.0 4"), "Patroni refuses the switchover: {answer}");
+            let response = Request::new(api, "POST /switchover").body(&body).send().await;
+            assert!(!(400..500).contains(&response.status), "Patroni refuses the switchover: {response:?}");
             std::future::pending().await
         };
         tokio::select! {

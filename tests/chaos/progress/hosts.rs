@@ -16,7 +16,7 @@ use super::receivers::{BEFORE_MARK, address};
 use super::replicas::ISSUER;
 use super::world::{Fallible, World};
 use crate::logins::OTHER_HOST;
-use support::dice::Dice;
+use support::SeededRng;
 
 /// One transaction of a host.
 struct Request {
@@ -34,21 +34,21 @@ struct Request {
 type Hint = Box<dyn FnOnce()>;
 
 /// Records for all receivers, with pauses.
-pub async fn record_for_all(world: &World, mut dice: Dice) {
+pub async fn record_for_all(world: &World, mut rng: SeededRng) {
     let receivers = [Kind::Endpoint, Kind::Client, Kind::Mailbox].map(|kind| world.plan.of_kind(kind)).concat();
     while world.log.planned() < TRAFFIC {
-        let receiver = receivers[dice.below(receivers.len() as u64) as usize];
-        let lingers = dice.millis(0, 60);
-        Request::new(receiver, lingers, &mut dice).make(world).await;
+        let receiver = receivers[rng.index(receivers.len())];
+        let lingers = rng.millis_between(0, 60);
+        Request::new(receiver, lingers, &mut rng).make(world).await;
         world.log.count_request();
-        sleep(dice.millis(20, 160)).await;
+        sleep(rng.millis_between(20, 160)).await;
     }
 }
 
 /// Records for one endpoint. With two such hosts, one always waits for the other's lock on the key.
-pub async fn keep_busy(world: &World, receiver: usize, mut dice: Dice) {
+pub async fn keep_busy(world: &World, receiver: usize, mut rng: SeededRng) {
     while world.log.planned() < TRAFFIC {
-        Request::new(receiver, Duration::from_millis(80), &mut dice).make(world).await;
+        Request::new(receiver, Duration::from_millis(80), &mut rng).make(world).await;
     }
 }
 
@@ -67,8 +67,14 @@ pub async fn send_newsletter(world: &World, receiver: usize) {
 }
 
 impl Request {
-    fn new(receiver: usize, lingers: Duration, dice: &mut Dice) -> Self {
-        Self { receiver, person: dice.below(2) as usize, in_sql: dice.percent(50), lingers, commits: dice.percent(93) }
+    fn new(receiver: usize, lingers: Duration, rng: &mut SeededRng) -> Self {
+        Self {
+            receiver,
+            person: rng.index(2),
+            in_sql: rng.percent_chance(50),
+            lingers,
+            commits: rng.percent_chance(93),
+        }
     }
 
     async fn make(self, world: &World) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use support::dice::Dice;
+use support::SeededRng;
 use support::limited::Limits;
 
 /// Hosts record for this long. Every fault has ended by then.
@@ -82,21 +82,21 @@ pub struct Plan {
 
 impl Plan {
     pub fn new(seed: u64) -> Self {
-        let dice = &mut Dice::new(seed, 0);
+        let rng = &mut SeededRng::new(seed, 0);
         let kinds = [Kind::Endpoint, Kind::Endpoint].into_iter().chain(Kind::ALL).chain(Kind::ALL);
-        let mut receivers: Vec<Receiver> = kinds.map(|kind| receiver(kind, dice)).collect();
+        let mut receivers: Vec<Receiver> = kinds.map(|kind| receiver(kind, rng)).collect();
         receivers[1].is_ordered = false;
         receivers[0].is_ordered = true;
-        if dice.percent(40) {
-            let busy_hosts = 2 + dice.below(2);
+        if rng.percent_chance(40) {
+            let busy_hosts = 2 + rng.below(2);
             receivers[0] =
                 Receiver { busy_hosts, per_second: None, answers_after: Duration::ZERO, ..receivers[0].clone() };
         }
         // All mail goes through one relay.
-        let relay = if dice.percent(50) { dice.millis(50, 200) } else { Duration::ZERO };
+        let relay = if rng.percent_chance(50) { rng.millis_between(50, 200) } else { Duration::ZERO };
         receivers.iter_mut().filter(|one| one.kind == Kind::Mailbox).for_each(|one| one.answers_after = relay);
-        let acts = acts(&receivers, dice);
-        Self { seed, receivers, replicas: replicas(dice), acts, relay: limits(&mut Dice::new(seed, 8)) }
+        let acts = acts(&receivers, rng);
+        Self { seed, receivers, replicas: replicas(rng), acts, relay: limits(&mut SeededRng::new(seed, 8)) }
     }
 
     /// A newsletter competes with the other mail if the relay has limits. Its readers count as one more receiver, and
@@ -147,64 +147,64 @@ impl Plan {
     }
 }
 
-fn receiver(kind: Kind, dice: &mut Dice) -> Receiver {
+fn receiver(kind: Kind, rng: &mut SeededRng) -> Receiver {
     let is_endpoint = kind == Kind::Endpoint;
-    let trouble = if dice.percent(60) { Trouble::Silent } else { Trouble::Refusing };
-    let from = dice.millis(0, 5000);
-    let period = from..from + dice.millis(500, 3000);
+    let trouble = if rng.percent_chance(60) { Trouble::Silent } else { Trouble::Refusing };
+    let from = rng.millis_between(0, 5000);
+    let period = from..from + rng.millis_between(500, 3000);
     Receiver {
         kind,
-        is_ordered: kind == Kind::Stream || (is_endpoint && dice.percent(50)),
-        per_second: (is_endpoint && dice.percent(30)).then(|| 5 + dice.below(15) as u32),
-        answers_after: if dice.percent(40) { dice.millis(50, 200) } else { Duration::ZERO },
-        trouble: (kind != Kind::Mailbox && dice.percent(25)).then_some((trouble, period)),
+        is_ordered: kind == Kind::Stream || (is_endpoint && rng.percent_chance(50)),
+        per_second: (is_endpoint && rng.percent_chance(30)).then(|| 5 + rng.below(15) as u32),
+        answers_after: if rng.percent_chance(40) { rng.millis_between(50, 200) } else { Duration::ZERO },
+        trouble: (kind != Kind::Mailbox && rng.percent_chance(25)).then_some((trouble, period)),
         busy_hosts: 0,
     }
 }
 
-fn limits(dice: &mut Dice) -> Limits {
-    let which = dice.below(4);
+fn limits(rng: &mut SeededRng) -> Limits {
+    let which = rng.below(4);
     Limits {
-        per_second: matches!(which, 1 | 3).then(|| 10 + dice.below(10) as u32),
-        connections: matches!(which, 2 | 3).then(|| 3 + dice.below(3) as usize),
+        per_second: matches!(which, 1 | 3).then(|| 10 + rng.below(10) as u32),
+        connections: matches!(which, 2 | 3).then(|| 3 + rng.index(3)),
         ..Limits::default()
     }
 }
 
-fn acts(receivers: &[Receiver], dice: &mut Dice) -> Vec<(Duration, Act)> {
+fn acts(receivers: &[Receiver], rng: &mut SeededRng) -> Vec<(Duration, Act)> {
     let mut acts = Vec::new();
     for (index, Receiver { kind, .. }) in receivers.iter().enumerate() {
-        if dice.percent(25) {
-            acts.push((dice.millis(0, 2500), Act::Hold(index, dice.millis(2000, 3500))));
+        if rng.percent_chance(25) {
+            acts.push((rng.millis_between(0, 2500), Act::Hold(index, rng.millis_between(2000, 3500))));
         }
-        if *kind == Kind::Endpoint && dice.percent(25) {
-            acts.push((dice.millis(1000, 5000), Act::Replay(index)));
+        if *kind == Kind::Endpoint && rng.percent_chance(25) {
+            acts.push((rng.millis_between(1000, 5000), Act::Replay(index)));
         }
-        if *kind == Kind::Endpoint && dice.percent(25) {
-            acts.push((dice.millis(500, 7000), Act::Rotate(index)));
+        if *kind == Kind::Endpoint && rng.percent_chance(25) {
+            acts.push((rng.millis_between(500, 7000), Act::Rotate(index)));
         }
-        if *kind != Kind::Mailbox && dice.percent(8) {
-            acts.push((dice.millis(3000, 7000), Act::Remove(index)));
+        if *kind != Kind::Mailbox && rng.percent_chance(8) {
+            acts.push((rng.millis_between(3000, 7000), Act::Remove(index)));
         }
     }
     for kind in Kind::ALL {
-        if dice.percent(35) {
-            let act = if dice.percent(70) { Act::KillSenders(kind) } else { Act::KillClaimers(kind) };
-            acts.push((dice.millis(500, 4000), act));
+        if rng.percent_chance(35) {
+            let act = if rng.percent_chance(70) { Act::KillSenders(kind) } else { Act::KillClaimers(kind) };
+            acts.push((rng.millis_between(500, 4000), act));
         }
     }
     acts
 }
 
-fn replicas(dice: &mut Dice) -> Vec<Unlike> {
+fn replicas(rng: &mut SeededRng) -> Vec<Unlike> {
     let usual = Unlike::default();
-    match dice.below(5) {
+    match rng.below(5) {
         0 => vec![usual],
         1 => vec![usual, usual],
         2 => vec![Unlike { no_relay: true, ..usual }, usual],
         _ => {
-            let (no_relay, other_issuer) = (dice.percent(60), dice.percent(60));
-            vec![usual, Unlike { no_relay, other_issuer, other_webhook_key: dice.percent(60) }]
+            let (no_relay, other_issuer) = (rng.percent_chance(60), rng.percent_chance(60));
+            vec![usual, Unlike { no_relay, other_issuer, other_webhook_key: rng.percent_chance(60) }]
         }
     }
 }

@@ -26,9 +26,8 @@ use super::plan::{Kind, Plan, Receiver};
 use super::receivers::{self, Log};
 use super::replicas::{BACKOFF, Shared, Timing, loopback};
 use super::{hosts, logins, operator, stalls};
-use support::TestDatabase;
-use support::dice::Dice;
 use support::limited::Limited;
+use support::{SeededRng, TestDatabase};
 
 /// How often replicas learn of each other.
 const HEARTBEAT: Duration = Duration::from_secs(3);
@@ -167,14 +166,14 @@ async fn play(world: &Rc<World>) -> History {
     if let Some(readers) = world.plan.readers() {
         hosts::send_newsletter(world, readers).await;
     }
-    let (mut tasks, mut dice) = (JoinSet::new(), Dice::new(world.plan.seed, 1));
+    let (mut tasks, mut rng) = (JoinSet::new(), SeededRng::new(world.plan.seed, 1));
     let busy = world.plan.receivers.iter().enumerate().flat_map(|(index, one)| (0..one.busy_hosts).map(move |_| index));
     for busy_with in busy.map(Some).chain([None, None]) {
-        let (world, dice) = (Rc::clone(world), Dice::new(dice.roll(), 0));
+        let (world, rng) = (Rc::clone(world), SeededRng::new(rng.next_u64(), 0));
         tasks.spawn_local(async move {
             match busy_with {
-                Some(receiver) => hosts::keep_busy(&world, receiver, dice).await,
-                None => hosts::record_for_all(&world, dice).await,
+                Some(receiver) => hosts::keep_busy(&world, receiver, rng).await,
+                None => hosts::record_for_all(&world, rng).await,
             }
         });
     }

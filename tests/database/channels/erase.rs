@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::identity::accounts::RECEIVERS;
 use crate::identity::messages_from_sql::refused;
-use crate::identity::same_messages::execute;
+use support::sql::execute;
 use support::{TestDatabase, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -68,7 +68,7 @@ async fn nothing_of_a_person_is_left_once_the_messages_that_end_her_access_are_s
             "select postrider.log_out('user-seven'),
                     postrider.tell_streams('account-purged', 'user-seven', email => 'lovelace@rcpt.example')",
         ];
-        execute(connection, life.concat()).await;
+        execute(connection, &life.concat()).await;
         let personal = ["lovelace", "earlier@", "countess", "augusta", "byron", "user-seven"];
         let before = dump(&database);
         assert!(personal.iter().all(|word| before.contains(word)));
@@ -115,15 +115,15 @@ async fn a_key_goes_on_after_an_erasure_but_not_before_the_lease_of_an_erased_at
     };
     let declare =
         "insert into postrider.channels (name, max_age, errors, declared_at) values ('crm', '1 day', '{}', now());";
-    execute(connection, [declare, &enqueue("ada", "leased", 1), &enqueue("bob", "leased", 1)].concat()).await;
+    execute(connection, &[declare, &enqueue("ada", "leased", 1), &enqueue("bob", "leased", 1)].concat()).await;
     assert_eq!(claim(&actors, "crm").await.len(), 1);
     assert_eq!(erase(connection, "'ada'").await, (0, 0), "the subjects of other channels may mean something else");
 
     // So many deliveries in one transaction make the key's row lag.
     let many = ["begin;", &enqueue("ada", "busy", 20), &enqueue("bob", "busy", 1), &enqueue("ada", "busy", 20)];
-    execute(connection, many.concat()).await;
+    execute(connection, &many.concat()).await;
     assert_eq!(erase(connection, "'ada', channels => '{crm}'").await, (41, 0));
-    execute(connection, "commit".into()).await;
+    execute(connection, "commit").await;
     audits_clean(connection).await;
     let after = dump(&database);
     assert!(!after.contains("of ada") && !after.contains("to ada") && after.contains("of bob"));
@@ -155,7 +155,7 @@ async fn who_has_signed_up_with_the_address_of_another_person_cannot_erase_her()
     let connection = &mut database.connect().await;
     let both = "select postrider.put_account('1', 'countess', 'lovelace@rcpt.example');
                 select postrider.put_account('2', 'impostor', 'lovelace@rcpt.example');";
-    execute(connection, [both, &notice("lovelace@rcpt.example", "countess", "1")].concat()).await;
+    execute(connection, &[both, &notice("lovelace@rcpt.example", "countess", "1")].concat()).await;
     assert_eq!(erase(connection, "'2', 'lovelace@rcpt.example'").await, (0, 0));
     let after = dump(&database);
     assert!(after.contains("countess") && after.contains("lovelace") && !after.contains("impostor"));
@@ -183,7 +183,7 @@ async fn mail_to_a_former_address_is_erased_unless_it_went_to_the_next_holder() 
             mail("second", "for-bob"),
             put(2, "fourth"),
         ] {
-            execute(connection, statement).await;
+            execute(connection, &statement).await;
         }
         assert_eq!(erase(connection, arguments).await, (3, 0), "{arguments}");
         let after = dump(&database);
@@ -216,16 +216,16 @@ async fn the_history_loses_only_whole_addresses_and_a_row_in_use_remains_without
         note(connection, text).await;
     }
     for (id, address) in [(1, "old"), (1, "n.a+1"), (2, "old")] {
-        execute(connection, format!("select postrider.put_account('{id}', '{id}', '{address}@x.example')")).await;
+        execute(connection, &format!("select postrider.put_account('{id}', '{id}', '{address}@x.example')")).await;
     }
     note(connection, "old@x.example").await;
     let tokens = "insert into postrider.api_tokens (id, name, digest, is_read_only, created_by)
                   select gen_random_uuid(), n, n::bytea, true, 'kim' from unnest('{n.a+1@x.example,N.A+1@x.example}'::text[]) n";
-    execute(connection, tokens.into()).await;
+    execute(connection, tokens).await;
 
-    execute(other, "begin; select from postrider.events where payload::text like '%5c0a%' for update".into()).await;
+    execute(other, "begin; select from postrider.events where payload::text like '%5c0a%' for update").await;
     assert_eq!(erase(connection, "'1'").await, (0, 1));
-    execute(other, "rollback".into()).await;
+    execute(other, "rollback").await;
     assert_eq!(erase(connection, "'1', 'n.a+1@x.example'").await, (0, 0));
     let left = "select payload #>> '{deep,0}' from postrider.events where kind = 'noted' order by recorded_at";
     let left: Vec<String> = sqlx::query_scalar(left).fetch_all(&mut *connection).await.unwrap();
@@ -237,8 +237,7 @@ async fn the_history_loses_only_whole_addresses_and_a_row_in_use_remains_without
 #[tokio::test]
 async fn an_account_without_a_known_address_is_erased_with_a_warning() {
     let database = support::database().await;
-    execute(&mut database.connect().await, "select postrider.put_account('known', 'ada', 'ada@rcpt.example')".into())
-        .await;
+    execute(&mut database.connect().await, "select postrider.put_account('known', 'ada', 'ada@rcpt.example')").await;
     for (arguments, warns) in [("'unknown'", true), ("'unknown', 'bob@rcpt.example'", false), ("'known'", false)] {
         let mut psql = Command::new(Binaries::find(None).unwrap().folder().join("psql"));
         let done =
@@ -259,9 +258,9 @@ async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names
         let send =
             "select postrider.send_mail('{Ada <Lovelace@rcpt.example>,charles@rcpt.example,charles@rcpt.example}',
                                                sealed => decode(repeat('01', 60), 'hex'))";
-        execute(connection, format!("{send}; update postrider.deliveries set channel = '{channel}'")).await;
+        execute(connection, &format!("{send}; update postrider.deliveries set channel = '{channel}'")).await;
         assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (1, 1));
-        execute(connection, "update postrider.deliveries set status = 'succeeded'".into()).await;
+        execute(connection, "update postrider.deliveries set status = 'succeeded'").await;
         assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (0, 0));
         let after = dump(&database);
         assert!(!after.contains("lovelace") && after.contains("charles@rcpt.example"));
@@ -271,7 +270,7 @@ async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names
 #[tokio::test]
 async fn the_example_of_the_manual_has_the_output_that_it_shows() {
     let database = support::database().await;
-    execute(&mut database.connect().await, RECEIVERS.into()).await;
+    execute(&mut database.connect().await, RECEIVERS).await;
     let section = include_str!("../../../docs/sql.md").split_once("## Erase a person").unwrap().1;
     let blocks: Vec<&str> =
         section.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap().1).collect();

@@ -144,10 +144,6 @@ impl World {
         .await;
     }
 
-    async fn number(&self, query: &'static str) -> i64 {
-        sqlx::query_scalar(query).fetch_one(self.database.pool()).await.unwrap()
-    }
-
     fn texts(&self) -> Vec<Value> {
         let requests = self.provider.requests();
         requests.iter().map(|request| serde_json::from_slice::<Value>(&request.body).unwrap()["text"].take()).collect()
@@ -174,7 +170,7 @@ async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
 
     let dump = world.dump().await;
     assert!(dump.contains(&id.to_string()) && !dump.contains(PHONE) && !dump.contains(CODE));
-    assert_eq!(world.number("select count(*) from postrider.events").await, 0);
+    assert_eq!(world.database.scalar::<i64>("select count(*) from postrider.events").await, 0);
 
     world.reload(|settings| settings.send = true).await;
     world.until(id, "status = 'succeeded' and payload -> 'message' = '{}'").await;
@@ -229,7 +225,10 @@ async fn a_message_that_does_not_fit_its_type_is_explained_and_sent_by_a_type_th
     world.until(id, "status = 'pending' and last_error = 'unreadable_message'").await;
     let told = run(&["deliveries", "explain", &id.to_string(), "--database-url", &world.database.url()]).await.ok();
     assert!(told.contains("does not fit its type"), "{told}");
-    assert_eq!(world.number("select count(*) from postrider.channels where errors ? 'no_credit'").await, 1);
+    assert_eq!(
+        world.database.scalar::<i64>("select count(*) from postrider.channels where errors ? 'no_credit'").await,
+        1
+    );
     world.post.shut_down().await;
 
     let send = async |sms: OlderSms, _: Attempt| {
@@ -315,14 +314,17 @@ async fn erase_removes_the_messages_of_an_account_without_being_told_the_channel
     world.send(Sms { key: Some("7".into()), ..sms() }).await;
     let other = world.send(Sms { user: "8".into(), text: "for another".into(), ..sms() }).await;
     let erase = "select erased from postrider.erase(account => '7')";
-    assert_eq!(world.number(erase).await, 2);
-    assert_eq!(world.number("select count(*) from postrider.deliveries where payload <> '{}'").await, 1);
+    assert_eq!(world.database.scalar::<i64>(erase).await, 2);
+    assert_eq!(
+        world.database.scalar::<i64>("select count(*) from postrider.deliveries where payload <> '{}'").await,
+        1
+    );
 
     world.reload(|settings| settings.send = true).await;
     world.until(other, "status = 'succeeded'").await;
     eventually(PATIENCE, "a later call removes the ordered row too", async || {
-        world.number(erase).await;
-        world.number("select count(*) from postrider.deliveries").await == 1
+        world.database.scalar::<i64>(erase).await;
+        world.database.scalar::<i64>("select count(*) from postrider.deliveries").await == 1
     })
     .await;
     assert_eq!(world.texts(), ["for another"]);
@@ -372,7 +374,10 @@ async fn a_message_replaces_only_the_waiting_one_with_its_account_and_key() {
     let new = world.send(Sms { status: 200, ..waiting("7", "code") }).await;
     world.until(old, "status = 'cancelled' and last_error = 'superseded' and erased_at is not null").await;
     world.until(new, "status = 'succeeded'").await;
-    assert_eq!(world.number("select count(*) from postrider.deliveries where status = 'pending'").await, 2);
+    assert_eq!(
+        world.database.scalar::<i64>("select count(*) from postrider.deliveries where status = 'pending'").await,
+        2
+    );
 
     let refusal = world.post.statement(Sms { key: Some("k".into()), ..waiting("7", "code") }).unwrap_err();
     assert!(refusal.to_string().contains("no ordering key"), "{refusal}");

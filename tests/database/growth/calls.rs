@@ -2,8 +2,8 @@
 //! rows and index entries that it reads.
 
 use sqlx::PgConnection;
+use support::sql::execute;
 
-use super::run;
 use crate::locks::SITE;
 
 /// `n` is a name of its own for each call. Later calls use the accounts and groups of earlier ones.
@@ -35,11 +35,12 @@ const READ: &str = "select sum(pg_stat_get_xact_tuples_returned(c.oid))::bigint
 async fn costs(host: &mut PgConnection, round: &str, calls: i64) -> Vec<i64> {
     let mut costs = Vec::new();
     for call in CALLS {
-        run(host, "begin").await;
+        execute(host, "begin").await;
         let before: i64 = sqlx::query_scalar(READ).fetch_one(&mut *host).await.unwrap();
-        run(host, &format!("select postrider.{call} from generate_series(1, {calls}) i, concat('{round}', i) n")).await;
+        execute(host, &format!("select postrider.{call} from generate_series(1, {calls}) i, concat('{round}', i) n"))
+            .await;
         let after: i64 = sqlx::query_scalar(READ).fetch_one(&mut *host).await.unwrap();
-        run(host, "commit").await;
+        execute(host, "commit").await;
         costs.push((after - before) / calls);
     }
     costs
@@ -65,12 +66,12 @@ async fn no_call_costs_more_as_one_of_ten_times_as_many_or_beside_other_peoples_
     for statistics in ["select", "analyze"] {
         let database = support::database().await;
         let host = &mut database.connect().await;
-        run(host, SITE).await;
+        execute(host, SITE).await;
         // These statistics go stale at once.
-        run(host, statistics).await;
+        execute(host, statistics).await;
         let few = costs(host, "few", 30).await;
         assert_flat(&few, &costs(host, "many", 300).await, statistics);
-        run(host, &sealed_newsletter(30)).await;
+        execute(host, &sealed_newsletter(30)).await;
         assert_flat(&few, &costs(host, "beside", 30).await, "beside a newsletter");
     }
 }
@@ -81,8 +82,8 @@ async fn no_call_costs_more_as_one_of_ten_times_as_many_or_beside_other_peoples_
 async fn an_erasure_parses_no_address_of_other_peoples_sealed_mail() {
     let database = support::database().await;
     let host = &mut database.connect().await;
-    run(host, &sealed_newsletter(3)).await;
-    run(host, "begin; set local track_functions = pl").await;
+    execute(host, &sealed_newsletter(3)).await;
+    execute(host, "begin; set local track_functions = pl").await;
     let erase = sqlx::query_as("select erased, remaining from postrider.erase(address => 'reader2-7@rcpt.example')");
     let erased: (i64, i64) = erase.fetch_one(&mut *host).await.unwrap();
     let parsed = sqlx::query_scalar("select calls from pg_stat_xact_user_functions where funcname = 'mail_address'");

@@ -9,9 +9,10 @@ mod work;
 use std::collections::BTreeMap;
 
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
-use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
+use sqlx::{ConnectOptions, PgConnection};
 
 use self::work::Site;
+use support::sql::execute;
 use support::{TempDirExt, temp_dir};
 
 /// The statements that may grow: the start of a step's name, a piece of the statement, the most buffers, and the reason.
@@ -44,7 +45,7 @@ struct Meter {
 
 impl Meter {
     async fn measure<T>(&mut self, step: &str, work: impl Future<Output = T>) -> T {
-        run(&mut self.connection, "select pg_stat_statements_reset()").await;
+        execute(&mut self.connection, "select pg_stat_statements_reset()").await;
         let done = work.await;
         let read = "select queryid, regexp_replace(min(query), '\\s+', ' ', 'g'), sum(shared_blks_hit + shared_blks_read)::bigint
                       from pg_stat_statements where query like '%postrider%' group by 1";
@@ -56,27 +57,20 @@ impl Meter {
     }
 }
 
-async fn run(connection: &mut PgConnection, statements: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statements))
-        .execute(connection)
-        .await
-        .unwrap_or_else(|error| panic!("{error}, in: {statements:.300}"));
-}
-
 async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
     let mut connection = server.connect_options("postgres").connect().await.unwrap();
     let name = format!("beside_{rows}");
-    run(&mut connection, &format!("create database {name} template migrated")).await;
+    execute(&mut connection, &format!("create database {name} template migrated")).await;
     let options = server.connect_options(&name).disable_statement_logging();
     let mut other = options.connect().await.unwrap();
-    run(&mut other, &format!("set test.rows = {rows}; {}", include_str!("history.sql"))).await;
+    execute(&mut other, &format!("set test.rows = {rows}; {}", include_str!("history.sql"))).await;
     // VACUUM marks a page as visible to all only after its commits are flushed.
-    run(&mut other, "checkpoint").await;
-    run(&mut other, "vacuum analyze").await;
+    execute(&mut other, "checkpoint").await;
+    execute(&mut other, "vacuum analyze").await;
 
     let (mut site, mut meter) = (Site::start(options).await, Meter { connection, costs: Costs::new(), condition: "" });
     site.work(&mut meter, 0).await;
-    run(&mut other, "begin isolation level repeatable read; select from postrider.channels").await;
+    execute(&mut other, "begin isolation level repeatable read; select from postrider.channels").await;
     site.delete_the_older_half().await;
     meter.condition = UNDER_A_SNAPSHOT;
     site.work(&mut meter, 1).await;
@@ -93,7 +87,8 @@ async fn no_statement_costs_more_beside_ten_times_the_history() {
         .setting("shared_preload_libraries", "pg_stat_statements")
         .setting("pg_stat_statements.track", "all");
     let server = PrivatePostgres::start(options).await.unwrap();
-    run(&mut server.connect_options("postgres").connect().await.unwrap(), "create extension pg_stat_statements").await;
+    execute(&mut server.connect_options("postgres").connect().await.unwrap(), "create extension pg_stat_statements")
+        .await;
     server.ensure_database("migrated").await.unwrap();
     support::migrate(&mut server.connect_options("migrated").connect().await.unwrap()).await;
 

@@ -12,9 +12,10 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
 use tokio::net::TcpListener;
 
-use super::{Meter, run};
+use super::Meter;
 use crate::queue::harness::{operator, pool};
 use support::program::Serve;
+use support::sql::execute;
 
 const CHANNELS: [&str; 6] = ["announcement", "backchannel_logout", "email", "scim", "ssf_push", "webhook"];
 const HOUR: Duration = Duration::from_secs(3600);
@@ -92,7 +93,7 @@ impl Site {
 
     pub(super) async fn work(&mut self, meter: &mut Meter, round: u32) {
         for (step, call) in CALLS {
-            meter.measure(step, run(&mut self.host, &call.replace('#', &round.to_string()))).await;
+            meter.measure(step, execute(&mut self.host, &call.replace('#', &round.to_string()))).await;
         }
         let names: Vec<_> = self.channels.iter().map(|policy| policy.name.clone()).collect();
         meter.measure("gauges", self.queue.count_pending(&names)).await.unwrap();

@@ -17,8 +17,9 @@ use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::identity::messages_from_sql::refused;
-use crate::identity::same_messages::{execute, logout_streams_and_scim};
+use crate::identity::same_messages::logout_streams_and_scim;
 use crate::identity::world::World;
+use support::sql::execute;
 use support::{TempDirExt, eventually, temp_dir};
 
 /// One receiver of each kind. The stream knows accounts by address.
@@ -59,7 +60,7 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
            from postrider_identity.scim_destinations where name = 'older';
          reset session_replication_role"
     );
-    execute(connection, set_up).await;
+    execute(connection, &set_up).await;
     let ids = "select postrider.account_id('7'), postrider.account_id('8'), postrider.group_id('7')";
     let (ada, bob, staff): (AccountId, AccountId, GroupId) =
         sqlx::query_as(ids).fetch_one(&mut *connection).await.unwrap();
@@ -83,7 +84,7 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
         let mut transaction = connection.begin().await.unwrap();
         // The host itself tells streams about its own accounts.
         if nth == 5 {
-            execute(&mut transaction, "delete from postrider_identity.event_streams".into()).await;
+            execute(&mut transaction, "delete from postrider_identity.event_streams").await;
         }
         let mut in_rust = transaction.begin().await.unwrap();
         match nth {
@@ -180,7 +181,7 @@ async fn an_address_passes_to_the_account_that_wants_it_in_whichever_order_the_h
     let database = support::database().await;
     let connection = &mut database.connect().await;
     assert!(changes(connection, "put_account('1', 'old', 'ida@rcpt.example')").await);
-    execute(connection, RECEIVERS.into()).await;
+    execute(connection, RECEIVERS).await;
     // Each account with its address, and the number of changes that a SCIM destination gets.
     let state = "select string_agg(concat_ws(' ', a.handle, e.address,
                                              (select count(*) from postrider.deliveries d where d.subject = a.id::text)),
@@ -208,7 +209,7 @@ async fn an_address_passes_to_the_account_that_wants_it_in_whichever_order_the_h
     let mut other = database.pool().begin().await.unwrap();
     let named = "put_account('2', 'new', 'Ida@rcpt.example', 'Ida')";
     changes(&mut other, named).await;
-    execute(connection, format!("set lock_timeout = '30s'; select postrider.{moves}")).await;
+    execute(connection, &format!("set lock_timeout = '30s'; select postrider.{moves}")).await;
     other.commit().await.unwrap();
     assert!(changes(connection, named).await, "its next call gets the address");
 }

@@ -32,7 +32,7 @@ async fn a_notification_of_a_kind_that_nobody_knows_is_an_error_and_shows_nothin
     let mut connection = world.connect().await;
     let notice = Notice::Alert { title: "secret".into(), text: "secret".into() };
     let id = notify(&mut connection, &world.recorder, account, &notice).await.unwrap().committed();
-    world.execute("update postrider_identity.notifications set kind = 'secret_kind'".into()).await;
+    world.database.execute("update postrider_identity.notifications set kind = 'secret_kind'").await;
     let error = ReferenceDirectory.notification(&mut connection, id).await.unwrap_err();
     assert!(!format!("{error} {error:?}").contains("secret"), "{error:?}");
 }

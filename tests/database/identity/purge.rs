@@ -61,14 +61,16 @@ async fn a_purge_leaves_no_row_that_holds_the_accounts_id_or_addresses_but_the_e
     send_announcement(&mut connection, &world.recorder, announcement, &mut |_| ()).await.unwrap().committed();
     // One delivery in each status. The pending one is being attempted.
     for (number, status) in ["succeeded", "failed", "cancelled", "pending"].into_iter().enumerate() {
-        world
-            .execute(format!(
+        world.database.execute(&format!(
                 "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status)
                  values (gen_random_uuid(), gen_random_uuid(), 'announcement', '{alice}', 'n{number}', '{alice}', '{{}}', '{status}')"
             ))
             .await;
     }
-    world.execute("update postrider.deliveries set claim_token = gen_random_uuid() where subject = 'n3'".into()).await;
+    world
+        .database
+        .execute("update postrider.deliveries set claim_token = gen_random_uuid() where subject = 'n3'")
+        .await;
     let id = alice.to_string();
     let before = holding(&world, &id).await;
     for table in [
@@ -107,10 +109,10 @@ async fn a_last_large_mail_outlasts_the_purge_of_its_account() {
     let (alice, bob) = (busy(&world, "alice").await, busy(&world, "bob").await);
     for account in [alice, bob] {
         let export = "'{a@a.example}', 'Your data', 'Goodbye.', bulk => true";
-        world.execute(format!("select postrider.send_mail({export}, account => '{account}')")).await;
+        world.database.execute(&format!("select postrider.send_mail({export}, account => '{account}')")).await;
     }
     purge(world.pool().clone(), world.recorder.clone(), alice).await;
-    world.execute(format!("select postrider_identity.purge_account('{bob}')")).await;
+    world.database.execute(&format!("select postrider_identity.purge_account('{bob}')")).await;
     assert_eq!(world.count("postrider.deliveries where channel = 'announcement'").await, 2);
 }
 
@@ -185,8 +187,7 @@ async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other
         [("one", "a", ""), ("one", "a", ""), ("one", "b", ""), ("two", "a", ""), ("one", "a", "key")]
     {
         let ordering = if key.is_empty() { "null, null" } else { "'key', 1" };
-        world
-            .execute(format!(
+        world.database.execute(&format!(
                 "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, ordering_key, ordinal)
                  values (gen_random_uuid(), gen_random_uuid(), '{channel}', '{owner}', 'd', '{{}}', {ordering})"
             ))
@@ -204,14 +205,15 @@ async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other
 async fn the_announcements_of_an_account_are_found_without_walking_those_of_others() {
     let world = World::new().await;
     world
-        .execute(format!(
+        .database
+        .execute(&format!(
             "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload)
              select gen_random_uuid(), gen_random_uuid(), 'announcement', 'owner-' || n % {owners}, 'd', '{{}}'
                from generate_series(1, 20 * {owners}) n",
             owners = sized(150, 1000)
         ))
         .await;
-    world.execute("analyze postrider.deliveries".to_owned()).await;
+    world.database.execute("analyze postrider.deliveries").await;
     let mut connection = world.connect().await;
     let announcement = channel_named("announcement").name;
     let mut transaction = sqlx::Connection::begin(&mut connection).await.unwrap();

@@ -39,7 +39,8 @@ impl World {
     }
 
     async fn expire(&self, recovery: RecoveryId) {
-        self.execute(format!("update postrider_identity.recoveries set expires_at = now() where id = '{recovery}'"))
+        self.database
+            .execute(&format!("update postrider_identity.recoveries set expires_at = now() where id = '{recovery}'"))
             .await;
     }
 }
@@ -142,7 +143,7 @@ async fn a_recovery_is_used_once_ends_every_session_and_tells_every_verified_add
     // The notice offers to undo the recovery only while a passkey can still do so.
     let id = mail_id(&world).await;
     assert_eq!(world.notification(id).await.unwrap().notice, Notice::AccountRecovered { undoable: Some(recovery) });
-    world.execute("update postrider_identity.recoveries set undo_until = now()".into()).await;
+    world.database.execute("update postrider_identity.recoveries set undo_until = now()").await;
     assert_eq!(world.notification(id).await.unwrap().notice, Notice::AccountRecovered { undoable: None });
 }
 

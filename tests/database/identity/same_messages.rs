@@ -19,9 +19,10 @@ use postrider::{Channel, Channels, Recorder};
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 
 use crate::identity::world::World;
+use support::sql::execute;
 use support::{Cases, sized};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -49,10 +50,6 @@ async fn take(connection: &mut PgConnection) -> Vec<Value> {
                            'names_its_event', d.payload ->> 'transaction' = d.event_id::text)
                   from taken d order by d.channel, d.owner";
     sqlx::query_scalar(take).fetch_all(connection).await.unwrap()
-}
-
-pub async fn execute(connection: &mut PgConnection, statements: String) {
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.unwrap();
 }
 
 fn algorithm() -> impl Strategy<Value = &'static str> {
@@ -106,7 +103,7 @@ async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql()
              insert into postrider_identity.oidc_authorization_codes (code_digest, client_id, session_id, redeemed_at)
              select c.id::bytea, c.id, '{session}', now() from postrider_identity.oidc_clients c"
         );
-        execute(connection, set_up).await;
+        execute(connection, &set_up).await;
         let mut calls = String::new();
         let mut of_session = "null".to_owned();
         let (event, details) = match cases.next(0..4) {
@@ -149,7 +146,7 @@ async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql()
         calls += &format!(
             "select postrider.tell_streams('{event}', '{account}', '{details}', {of_session}, null, '{TRACE}')"
         );
-        execute(connection, calls.clone()).await;
+        execute(connection, &calls).await;
         assert_eq!(in_rust, take(connection).await, "{calls}");
         compared += in_rust.len();
     }
@@ -249,21 +246,21 @@ async fn events_about_one_person_from_rust_and_from_sql_share_one_order() {
         "insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events)
          values ('{stream}', 'r', 'a', 'push', 'https://127.0.0.1', '{{account-disabled}}')"
     );
-    execute(connection, add).await;
+    execute(connection, &add).await;
     let keys = async |connection: &mut PgConnection| {
         Vec::from_iter(take(connection).await.iter().map(|row| row["ordering_key"].as_str().unwrap().to_owned()))
     };
     recorder.record(connection, &disabled).await.unwrap();
-    execute(connection, "select postrider.tell_streams('account-disabled', 'ada')".into()).await;
+    execute(connection, "select postrider.tell_streams('account-disabled', 'ada')").await;
     assert_eq!(keys(connection).await, [format!("{stream}/ada"), format!("{stream}/ada")]);
 
     // Events follow those that earlier releases left in their own keys.
     for (older, in_sql_too) in [(format!("{stream}/{account}"), false), (stream.to_string(), true)] {
         let left = format!("select postrider.enqueue('ssf_push', '{stream}', 'there', '{{}}', '{account}', '{older}')");
-        execute(connection, left).await;
+        execute(connection, &left).await;
         recorder.record(connection, &disabled).await.unwrap();
         if in_sql_too {
-            execute(connection, format!("select postrider.tell_streams('account-disabled', '{account}')")).await;
+            execute(connection, &format!("select postrider.tell_streams('account-disabled', '{account}')")).await;
         }
         assert_eq!(keys(connection).await, vec![older; 2 + usize::from(in_sql_too)]);
     }

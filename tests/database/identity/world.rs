@@ -112,10 +112,6 @@ impl World {
             .unwrap()
     }
 
-    pub async fn execute(&self, statement: String) {
-        sqlx::query(sqlx::AssertSqlSafe(statement)).execute(self.pool()).await.unwrap();
-    }
-
     pub async fn events(&self, kind: &str) -> Vec<serde_json::Value> {
         sqlx::query_scalar("select payload from postrider.events where kind = $1 order by id")
             .bind(kind)

@@ -15,6 +15,7 @@ use crate::identity::world::World;
 use crate::queue::by_hand::name;
 use crate::queue::harness::operator;
 use support::eventually;
+use support::sql::try_execute;
 
 pub const SITE: &str = include_str!("site.sql");
 
@@ -66,10 +67,6 @@ const ACTS: [(&str, &[&str]); 8] = [
     ("announce", &["ada's name", "bob's name", "cy's name"]),
 ];
 
-async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.map(drop)
-}
-
 async fn until_somebody_waits(world: &World) {
     let waits =
         "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
@@ -92,14 +89,14 @@ async fn act(world: &World, transaction: &mut PgConnection, act: &str) {
         "hold a channel" => assert!(queue::hold_channel(transaction, &name("email"), by).await.unwrap()),
         "make due" => _ = queue::make_all_due(transaction, webhook, None, Waiting::All, by).await.unwrap(),
         "change an endpoint" => {
-            run(transaction, "update postrider.webhook_endpoints set url = url || '/new'").await.unwrap()
+            try_execute(transaction, "update postrider.webhook_endpoints set url = url || '/new'").await.unwrap()
         }
         "cancel a mail" => queue::cancel(transaction, waiting("email").await, by).await.unwrap(),
         "cancel a webhook" => queue::cancel(transaction, waiting("webhook").await, by).await.unwrap(),
         "announce" => {
             _ = send_announcement(transaction, &world.recorder, world.draft(true).await, &mut |_| ()).await.unwrap()
         }
-        call => run(transaction, &format!("select postrider.{call}")).await.unwrap(),
+        call => try_execute(transaction, &format!("select postrider.{call}")).await.unwrap(),
     }
 }
 
@@ -107,15 +104,15 @@ async fn act(world: &World, transaction: &mut PgConnection, act: &str) {
 async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
     let world = World::new().await;
     let (first, second) = (&mut world.connect().await, &mut world.connect().await);
-    run(first, SITE).await.unwrap();
-    run(second, "set lock_timeout = '50ms'").await.unwrap();
+    try_execute(first, SITE).await.unwrap();
+    try_execute(second, "set lock_timeout = '50ms'").await.unwrap();
     let (mut unexpected, mut met) = (Vec::new(), BTreeSet::new());
     for (open, locked) in CALLS.into_iter().chain(ACTS).chain(UNCHANGED) {
         let mut transaction = first.begin().await.unwrap();
         act(&world, &mut transaction, open).await;
         for (call, needed) in CALLS.into_iter().chain(UNCHANGED) {
-            let answer = run(second, &format!("begin; select postrider.{call}")).await;
-            run(second, "rollback").await.unwrap();
+            let answer = try_execute(second, &format!("begin; select postrider.{call}")).await;
+            try_execute(second, "rollback").await.unwrap();
             let Err(error) = answer else { continue };
             assert_eq!(error.as_database_error().unwrap().code().unwrap(), "55P03", "{call}: {error}");
             let mut shared: Vec<_> = needed.iter().filter(|thing| locked.contains(thing)).collect();
@@ -145,21 +142,21 @@ async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_
     let ends_a_group = ["put_member('bakers', 'bob')", "remove_group('cooks')"].map(str::to_owned);
     let world = World::new().await;
     let (login, removal) = (&mut world.connect().await, &mut world.connect().await);
-    run(login, SITE).await.unwrap();
-    run(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
+    try_execute(login, SITE).await.unwrap();
+    try_execute(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
     for (calls, removed) in
         others.iter().map(|calls| (&calls[..], "cy")).chain([(&joins[..], "ada"), (&ends_a_group[..], "ada")])
     {
         for before in 1..calls.len() {
             let select =
                 |calls: &[String]| calls.iter().map(|call| format!("select postrider.{call};")).collect::<String>();
-            run(login, &format!("begin; {}", select(&calls[..before]))).await.unwrap();
+            try_execute(login, &format!("begin; {}", select(&calls[..before]))).await.unwrap();
             let remove = format!("begin; select postrider.remove_account('{removed}'); rollback");
             let rest = async {
                 until_somebody_waits(&world).await;
-                run(login, &format!("{} rollback", select(&calls[before..]))).await
+                try_execute(login, &format!("{} rollback", select(&calls[before..]))).await
             };
-            tokio::try_join!(run(removal, &remove), rest).unwrap();
+            tokio::try_join!(try_execute(removal, &remove), rest).unwrap();
         }
     }
 }
@@ -168,19 +165,19 @@ async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_
 async fn a_call_that_would_change_nothing_undoes_a_change_that_commits_meanwhile() {
     let world = World::new().await;
     let (first, second) = (&mut world.connect().await, &mut world.connect().await);
-    run(first, SITE).await.unwrap();
+    try_execute(first, SITE).await.unwrap();
     for (change, call) in [
         ("put_account('ada', 'ada', 'ada@rcpt.example', active => false)", UNCHANGED[0].0),
         ("put_account('ada', 'ada', 'new@rcpt.example')", UNCHANGED[0].0),
         ("remove_member('bakers', 'ada')", UNCHANGED[2].0),
         ("remove_group('bakers')", UNCHANGED[1].0),
     ] {
-        run(first, &format!("begin; select postrider.{change}")).await.unwrap();
+        try_execute(first, &format!("begin; select postrider.{change}")).await.unwrap();
         let call =
             sqlx::query_scalar::<_, bool>(AssertSqlSafe(format!("select postrider.{call}"))).fetch_one(&mut *second);
         let commit = async {
             until_somebody_waits(&world).await;
-            run(first, "commit").await
+            try_execute(first, "commit").await
         };
         assert!(tokio::try_join!(call, commit).unwrap().0, "{change}");
     }
@@ -193,14 +190,14 @@ async fn a_transaction_locks_its_second_account_too_even_if_that_is_unchanged() 
     let world = World::new().await;
     let host = &mut world.connect().await;
     let other = &mut world.connect().await;
-    run(host, SITE).await.unwrap();
+    try_execute(host, SITE).await.unwrap();
     let put_ada = format!("select postrider.{}", UNCHANGED[0].0);
-    run(host, &format!("begin; select postrider.put_account('bob', 'bob', 'bob@rcpt.example'); {put_ada}"))
+    try_execute(host, &format!("begin; select postrider.put_account('bob', 'bob', 'bob@rcpt.example'); {put_ada}"))
         .await
         .unwrap();
     let commit = async {
         until_somebody_waits(&world).await;
-        run(host, "commit").await
+        try_execute(host, "commit").await
     };
-    tokio::try_join!(run(other, &put_ada), commit).unwrap();
+    tokio::try_join!(try_execute(other, &put_ada), commit).unwrap();
 }

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use sqlx::{PgConnection, PgPool};
 
-use super::{SITE, run};
-use support::dice::Dice;
-use support::sized;
+use super::SITE;
+use support::sql::try_execute;
+use support::{SeededRng, sized};
 
 const HOSTS: u64 = 5;
 const TRANSACTIONS_PER_ROUND: usize = 3;
@@ -32,7 +32,7 @@ const DJANGO_FAULTS: &str = "
            <> array(select m.group_id from postrider_identity.group_members m where m.account_id = a.id order by 1)";
 
 /// Makes the statements of one transaction for a seed.
-type Script = fn(u64, &mut Dice) -> Vec<String>;
+type Script = fn(u64, &mut SeededRng) -> Vec<String>;
 
 const OWN_TABLES: &str = "
     create table people (id text primary key, active boolean);
@@ -59,24 +59,24 @@ const FAULTS: &str = "
 ///
 /// With an even seed, the host relies on the lock of `put_account`, as 0.4.0 and 0.6.0 allow. With an odd one, it writes its own row first
 /// and records messages last, as the manual of 0.5.0 asked.
-fn transaction(seed: u64, dice: &mut Dice) -> Vec<String> {
+fn transaction(seed: u64, rng: &mut SeededRng) -> Vec<String> {
     let relies_on_the_lock = seed.is_multiple_of(2);
-    let person = format!("'person {seed}.{}'", dice.below(3));
+    let person = format!("'person {seed}.{}'", rng.below(3));
     let teams = [0, 1, 2].map(|number| format!("'team {seed}.{number}'"));
-    let active = dice.percent(75);
+    let active = rng.percent_chance(75);
     let own_row =
         format!("insert into people values ({person}, {active}) on conflict (id) do update set active = {active}");
     let copy = format!("select postrider.put_account({person}, {person}, active => {active})");
     let mut statements = if relies_on_the_lock { vec![copy, own_row] } else { vec![own_row, copy] };
-    if dice.percent(10) {
-        let removal = if dice.percent(80) { "remove_account" } else { "erase" };
+    if rng.percent_chance(10) {
+        let removal = if rng.percent_chance(80) { "remove_account" } else { "erase" };
         statements.push(format!("select postrider.{removal}({person})"));
         statements.push(format!("delete from people where id = {person}; delete from members where person = {person}"));
         return statements;
     }
     for team in teams {
-        let name = if dice.percent(5) { format!("upper({team})") } else { team.clone() };
-        match dice.below(20) {
+        let name = if rng.percent_chance(5) { format!("upper({team})") } else { team.clone() };
+        match rng.below(20) {
             0 => statements.extend([
                 format!("select postrider.remove_group({team})"),
                 format!(
@@ -96,12 +96,13 @@ fn transaction(seed: u64, dice: &mut Dice) -> Vec<String> {
             _ => {}
         }
     }
-    if dice.percent(50) {
+    if rng.percent_chance(50) {
         let place = if relies_on_the_lock { 1 } else { statements.len() };
         statements.insert(place, format!("select postrider.tell_streams('session-revoked', {person})"));
     }
-    statements.extend(dice.percent(60).then(|| DIGEST.to_owned()));
-    statements.extend(dice.percent(30).then(|| "select postrider.send_webhook('globex', 'a.b', '{}')".to_owned()));
+    statements.extend(rng.percent_chance(60).then(|| DIGEST.to_owned()));
+    statements
+        .extend(rng.percent_chance(30).then(|| "select postrider.send_webhook('globex', 'a.b', '{}')".to_owned()));
     statements
 }
 
@@ -121,13 +122,13 @@ fn nightly_job(seed: u64, direction: &str) -> String {
 }
 
 /// One of Django's requests about the user of a seed.
-fn django_request(seed: u64, dice: &mut Dice) -> Vec<String> {
-    let group = dice.below(3);
-    let active = dice.percent(50);
+fn django_request(seed: u64, rng: &mut SeededRng) -> Vec<String> {
+    let group = rng.below(3);
+    let active = rng.percent_chance(50);
     let save = format!("update auth_user set username = username, is_active = {active} where id = {seed}");
     let join = format!("insert into auth_user_groups values ({seed}, {group}) on conflict do nothing");
     let leave = format!("delete from auth_user_groups where user_id = {seed} and group_id = {group}");
-    match dice.below(10) {
+    match rng.below(10) {
         0..2 => vec![leave],
         2..6 => vec![join, save],
         6..8 => vec![save, join],
@@ -137,13 +138,15 @@ fn django_request(seed: u64, dice: &mut Dice) -> Vec<String> {
     }
 }
 
-async fn host(connection: &mut PgConnection, script: Script, seed: u64, mut dice: Dice) {
+async fn host(connection: &mut PgConnection, script: Script, seed: u64, mut rng: SeededRng) {
     for _ in 0..TRANSACTIONS_PER_ROUND {
-        run(connection, BEGIN).await.unwrap();
-        for statement in script(seed, &mut dice) {
-            run(connection, &statement).await.unwrap_or_else(|error| panic!("seed {seed}: {statement}: {error}"));
+        try_execute(connection, BEGIN).await.unwrap();
+        for statement in script(seed, &mut rng) {
+            try_execute(connection, &statement)
+                .await
+                .unwrap_or_else(|error| panic!("seed {seed}: {statement}: {error}"));
         }
-        run(connection, if dice.percent(90) { "commit" } else { "rollback" }).await.unwrap();
+        try_execute(connection, if rng.percent_chance(90) { "commit" } else { "rollback" }).await.unwrap();
     }
 }
 
@@ -151,8 +154,8 @@ async fn overlap(pool: &PgPool, script: Script, seed: u64, round: u64) {
     let mut hosts = tokio::task::JoinSet::new();
     for number in 0..HOSTS {
         let mut connection = pool.acquire().await.unwrap();
-        let dice = Dice::new(seed, round * HOSTS + number);
-        hosts.spawn(async move { host(&mut connection, script, seed, dice).await });
+        let rng = SeededRng::new(seed, round * HOSTS + number);
+        hosts.spawn(async move { host(&mut connection, script, seed, rng).await });
     }
     hosts.join_all().await;
 }
@@ -174,11 +177,11 @@ async fn hosts_that_overlap_never_fail_and_leave_a_true_copy_and_one_delivery_fo
     let job = &mut database.connect().await;
     let other_job = &mut database.connect().await;
     let make_late = "update postrider.deliveries set due_at = now() - interval '1 minute' where dedup_key is not null";
-    run(observer, &[SITE, OWN_TABLES, DIGEST, make_late].join(";")).await.unwrap();
+    try_execute(observer, &[SITE, OWN_TABLES, DIGEST, make_late].join(";")).await.unwrap();
     for seed in seeds() {
         // A destination's ordering keys make transactions wait that would otherwise overlap.
         if seed == seeds().start.midpoint(seeds().end) {
-            run(observer, "delete from postrider_identity.scim_destinations").await.unwrap();
+            try_execute(observer, "delete from postrider_identity.scim_destinations").await.unwrap();
         }
         overlap(database.pool(), transaction, seed, 0).await;
         assert_no_faults(observer, FAULTS).await;
@@ -188,7 +191,8 @@ async fn hosts_that_overlap_never_fail_and_leave_a_true_copy_and_one_delivery_fo
         }
         let ascending = nightly_job(seed, "asc");
         let descending = nightly_job(seed, "desc");
-        let jobs = async { tokio::try_join!(run(job, &ascending), run(other_job, &descending)).unwrap() };
+        let jobs =
+            async { tokio::try_join!(try_execute(job, &ascending), try_execute(other_job, &descending)).unwrap() };
         tokio::join!(jobs, overlap(database.pool(), transaction, seed, 1));
         assert_no_faults(observer, FAULTS).await;
     }
@@ -199,11 +203,11 @@ async fn djangos_requests_that_overlap_never_fail_under_the_examples_triggers() 
     let database = support::database().await;
     let observer = &mut database.connect().await;
     let triggers = include_str!("../../../examples/django_users.sql");
-    run(observer, &[SITE, DJANGO_TABLES, triggers].join(";")).await.unwrap();
+    try_execute(observer, &[SITE, DJANGO_TABLES, triggers].join(";")).await.unwrap();
     for seed in seeds() {
         let prepare =
             format!("insert into auth_user values ({seed}, 'user {seed}', '', '', '{seed}@rcpt.example', true)");
-        run(observer, &prepare).await.unwrap();
+        try_execute(observer, &prepare).await.unwrap();
         overlap(database.pool(), django_request, seed, 0).await;
     }
     assert_no_faults(observer, DJANGO_FAULTS).await;

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 
 use crate::queue::by_hand::{Asked, delivery, name, ordered, recorder};
 use crate::schema::migrations::sources;
 use support::logins::{Failure, Logins, Records, Rule, Settings};
-use support::{TestDatabase, eventually, role};
+use support::sql::execute;
+use support::{eventually, role};
 
 const COLUMN: &str = "alter table postrider.deliveries add column colour text";
 const FIELD: &str = "alter type postrider.new_delivery add attribute colour text";
@@ -61,14 +62,6 @@ fn later_functions() -> String {
     sources("migrations/functions").into_iter().map(edit).collect()
 }
 
-async fn execute(connection: &mut PgConnection, statements: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.unwrap();
-}
-
-async fn count(database: &TestDatabase, query: &'static str) -> i64 {
-    sqlx::query_scalar(query).fetch_one(database.pool()).await.unwrap()
-}
-
 #[tokio::test]
 async fn no_login_fails_while_deliveries_gain_a_field() {
     let database = support::granted_database().await;
@@ -84,7 +77,7 @@ async fn no_login_fails_while_deliveries_gain_a_field() {
     let verdict = logins.stop().await;
     assert_eq!(verdict.broken(Rule::TransactionFailed), 0, "{verdict}");
     let coloured = "select count(distinct channel) from postrider.deliveries where colour = 'red'";
-    assert_eq!(count(&database, coloured).await, 3);
+    assert_eq!(database.scalar::<i64>(coloured).await, 3);
 }
 
 /// Each call has built its values, and waits for the table while their type changes.
@@ -115,7 +108,7 @@ async fn a_call_goes_on_if_the_field_is_added_in_the_middle_of_it() {
         }));
         let waiting =
             "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-        let all_wait = async || usize::try_from(count(&database, waiting).await) == Ok(logins.len());
+        let all_wait = async || usize::try_from(database.scalar::<i64>(waiting).await) == Ok(logins.len());
         eventually(Duration::from_secs(60), "all logins wait", all_wait).await;
         execute(migration, "commit").await;
         for login in logins {

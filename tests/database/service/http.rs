@@ -4,11 +4,11 @@ use argon2::password_hash::{PasswordHasher, SaltString};
 use axum::Router;
 use postrider::{Key, Postrider};
 use postrider_actors::laws::wishes;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use super::{no_channel, secret, sign, with_own_channel};
 use crate::queue::harness::Wished;
+use support::http::Request;
 use support::program::{PATIENCE, Serve, run};
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -113,11 +113,9 @@ async fn a_path_parameter_is_read_below_any_prefix() {
     let recorded = post.recorder().record(&mut database.connect().await, &Wished(wishes(1, None))).await.unwrap();
     let (host, id, token) = (mounted(&post).await, recorded.deliveries[0], token.trim());
     for prefix in PREFIXES {
-        let request = format!("GET {prefix}/api/v1/deliveries/{id} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n\r\n");
-        let (mut stream, mut answer) = (TcpStream::connect(&host).await.unwrap(), String::new());
-        stream.write_all(request.as_bytes()).await.unwrap();
-        tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
-        assert!(answer.starts_with("HTTP/1.0 200") && answer.contains(&id.to_string()), "{prefix}: {answer}");
+        let response =
+            Request::new(&host, &format!("GET {prefix}/api/v1/deliveries/{id}")).bearer_auth(token).send().await;
+        assert!(response.status == 200 && response.body.contains(&id.to_string()), "{prefix}: {response:?}");
     }
     post.shut_down().await;
 }

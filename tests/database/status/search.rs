@@ -3,10 +3,8 @@
 use postrider::channels::webhook::{EndpointId, remove_endpoint};
 use postrider::internal::search::{Criteria, Criterion, Interpretation, interpret};
 use postrider::queue::ShortId;
-use proptest::prelude::Rng;
-use proptest::test_runner::{RngAlgorithm, TestRng};
 use sqlx::{Connection, PgConnection};
-use support::sized;
+use support::{SeededRng, sized};
 use uuid::Uuid;
 
 const CUSTOMERS: [&str; 6] = ["acme", "Bolt Works", "O'Neil & Sons Ltd.", "Zinc (EU)", "Zinc", "tenant:4711"];
@@ -26,14 +24,6 @@ const FORMS: [fn(&str) -> String; 6] = [
     str::to_owned,
 ];
 
-struct Dice(TestRng);
-
-impl Dice {
-    fn below(&mut self, end: usize) -> usize {
-        self.0.next_u32() as usize % end
-    }
-}
-
 async fn add_endpoint(connection: &mut PgConnection, customer: &str, url: &str, description: &str) -> Uuid {
     let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types, description)
                values (gen_random_uuid(), $1, $2, '{*}', $3) returning id";
@@ -48,8 +38,8 @@ async fn send_webhook(connection: &mut PgConnection, customer: &str, event_type:
 }
 
 /// Records deliveries of each kind, and returns them with the values that support may know.
-async fn stored(connection: &mut PgConnection, dice: &mut Dice) -> Vec<(Uuid, Vec<String>)> {
-    let (mut all, shift) = (Vec::new(), dice.below(REFERENCES.len()));
+async fn stored(connection: &mut PgConnection, rng: &mut SeededRng) -> Vec<(Uuid, Vec<String>)> {
+    let (mut all, shift) = (Vec::new(), rng.index(REFERENCES.len()));
     let reference = |nth: usize| REFERENCES[(nth + shift) % REFERENCES.len()];
     for (nth, customer) in CUSTOMERS.into_iter().enumerate() {
         let (url, event_type) = (format!("https://c{nth}.example/in"), format!("order.step{}", nth % 3));
@@ -108,20 +98,20 @@ async fn typed(connection: &mut PgConnection, text: &str) -> (Vec<String>, Vec<U
 /// The small size types a sample. `POSTRIDER_SEARCH_SEED` chooses other values, forms and pairs.
 #[tokio::test]
 async fn each_stored_value_and_each_pair_in_either_order_finds_the_delivery() {
-    let seed: u8 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let dice = &mut Dice(TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]));
+    let seed: u64 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let rng = &mut SeededRng::new(seed, 0);
     let database = support::prepared_database(&[SMS]).await;
     let connection = &mut database.connect().await;
     let mut missed = Vec::new();
-    for (id, values) in stored(connection, dice).await {
+    for (id, values) in stored(connection, rng).await {
         let mut texts = Vec::new();
         for (nth, first) in values.iter().enumerate() {
-            if dice.below(sized(4, 1)) == 0 {
-                texts.push(FORMS[dice.below(FORMS.len())](first));
+            if rng.index(sized(4, 1)) == 0 {
+                texts.push(FORMS[rng.index(FORMS.len())](first));
             }
             for second in &values[..nth] {
-                if dice.below(sized(64, 1)) == 0 {
-                    let [first, second] = [first, second].map(|value| FORMS[dice.below(FORMS.len())](value));
+                if rng.index(sized(64, 1)) == 0 {
+                    let [first, second] = [first, second].map(|value| FORMS[rng.index(FORMS.len())](value));
                     texts.extend([format!("{first} {second}"), format!("{second} {first}")]);
                 }
             }

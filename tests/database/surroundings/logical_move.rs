@@ -9,14 +9,11 @@ use postrider_actors::{AuditPolicy, Queue, Search, Verdict};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use crate::surroundings::job::PATIENCE;
+use support::sql::execute;
 use support::{TempDirExt, eventually, temp_dir};
 
 /// After 16 calls, a transaction leaves the key's row behind its deliveries until the commit.
 const BULK: usize = 40;
-
-async fn execute(connection: &mut PgConnection, statement: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statement)).execute(connection).await.unwrap();
-}
 
 async fn record(connection: &mut PgConnection, numbers: std::ops::Range<usize>) {
     let record = "select postrider.enqueue('laws', 'shop', n::text, '1', ordering_key => 'key') from generate_series($1, $2 - 1) n";

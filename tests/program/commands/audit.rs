@@ -3,15 +3,9 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
-use sqlx::AssertSqlSafe;
-
 use crate::world::{status, waiting};
+use support::eventually;
 use support::program::{PATIENCE, command, run};
-use support::{TestDatabase, eventually};
-
-async fn execute(database: &TestDatabase, statement: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statement.to_owned())).execute(database.pool()).await.unwrap();
-}
 
 const LATE: &str =
     "update postrider.deliveries set due_at = now() - interval '90 seconds', ready_at = now() - interval '90 seconds'";
@@ -31,7 +25,7 @@ async fn exit_0_and_an_empty_stdout_where_nothing_is_found() {
 async fn exit_8_names_what_was_found_and_says_what_to_do() {
     let database = support::granted_database().await;
     let id = waiting(&database).await;
-    execute(&database, LATE).await;
+    database.execute(LATE).await;
     let done = run(&["audit", "--database-url", &database.url()]).await;
     assert_eq!(done.code, Some(8), "{done:?}");
     for words in ["overdue: 1 of backchannel_logout\n", "  means: due and ", "  next: Check "] {
@@ -48,11 +42,8 @@ async fn exit_8_names_what_was_found_and_says_what_to_do() {
 async fn an_audit_tells_ids_and_nothing_of_whom_or_where() {
     let database = support::granted_database().await;
     waiting(&database).await;
-    execute(
-        &database,
-        "update postrider.deliveries set owner = 's3cret', destination = 's3cret', ordering_key = 's3cret', ordinal = 1,
-                payload = '\"s3cret\"'",
-    )
+    database.execute("update postrider.deliveries set owner = 's3cret', destination = 's3cret', ordering_key = 's3cret', ordinal = 1,
+                payload = '\"s3cret\"'")
     .await;
     for arguments in [vec!["audit"], vec!["audit", "--json"]] {
         let done = run(&[&arguments[..], &["--database-url", &database.url()]].concat()).await;
@@ -68,7 +59,7 @@ async fn a_part_is_called_a_part() {
     for _ in 0..3 {
         waiting(&database).await;
     }
-    execute(&database, LATE).await;
+    database.execute(LATE).await;
     let done = run(&["audit", "--limit", "2", "--database-url", &database.url()]).await;
     assert!(done.stdout.starts_with("overdue: 2+ of backchannel_logout\n"), "{}", done.stdout);
     let part =
@@ -80,7 +71,7 @@ async fn a_part_is_called_a_part() {
 async fn its_json_has_the_documented_fields_and_kinds() {
     let database = support::granted_database().await;
     let id = waiting(&database).await;
-    execute(&database, LATE).await;
+    database.execute(LATE).await;
     let done = run(&["audit", "--json", "--database-url", &database.url()]).await;
     assert_eq!(done.code, Some(8), "{done:?}");
     let json: serde_json::Value = serde_json::from_str(&done.stdout).unwrap();
@@ -103,7 +94,7 @@ async fn its_json_has_the_documented_fields_and_kinds() {
 async fn its_json_suggests_the_same_whole_command_as_its_text() {
     let database = support::granted_database().await;
     waiting(&database).await;
-    execute(&database, &format!("{LATE}, channel = 'sms'")).await;
+    database.execute(&format!("{LATE}, channel = 'sms'")).await;
     let text = run(&["audit", "--database-url", &database.url()]).await.stdout;
     let json = run(&["audit", "--json", "--database-url", &database.url()]).await.stdout;
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
@@ -126,7 +117,7 @@ async fn who_retries_or_cancels_a_failure_that_is_being_abandoned_finds_it_gone(
     for wish in ["retry", "cancel"] {
         let database = support::granted_database().await;
         let id = waiting(&database).await;
-        execute(&database, "update postrider.deliveries set status = 'failed'").await;
+        database.execute("update postrider.deliveries set status = 'failed'").await;
         let mut cleanup = database.pool().begin().await.unwrap();
         sqlx::query("delete from postrider.deliveries").execute(&mut *cleanup).await.unwrap();
         let mut late = command(&["deliveries", wish, &id.to_string(), "--database-url", &database.url()]);
@@ -149,13 +140,13 @@ async fn who_retries_or_cancels_a_failure_that_is_being_abandoned_finds_it_gone(
 async fn repair_counts_a_key_anew_and_lets_it_go_on() {
     let database = support::granted_database().await;
     let record = "select postrider.enqueue('webhook', 'shop', 'there', '1', ordering_key => key) from unnest('{a,a,b,c}'::text[]) key";
-    execute(&database, record).await;
-    execute(
-        &database,
-        "update postrider.delivery_orderings set unfinished = 26, last_ordinal = 1 where ordering_key = 'a';
+    database.execute(record).await;
+    database
+        .execute(
+            "update postrider.delivery_orderings set unfinished = 26, last_ordinal = 1 where ordering_key = 'a';
          update postrider.deliveries set claimable = false where ordering_key < 'c'",
-    )
-    .await;
+        )
+        .await;
     let found = run(&["audit", "--database-url", &database.url()]).await;
     assert!(found.stdout.contains("key_miscounted: 1") && found.stdout.contains("key_without_head: 2"), "{found:?}");
     assert!(found.stdout.contains("audit --repair"), "{found:?}");

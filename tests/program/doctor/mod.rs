@@ -36,10 +36,6 @@ pub async fn doctor(database: &TestDatabase, variables: &[(&str, &str)], name: &
     checks.map(|check| format!("{} {} {}", check["result"], check["found"], check["mend"]).replace('"', "")).collect()
 }
 
-async fn execute(database: &TestDatabase, statement: &'static str) {
-    sqlx::raw_sql(statement).execute(database.pool()).await.unwrap();
-}
-
 #[tokio::test]
 async fn a_sound_set_up_passes_every_check() {
     let scratch = temp_dir();
@@ -70,12 +66,12 @@ async fn a_sound_set_up_passes_every_check() {
 async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     crate::world::waiting(&database).await;
-    execute(
-        &database,
-        "update postrider.deliveries set due_at = now() - interval '1 hour', ready_at = now() - interval '1 hour';
+    database
+        .execute(
+            "update postrider.deliveries set due_at = now() - interval '1 hour', ready_at = now() - interval '1 hour';
          alter table postrider.deliveries set (autovacuum_enabled = false)",
-    )
-    .await;
+        )
+        .await;
     let operator = Operator::new("ada").unwrap();
     let channel = "email".parse().unwrap();
     assert!(hold(&mut database.connect().await, &channel, "somebody", &operator).await.unwrap());

@@ -5,7 +5,7 @@ use postrider_actors::DeliveryId;
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
 
-use crate::channels::mail::custom::{Post, read, seal_key, text};
+use crate::channels::mail::custom::{Post, read, seal_key};
 use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
@@ -58,17 +58,17 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
     assert!(post.serve.stderr().contains(&format!("the id {}", key.id())), "{}", post.serve.stderr());
     let all = "select string_agg(concat(d, encode(decode(d.payload #>> '{message,sealed}', 'base64'), 'escape')), '')
                  from postrider.deliveries d";
-    assert!(!text(&post.database, all).await.contains("token-4f9a"));
+    assert!(!post.database.scalar::<String>(all).await.contains("token-4f9a"));
     secret.write_file(&post.scratch.join("new.key")).unwrap();
     std::fs::write(post.scratch.join("settings"), format!("{settings},{}", post.scratch.arg("new.key"))).unwrap();
     post.serve.signal("HUP");
     assert_eq!(read(&post.arrived("late@rcpt.example").await)[1], "token-4f9a");
     post.becomes(id, "succeeded").await;
     let attempts = format!("select attempt::text from postrider.deliveries where id = '{id}'");
-    assert_eq!(text(&post.database, &attempts).await, "1", "waiting has used none");
+    assert_eq!(post.database.scalar::<String>(&attempts).await, "1", "waiting has used none");
     let kept = "select count(*)::text from postrider.deliveries
                  where status = 'succeeded' and (payload -> 'message' ?| '{sealed,recipients}' or erased_at is null)";
-    assert_eq!(text(&post.database, kept).await, "0");
+    assert_eq!(post.database.scalar::<String>(kept).await, "0");
     let log = post.serve.terminate().await;
     assert!(["token-4f9a", "493 817", "/abc", "rcpt.example"].iter().all(|secret| !log.contains(secret)), "{log}");
 }

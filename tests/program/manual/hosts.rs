@@ -4,12 +4,12 @@
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::world::Receiving;
+use support::http::Request;
 use support::peer::{installed, python};
 use support::program::{PATIENCE, Serve, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
@@ -91,12 +91,10 @@ async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
     let mut service = service.spawn().unwrap();
     let mut lines = BufReader::new(service.stdout.take().unwrap()).lines();
     let url = timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().expect("its address");
-    for status in ["204", "404"] {
-        let mut stream = TcpStream::connect(url.strip_prefix("http://").unwrap()).await.unwrap();
-        stream.write_all(b"DELETE /sessions/s1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+    for status in [204, 404] {
+        let response =
+            Request::new(url.strip_prefix("http://").unwrap(), "DELETE /sessions/s1").http_1_1().send().await;
+        assert_eq!(response.status, status, "{response:?}");
     }
     login.all_are_told().await;
 }

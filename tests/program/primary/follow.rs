@@ -4,9 +4,9 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::ConnectOptions;
 use tempfile::TempDir;
 
-use crate::http::request;
 use crate::serve::either::Process;
 use crate::world::{Receiving, sign_out};
+use support::http::request;
 use support::program::{PATIENCE, Serve};
 use support::{TempDirExt, eventually, temp_dir};
 

@@ -12,7 +12,7 @@ use sqlx::{Connection, PgConnection};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::http::request;
+use support::http::request;
 use support::outbound::dns::{Dns, Found};
 use support::program::{PATIENCE, Serve, command, key, run, run_command};
 use support::{TempDirExt, eventually, temp_dir};

@@ -4,7 +4,6 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::json;
 
 use super::relay_faults::relay;
-use crate::channels::mail::custom::text;
 use crate::channels::webhook::{LOOPBACK, Site};
 use crate::world::{NO_RETRIES, Receiving, name_server, sign_out};
 use support::outbound::{Step, http};
@@ -21,7 +20,7 @@ async fn show(database: &TestDatabase, id: &str) -> String {
 
 async fn all_have_an_error(database: &TestDatabase) {
     let untried = "select count(*)::text from postrider.deliveries where last_error is null";
-    eventually(PATIENCE, "each delivery has an error", async || text(database, untried).await == "0").await;
+    eventually(PATIENCE, "each delivery has an error", async || database.scalar::<String>(untried).await == "0").await;
 }
 
 #[tokio::test]
@@ -36,7 +35,7 @@ async fn a_test_mail_from_an_unverified_sender_leads_to_the_relays_text() {
 
     let tested = run(&["test", "email", "--to", "ada@rcpt.example", "--database-url", &url]).await;
     tested.failed(1, &["not known", "not verified", "sandbox", DIRECT]);
-    let id = text(&database, ONLY_ID).await;
+    let id = database.scalar::<String>(ONLY_ID).await;
     let shown = show(&database, &id).await;
     assert!(shown.contains("The test failed") && shown.contains("(554)") && shown.contains(DIRECT), "{shown}");
 
@@ -44,7 +43,7 @@ async fn a_test_mail_from_an_unverified_sender_leads_to_the_relays_text() {
     let line =
         format!(r#"DEBUG postrider::refusals: refused delivery={id} step="RCPT" text="554 Ask the miller first""#);
     assert!(log.contains(&line) && log.matches("miller").count() == 1, "{log}");
-    assert!(!text(&database, "select d::text from postrider.deliveries d").await.contains("miller"));
+    assert!(!database.scalar::<String>("select d::text from postrider.deliveries d").await.contains("miller"));
 }
 
 #[tokio::test]
@@ -150,7 +149,7 @@ async fn a_named_status_is_retried_for_logouts_security_events_and_scim() {
         let ends =
             "select string_agg(distinct concat_ws(' ', channel, status, last_error), ', ') from postrider.deliveries";
         let expected = format!("backchannel_logout {status} 403, scim {status} 403, ssf_push {status} 403");
-        assert_eq!(text(&database, ends).await, expected);
+        assert_eq!(database.scalar::<String>(ends).await, expected);
     }
 }
 
@@ -160,7 +159,7 @@ async fn a_failed_test_of_an_endpoint_keeps_its_error() {
     site.add("acme", &[]).await;
     let _serve = site.serve().await;
     site.webhooks(&["test", "acme"]).await.failed(1, &[FILTER]);
-    let shown = show(&site.database, &text(&site.database, ONLY_ID).await).await;
+    let shown = show(&site.database, &site.database.scalar::<String>(ONLY_ID).await).await;
     assert!(shown.contains("cancelled it after this error: the endpoint answered 401"), "{shown}");
 }
 
@@ -173,6 +172,6 @@ async fn the_advice_for_a_customers_private_address_is_a_replay() {
     let flags = ["--database-url", &site.database.url(), "--webhook-key", &site.key, "--name-server", name_server()];
     let _serve = Serve::start(&site.scratch, &flags).await;
     all_have_an_error(&site.database).await;
-    let shown = show(&site.database, &text(&site.database, ONLY_ID).await).await;
+    let shown = show(&site.database, &site.database.scalar::<String>(ONLY_ID).await).await;
     assert!(shown.contains("webhooks replay") && !shown.contains("--private-network"), "{shown}");
 }

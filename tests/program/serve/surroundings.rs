@@ -8,7 +8,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::channels::mail::custom::text;
 use support::eventually;
 use support::program::{PATIENCE, command, run, signal};
 
@@ -23,7 +22,7 @@ async fn a_log_that_cannot_be_written_ends_no_delivery() {
     for (log, format, sent) in [(full_disk, "text", 1), (without_reader, "json", 2)] {
         let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--database-url", &url, "--smtp-url", &relay]);
         let mut serve = serve.args(SENDER).args(["--log-format", format]).stderr(log).spawn().unwrap();
-        text(&database, "select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello')::text").await;
+        database.scalar::<String>("select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello')::text").await;
         eventually(PATIENCE, "the mail arrives", async || {
             assert_eq!(serve.try_wait().unwrap(), None);
             mailbox.received().len() == sent
@@ -72,7 +71,7 @@ async fn an_address_is_found_and_erased_in_any_letter_case_under_a_turkish_local
     // PostgreSQL 14 needs the locale from the machine.
     support::peer::needed();
     let (database, other) = (support::empty_database().await, support::empty_database().await);
-    let has_icu_databases = text(&other, "show server_version_num").await.as_str() >= "15";
+    let has_icu_databases = other.scalar::<String>("show server_version_num").await.as_str() >= "15";
     let locale = if has_icu_databases { "locale_provider icu icu_locale 'tr'" } else { "locale 'tr_TR.UTF-8'" };
     let name = database.name();
     let create = format!("create database {name} template template0 encoding utf8 {locale}");
@@ -94,12 +93,12 @@ async fn find_and_erase_in_any_letter_case(database: support::TestDatabase) {
     let record = "select postrider.put_account('1', 'one', 'Ida@mill.example')::text,
                          postrider.send_mail('{Ida@mill.example,ida@mIll.example,ida@mill.example,ada@mill.example}', 'Hi', 'Hi')";
     for person in ["--address=ida@mill.example", "--address=IDA@MILL.EXAMPLE", "--account=1"] {
-        text(&database, record).await;
+        database.scalar::<String>(record).await;
         let listed = program(&["deliveries", "list", "--to", "ida@mill.example", "--json"]).await.json();
         assert_eq!(listed.as_array().unwrap().len(), 3);
         let of_domain = program(&["deliveries", "list", "--to", "@MILL.example", "--json"]).await.json();
         assert!(listed.as_array().unwrap().iter().all(|one| of_domain.to_string().contains(&one["id"].to_string())));
         assert_eq!(program(&["erase", person, "--yes", "--json"]).await.json()["erased"], 3, "{person}");
-        assert_eq!(text(&database, "select count(*)::text from postrider_identity.accounts").await, "0");
+        assert_eq!(database.scalar::<String>("select count(*)::text from postrider_identity.accounts").await, "0");
     }
 }

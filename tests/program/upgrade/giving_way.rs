@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use postrider::queue::{MigrateError, SchemaError, migration_sql};
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -13,6 +13,7 @@ use crate::upgrade::under_load::{indexes, large_database, many_rows};
 use crate::upgrade::{DUMP, released};
 use crate::world::leave_deadlocks_unresolved;
 use support::program::{PATIENCE, command};
+use support::sql::try_execute;
 use support::{TestDatabase, eventually, sized};
 
 /// A transaction that keeps a table in use, as `pg_dump` does.
@@ -31,15 +32,11 @@ async fn older() -> TestDatabase {
     large_database(&file, many_rows()).await
 }
 
-async fn run(connection: &mut PgConnection, statements: &str) -> Result<(), sqlx::Error> {
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(connection).await.map(drop)
-}
-
 /// A new session that has run `statements`, with its process id.
 async fn session(database: &TestDatabase, statements: &str) -> (PgConnection, i32) {
     let mut connection = database.connect().await;
     let pid = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.unwrap();
-    run(&mut connection, statements).await.unwrap();
+    try_execute(&mut connection, statements).await.unwrap();
     (connection, pid)
 }
 
@@ -71,9 +68,11 @@ async fn no_login_queues_behind_a_migration_that_waits_for_a_long_transaction() 
     let (migrating, _) = migrate_until(&database, "PgSleep").await;
     let (mut login, _) = session(&database, "").await;
     for _ in 0..sized(50, 200) {
-        run(&mut login, "begin; lock table postrider.deliveries in row exclusive mode nowait; commit").await.unwrap();
+        try_execute(&mut login, "begin; lock table postrider.deliveries in row exclusive mode nowait; commit")
+            .await
+            .unwrap();
     }
-    run(&mut reader, "commit").await.unwrap();
+    try_execute(&mut reader, "commit").await.unwrap();
     timeout(PATIENCE, migrating).await.expect("it goes on").unwrap().unwrap();
     is_upgraded(&database).await;
 }
@@ -102,18 +101,18 @@ async fn a_login_that_uses_the_tables_in_the_opposite_order_does_not_deadlock() 
     leave_deadlocks_unresolved(&database).await;
     let (mut login, _) = session(&database, "begin; select from postrider.webhook_endpoints").await;
     let (mut tool, pid) = session(&database, "").await;
-    let printed = tokio::spawn(async move { run(&mut tool, &migration_sql(true)).await });
+    let printed = tokio::spawn(async move { try_execute(&mut tool, &migration_sql(true)).await });
     until_it_waits(&database, pid, "PgSleep").await;
     // The migration tries once after each login that it has outlasted. A try is short, so the test may miss it.
     eventually(PATIENCE, "the migration is seen to wait for a login's table", async || {
         let (next, _) = session(&database, READER).await;
-        run(&mut std::mem::replace(&mut login, next), "commit").await.unwrap();
+        try_execute(&mut std::mem::replace(&mut login, next), "commit").await.unwrap();
         timeout(Duration::from_secs(2), until_it_waits(&database, pid, "relation")).await.is_ok()
     })
     .await;
     let limit = sized("60s", "1s");
     let other_table = format!("set local lock_timeout = '{limit}'; select from postrider.webhook_endpoints; commit");
-    run(&mut login, &other_table).await.unwrap();
+    try_execute(&mut login, &other_table).await.unwrap();
     timeout(PATIENCE, printed).await.expect("it goes on").unwrap().unwrap();
     is_upgraded(&database).await;
 }
@@ -126,11 +125,11 @@ async fn an_interrupted_build_is_finished_by_the_next_run() {
     let (mut other, _) = session(&database, &log_in()).await;
     sqlx::query("select pg_cancel_backend($1)").bind(pid).execute(database.pool()).await.unwrap();
     migrating.await.unwrap().unwrap_err();
-    run(&mut old, "commit").await.unwrap();
+    try_execute(&mut old, "commit").await.unwrap();
     assert!(indexes(&database).await.iter().any(|index| index.contains("deliveries_ready") && index.ends_with(" f")));
     let refused = postrider::check_schema(&mut other).await.unwrap_err();
     assert!(matches!(refused, SchemaError::Older { found: 18, .. }), "{refused}");
-    let printed = run(&mut other, &migration_sql(true)).await.unwrap_err().to_string();
+    let printed = try_execute(&mut other, &migration_sql(true)).await.unwrap_err().to_string();
     assert!(printed.contains("was interrupted"), "{printed}");
     postrider::migrate(&mut other).await.unwrap();
     is_upgraded(&database).await;
@@ -141,7 +140,7 @@ async fn the_printed_sql_gives_way_to_a_build_that_waits_for_its_transaction() {
     let database = older().await;
     let (mut tool, _) = session(&database, OLD_SNAPSHOT).await;
     let (migrating, _) = migrate_until(&database, "virtualxid").await;
-    let refused = run(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
+    let refused = try_execute(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
     assert!(refused.contains("another process is migrating"), "{refused}");
     timeout(PATIENCE, migrating).await.expect("it goes on").unwrap().unwrap();
 }
@@ -153,7 +152,7 @@ async fn an_index_that_an_operator_built_ahead_is_kept() {
                  create index deliveries_log on postrider.deliveries (owner, status_since, id)
                   where channel = 'webhook' and status = 'succeeded'";
     let (mut connection, _) = session(&database, ahead).await;
-    run(&mut connection, "vacuum full postrider.deliveries").await.unwrap();
+    try_execute(&mut connection, "vacuum full postrider.deliveries").await.unwrap();
     postrider::migrate(&mut connection).await.unwrap();
     is_upgraded(&database).await;
 }
@@ -164,9 +163,9 @@ async fn the_printed_sql_gives_up_if_a_login_waits_for_an_earlier_lock_of_its_tr
     session(&database, "create table users ()").await;
     let (mut tool, _) = session(&database, "begin; alter table users add column name text").await;
     let (mut login, pid) = session(&database, READER).await;
-    let login = tokio::spawn(async move { run(&mut login, "select from users; commit").await });
+    let login = tokio::spawn(async move { try_execute(&mut login, "select from users; commit").await });
     until_it_waits(&database, pid, "relation").await;
-    let refused = run(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
+    let refused = try_execute(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
     assert!(refused.contains("Run this in a transaction of its own"), "{refused}");
     timeout(PATIENCE, login).await.expect("the login goes on").unwrap().unwrap();
 }
@@ -184,7 +183,7 @@ async fn the_program_says_what_a_build_waits_for() {
         {
         }
     }
-    run(&mut old, "commit").await.unwrap();
+    try_execute(&mut old, "commit").await.unwrap();
     assert!(timeout(PATIENCE, program.wait()).await.unwrap().unwrap().success());
     is_upgraded(&database).await;
 }

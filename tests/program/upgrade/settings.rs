@@ -17,8 +17,8 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use crate::channels::webhook::{LOOPBACK, Site};
-use crate::http::request;
 use crate::world::RSA_KEY;
+use support::http::request;
 use support::outbound::receiver::{Step, http};
 use support::program::{PATIENCE, Serve, command, run};
 use support::{TempDirExt, eventually};
@@ -54,10 +54,6 @@ async fn serve_mail(as_variables: bool, relay: std::net::SocketAddr, settings: &
     (site, serve)
 }
 
-async fn execute(site: &Site, statements: &'static str) {
-    sqlx::raw_sql(statements).execute(site.database.pool()).await.unwrap();
-}
-
 async fn becomes_true(site: &Site, query: &'static str) {
     let holds = async || sqlx::query_scalar(query).fetch_one(site.database.pool()).await.unwrap();
     eventually(PATIENCE, query, holds).await;
@@ -78,7 +74,7 @@ async fn an_alert_links_to_the_pages_of_the_settings() {
     let ada = create_account(&mut connection, "ada").await.unwrap();
     let address = "insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
                    select gen_random_uuid(), id, 'ada@rcpt.example', true, now() from postrider_identity.accounts";
-    execute(&site, address).await;
+    site.database.execute(address).await;
     let alert = Notice::Alert { title: "Low funds".into(), text: "Pay in.".into() };
     let mut transaction = connection.begin().await.unwrap();
     let acted = notify(&mut transaction, &post.recorder(), ada, &alert).await.unwrap();
@@ -110,7 +106,7 @@ async fn a_relay_gets_mail_within_the_stated_rate_and_quota() {
         let start = Instant::now();
         let mails = "select postrider.send_mail(array[n || '@rcpt.example'], 'Hello', 'Text', bulk => n > 7)
                        from generate_series(1, 9) n";
-        execute(&site, mails).await;
+        site.database.execute(mails).await;
         eventually(PATIENCE, "seven mails and one bulk mail arrive", async || relay.received().len() == 8).await;
         assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
         becomes_true(&site, "select count(*) = 1 from postrider.deliveries where last_error = 'bulk_limit'").await;
@@ -122,7 +118,7 @@ async fn a_rate_by_the_minute_spaces_the_turns_at_a_relay() {
     for as_variables in [false, true] {
         let relay = Mailbox::start(None).await.unwrap();
         let (site, _serve) = serve_mail(as_variables, relay.address(), &[("smtp-per-minute", "1")]).await;
-        execute(&site, "select postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Text', bulk => true)").await;
+        site.database.execute("select postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Text', bulk => true)").await;
         let next_turn_is_a_minute_later = "select exists (select from postrider.relay_budgets b, postrider.deliveries d
                                                            where b.next_turn_at >= d.created_at + interval '65 s')";
         becomes_true(&site, next_turn_is_a_minute_later).await;

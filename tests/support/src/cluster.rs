@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 use std::sync::{LazyLock, Mutex, OnceLock};
 
+use crate::sql::execute;
 use crate::{TempDirExt, temp_dir};
 
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
@@ -85,23 +86,19 @@ async fn make_template(connection: &mut PgConnection, name: &str, preparation: &
     }
     // Otherwise each copy prunes the rows that the migrations left dead. A vacuum of Postrider's own tables
     // would change their statistics, and so their plans.
-    execute(&mut inside, format!("vacuum (freeze) {CATALOGS}")).await;
+    execute(&mut inside, &format!("vacuum (freeze) {CATALOGS}")).await;
     inside.close().await.unwrap();
     // The first session after a change of the catalogs writes their cache file. Open one now, so the copies get the file.
     administration().database(&unfinished).connect().await.unwrap().close().await.unwrap();
-    execute(connection, format!("alter database {unfinished} with allow_connections false")).await;
-    execute(connection, format!("alter database {unfinished} rename to {name}")).await;
+    execute(connection, &format!("alter database {unfinished} with allow_connections false")).await;
+    execute(connection, &format!("alter database {unfinished} rename to {name}")).await;
 }
 
 async fn copy(connection: &mut PgConnection, template: &str, name: &str) {
     // Since PostgreSQL 15 the default is to copy each page through the WAL, which costs more than copying the files.
     let has_strategies = connection.server_version_num().is_some_and(|version| version >= 150_000);
     let strategy = if has_strategies { "strategy file_copy" } else { "" };
-    execute(connection, format!("create database {name} template {template} {strategy}")).await;
-}
-
-async fn execute(connection: &mut PgConnection, statement: String) {
-    sqlx::query(AssertSqlSafe(statement)).execute(connection).await.unwrap();
+    execute(connection, &format!("create database {name} template {template} {strategy}")).await;
 }
 
 /// A hash of the migrations' names, sizes and times of change. Each test's process needs it, so it does not read the files.

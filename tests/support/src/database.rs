@@ -4,12 +4,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection, PgPool};
+use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Decode, PgConnection, PgPool, Postgres, Type};
 use uuid::Uuid;
 
 use super::cluster::{administration, create_empty, create_migrated, url};
 use super::program::PATIENCE;
-use super::role;
+use super::{role, sql};
 
 /// A migrated database for one test. It is dropped with this value, even if sessions are still connected.
 pub async fn database() -> TestDatabase {
@@ -70,6 +70,19 @@ impl TestDatabase {
     /// A pool of up to ten connections, made when they are first needed. Each call returns the same one.
     pub fn pool(&self) -> &PgPool {
         &self.pool
+    }
+
+    /// Calls [`sql::execute`] on a connection of the pool.
+    pub async fn execute(&self, statements: &str) {
+        sql::execute(&mut self.pool.acquire().await.unwrap(), statements).await;
+    }
+
+    /// Calls [`sql::scalar`] on a connection of the pool.
+    pub async fn scalar<T>(&self, query: &str) -> T
+    where
+        T: for<'r> Decode<'r, Postgres> + Type<Postgres> + Send + Unpin,
+    {
+        sql::scalar(&mut self.pool.acquire().await.unwrap(), query).await
     }
 
     /// Opens a connection outside the pool.

@@ -21,7 +21,7 @@ pub mod bouncer;
 mod cases;
 mod cluster;
 mod database;
-pub mod dice;
+pub mod http;
 pub mod limited;
 pub mod logins;
 pub mod node;
@@ -32,9 +32,11 @@ pub mod program;
 pub mod relay;
 pub mod releases;
 pub mod rewriting;
+mod rng;
 pub mod role;
 pub mod scorecard;
 mod size;
+pub mod sql;
 mod temp;
 
 use std::path::{Path, PathBuf};
@@ -46,6 +48,7 @@ pub use database::{
     TestDatabase, database, empty_database, empty_granted_database, granted_database, prepared_database,
 };
 pub use orphans::end_with_parent;
+pub use rng::SeededRng;
 pub use size::{is_full, sized};
 pub use temp::{TempDirExt, temp_dir};
 

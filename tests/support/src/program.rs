@@ -8,11 +8,10 @@ use postrider::channels::mail::links::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+use crate::http::{Request, Response};
 use crate::{TempDirExt, eventually};
 
 /// Longer than anything takes that is not stuck.
@@ -138,17 +137,7 @@ impl Serve {
 
     /// Asks any server at `address`.
     pub async fn get_from(address: &str, path: &str) -> Option<(u16, String, String)> {
-        let exchange = async {
-            let mut stream = TcpStream::connect(address).await.ok()?;
-            let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-            stream.write_all(request.as_bytes()).await.ok()?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.ok()?;
-            let (head, body) = answer.split_once("\r\n\r\n")?;
-            let status = head.split(' ').nth(1)?.parse().ok()?;
-            Some((status, head.to_lowercase(), body.to_owned()))
-        };
-        timeout(PATIENCE, exchange).await.expect("an answer in time")
+        Request::new(address, &format!("GET {path}")).try_send().await.ok().map(Response::into_parts)
     }
 
     /// The id of its process.

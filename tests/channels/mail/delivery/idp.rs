@@ -9,7 +9,6 @@ use postrider::identity::{
     add_address, create_account, draft_announcement, notify, request_recovery, request_verification, send_announcement,
     verify_address,
 };
-use sqlx::AssertSqlSafe;
 
 use crate::mail::delivery::world::World;
 
@@ -84,12 +83,8 @@ impl Idp {
         (announcement, sent.committed())
     }
 
-    pub async fn execute(&self, statement: impl Into<String>) {
-        sqlx::raw_sql(AssertSqlSafe(statement.into())).execute(self.database.pool()).await.unwrap();
-    }
-
     /// Deletes every delivery.
     pub async fn forget(&self) {
-        self.execute("delete from postrider.deliveries").await;
+        self.database.execute("delete from postrider.deliveries").await;
     }
 }

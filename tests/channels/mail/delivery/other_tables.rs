@@ -6,7 +6,7 @@ use postrider::identity::{
     AccountId, AddressId, AnnouncementId, AnnouncementSent, NotificationId, Notified, RecoveryId, RecoveryRequested,
     VerificationRequested,
 };
-use sqlx::{AssertSqlSafe, Row};
+use sqlx::Row;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
@@ -19,10 +19,6 @@ async fn club() -> World {
     world
 }
 
-async fn execute(world: &World, statement: String) {
-    sqlx::query(AssertSqlSafe(statement)).execute(world.database.pool()).await.unwrap();
-}
-
 #[tokio::test]
 async fn a_host_with_tables_of_its_own_sends_every_kind_of_mail() {
     let world = club().await;
@@ -30,7 +26,7 @@ async fn a_host_with_tables_of_its_own_sends_every_kind_of_mail() {
     let ada = Club::join(&mut connection, "ada", "ada@club.example").await;
     let bob = Club::join(&mut connection, "bob", "bob@club.example").await;
     let cyd = Club::join(&mut connection, "cyd", "cyd@club.example").await;
-    execute(&world, format!("update members set newsletter = false where number = '{cyd}'")).await;
+    world.database.execute(&format!("update members set newsletter = false where number = '{cyd}'")).await;
 
     // The club identifies an address by its member's number.
     let address = AddressId(bob.0);
@@ -56,7 +52,7 @@ async fn a_host_with_tables_of_its_own_sends_every_kind_of_mail() {
 
     let letter = NotificationId(Uuid::new_v4());
     let values = format!("('{letter}', '{cyd}', 'Your fee is due', 'Please pay.')");
-    execute(&world, format!("insert into letters (number, member, about, body) values {values}")).await;
+    world.database.execute(&format!("insert into letters (number, member, about, body) values {values}")).await;
     world.record(&Notified { account: cyd, notification: letter }).await;
     world.deliver().await;
 
@@ -77,15 +73,15 @@ async fn a_host_with_tables_of_its_own_announces_and_unsubscribes() {
     for name in ["ada", "bob", "cyd"] {
         members.push(Club::join(&mut connection, name, &format!("{name}@club.example")).await);
     }
-    execute(&world, format!("update members set newsletter = false where number = '{}'", members[2])).await;
+    world.database.execute(&format!("update members set newsletter = false where number = '{}'", members[2])).await;
     let newsletter = AnnouncementId(Uuid::new_v4());
     let values = format!("('{newsletter}', 'Summer party', 'On the beach.', false)");
-    execute(&world, format!("insert into newsletters values {values}")).await;
+    world.database.execute(&format!("insert into newsletters values {values}")).await;
     world.record(&AnnouncementSent { announcement: newsletter }).await;
     assert_eq!(world.counts("announcement").await["pending"], 2, "a member who opted out has no delivery");
 
     // This member opts out between the event and the send.
-    execute(&world, format!("update members set newsletter = false where number = '{}'", members[1])).await;
+    world.database.execute(&format!("update members set newsletter = false where number = '{}'", members[1])).await;
     world.deliver().await;
     let mail = world.only_mail("ada@club.example");
     let link = world.links.pages.unsubscribe(&world.links.keys.unsubscribe_token(members[0]));

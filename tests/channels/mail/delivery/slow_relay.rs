@@ -59,10 +59,11 @@ async fn keep_waiting(idp: &Idp, messages: usize) {
 /// Skips a [`STEP`] in the process and for the lease, once the database has answered every call.
 async fn step(idp: &Idp) {
     let seconds = STEP.as_secs();
-    idp.execute(format!(
-        "update postrider.deliveries set due_at = due_at - interval '{seconds} s' where status = 'pending'"
-    ))
-    .await;
+    idp.database
+        .execute(&format!(
+            "update postrider.deliveries set due_at = due_at - interval '{seconds} s' where status = 'pending'"
+        ))
+        .await;
     let answered = "select bool_and(wait_event is not distinct from 'ClientRead') from pg_stat_activity
                      where datname = current_database() and backend_type = 'client backend' and pid <> pg_backend_pid()";
     until(idp, answered).await;
@@ -116,7 +117,7 @@ async fn a_message_whose_answer_never_came_is_sent_again_once_soon_and_then_seld
     assert_eq!((row.status.as_str(), row.last_error.as_deref()), ("pending", Some("timeout")));
     assert!((3500..=3600).contains(&wait), "{wait} s instead of an hour");
     let later = "due_at = now(), ready_at = now(), status_since = status_since - interval '3 hours'";
-    idp.execute(format!("update postrider.deliveries set {later}")).await;
+    idp.database.execute(&format!("update postrider.deliveries set {later}")).await;
     keep_waiting(&idp, 3).await;
     let (_, wait) = wait_after(&idp, delivery, 3).await;
     assert!((10_700..=11_100).contains(&wait), "{wait} s instead of three hours, its age");
@@ -148,7 +149,7 @@ async fn an_unanswered_message_whose_sender_dies_is_sent_again_soon_only_once() 
 async fn a_long_wait_leaves_a_code_half_of_its_time() {
     let idp = Idp::new().await;
     let delivery = notify(&idp).await;
-    idp.execute("update postrider.deliveries set expires_at = now() + interval '10 minutes'").await;
+    idp.database.execute("update postrider.deliveries set expires_at = now() + interval '10 minutes'").await;
     idp.mailbox.refuse_saying("ada@rcpt.example", "552 5.2.2 The email account that you tried to reach is over quota.");
     let subsystem = start(&idp, None).await;
     let (row, wait) = wait_after(&idp, delivery, 1).await;
@@ -187,7 +188,8 @@ async fn a_full_mailbox_is_tried_again_but_not_soon() {
 async fn by_default_a_relay_that_accepts_them_gets_32_connections() {
     let idp = Idp::new().await;
     idp.mailbox.answer_after(Duration::from_secs(600));
-    idp.execute("select postrider.send_mail(array[n || '@rcpt.example'], 'Hi', 'Hello') from generate_series(1, 40) n")
+    idp.database
+        .execute("select postrider.send_mail(array[n || '@rcpt.example'], 'Hi', 'Hello') from generate_series(1, 40) n")
         .await;
     let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
     // No attempt asks for more time, which would give its slot to another.

@@ -97,12 +97,13 @@ async fn self_contained_later_changes_alter_no_notice() {
     let idp = Idp::new().await;
     let (account, _) = idp.account_with_address("ada").await;
     idp.notify(account, &Notice::PasskeyAdded { name: "Blue key".into() }).await;
-    idp.execute(
-        "update postrider_identity.email_addresses set address = 'changed@rcpt.example';
+    idp.database
+        .execute(
+            "update postrider_identity.email_addresses set address = 'changed@rcpt.example';
          update postrider_identity.accounts set handle = 'changed';
          delete from postrider_identity.notifications; delete from postrider_identity.accounts",
-    )
-    .await;
+        )
+        .await;
     idp.deliver().await;
     let mail = idp.only_mail("ada@rcpt.example");
     assert!(mail.text.contains("Blue key") && mail.text.contains("ada") && !mail.text.contains("changed"), "{mail:?}");

@@ -63,10 +63,6 @@ async fn holds(world: &World, condition: &'static str) -> bool {
     sqlx::query_scalar(condition).fetch_one(world.database.pool()).await.unwrap()
 }
 
-async fn execute(world: &World, statements: &'static str) {
-    sqlx::raw_sql(statements).execute(world.database.pool()).await.unwrap();
-}
-
 async fn accepts(relay: &Limited, count: usize) {
     eventually(SOON, "the relay has the mail", async || relay.counts().accepted == count).await;
 }
@@ -120,7 +116,7 @@ async fn replicas_share_one_turn_a_minute_also_after_the_clock_was_set_back() {
     record(&world, 6, true).await;
     summary_shows(&world, "relay_busy", 5).await;
     accepts(&relay, 1).await;
-    execute(&world, "update postrider.relay_budgets set next_turn_at = now() + '1 hour'").await;
+    world.database.execute("update postrider.relay_budgets set next_turn_at = now() + '1 hour'").await;
     accepts(&relay, 2).await;
 }
 
@@ -132,7 +128,7 @@ async fn a_newsletter_leaves_a_slow_rates_turn_to_a_reset_that_is_back_in_the_qu
             as $$ begin new.only_urgent_until := now() + '1 hour'; return new; end $$;
         create trigger stretch before update on postrider.relay_budgets
            for each row when (new.only_urgent_until > old.only_urgent_until) execute function public.stretch()";
-    execute(&world, stretch_requests).await;
+    world.database.execute(stretch_requests).await;
     let _of_bulk = start(&world, &one_a_minute(&world, &relay)[1..]).await;
     record(&world, 1, true).await;
     accepts(&relay, 1).await;
@@ -142,7 +138,7 @@ async fn a_newsletter_leaves_a_slow_rates_turn_to_a_reset_that_is_back_in_the_qu
     summary_shows(&world, "relay_busy", 1).await;
     of_urgent.shut_down().await;
 
-    execute(&world, "update postrider.relay_budgets set next_turn_at = now()").await;
+    world.database.execute("update postrider.relay_budgets set next_turn_at = now()").await;
     record(&world, 1, true).await;
     summary_shows(&world, "relay_busy", 2).await;
     assert!(holds(&world, "select next_turn_at <= now() from postrider.relay_budgets").await, "the turn is taken");

@@ -19,7 +19,7 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     mock.set("ada", "active", json!(false));
     world.account("zoe").await;
 
-    world.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
+    world.database.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
     let (url, id, folder) = (world.database.url(), site.destination.to_string(), scratch.arg(""));
     let name_server = support::outbound::dns::without_names().to_string();
     let mut settings =
@@ -59,7 +59,7 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     assert!(repaired.ends_with("changes to send: 3; older deliveries cancelled: 1; taken over: 1\n"), "{repaired}");
     let history = run(&["history", "--topic", "receivers", "--about", "app", "--database-url", &url]).await.ok();
     assert!(history.contains("olga") && history.contains("took over 1 user or group at app"), "{history}");
-    world.execute("update postrider_identity.scim_destinations set secret = 'test:app'").await;
+    world.database.execute("update postrider_identity.scim_destinations set secret = 'test:app'").await;
     world.deliver().await;
     mock.delete("Users", "guest");
     assert_eq!(mock.everything(), world.everything().await);
@@ -67,7 +67,10 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
 
     // The program has no secret for `app`, which comes first.
     world.destination("wiki", &site.front.url()).await;
-    world.execute("update postrider_identity.scim_destinations set secret = 'file:app' where name = 'wiki'").await;
+    world
+        .database
+        .execute("update postrider_identity.scim_destinations set secret = 'file:app' where name = 'wiki'")
+        .await;
     let partly = sync(&["--read"]).await;
     assert!(partly.stdout.contains("wiki: compared 5") && partly.stderr.contains("cannot read app"), "{partly:?}");
     assert_eq!(partly.code, Some(2));

@@ -327,7 +327,7 @@ async fn a_resend_repairs_a_destination_without_reading_its_lists() {
     assert_eq!((done.recorded, site.front.lines().len()), (4, 0));
     let users = "update postrider.deliveries set due_at = now() + interval '1 h', ready_at = now() + interval '1 h'
                   where status = 'pending' and payload #>> '{subject,kind}' = 'user'";
-    world.execute(users).await;
+    world.database.execute(users).await;
     let subsystem = world.start().await;
     eventually(SOON, "the group waits", async || {
         world.ends().await.contains(&"pending waiting_for_members".to_owned())

@@ -14,8 +14,7 @@ use crate::scim::profiles::{PROFILES, WithMailNickname};
 use crate::scim::quirks::HABITS;
 use crate::scim::server::{Everything, ScimServer};
 use crate::scim::world::World;
-use support::dice::Dice;
-use support::sized;
+use support::{SeededRng, sized};
 
 /// The names of users and groups that only the destination has begin with this.
 const STRANGER: &str = "stranger";
@@ -65,10 +64,10 @@ impl Server {
     }
 
     /// Makes one change as an administrator of the destination would.
-    async fn tamper(&self, dice: &mut Dice) {
-        let (endpoint, name) = if dice.percent(50) { ("Users", "userName") } else { ("Groups", "displayName") };
-        let (word, kind) = (format!("x{}", dice.turn()), dice.below(6));
-        let Some(mut one) = pick(dice, &self.parted(endpoint).await.0).filter(|_| kind > 0) else {
+    async fn tamper(&self, rng: &mut SeededRng) {
+        let (endpoint, name) = if rng.percent_chance(50) { ("Users", "userName") } else { ("Groups", "displayName") };
+        let (word, kind) = (format!("x{}", rng.next_serial()), rng.below(6));
+        let Some(mut one) = pick(rng, &self.parted(endpoint).await.0).filter(|_| kind > 0) else {
             return self.put(endpoint, json!({ name: format!("{STRANGER}-{word}") })).await;
         };
         match (kind, endpoint) {
@@ -78,16 +77,19 @@ impl Server {
             (_, "Users") => one["active"] = json!(one["active"] != true),
             _ => {
                 let users = self.resources("Users").await;
-                one["members"] =
-                    users.iter().filter(|_| dice.percent(40)).map(|user| json!({ "value": user["id"] })).collect();
+                one["members"] = users
+                    .iter()
+                    .filter(|_| rng.percent_chance(40))
+                    .map(|user| json!({ "value": user["id"] }))
+                    .collect();
             }
         }
         self.put(endpoint, one).await;
     }
 }
 
-fn pick<T: Clone>(dice: &mut Dice, all: &[T]) -> Option<T> {
-    all.get(dice.below(all.len() as u64) as usize).cloned()
+fn pick<T: Clone>(rng: &mut SeededRng, all: &[T]) -> Option<T> {
+    all.get(rng.index(all.len())).cloned()
 }
 
 #[derive(Default)]
@@ -97,15 +99,15 @@ struct Host {
 }
 
 impl Host {
-    async fn populate(&mut self, world: &World, dice: &mut Dice) {
+    async fn populate(&mut self, world: &World, rng: &mut SeededRng) {
         for kind in [Change::NewAccount; 4].into_iter().chain([Change::NewGroup; 2]).chain([Change::Join; 4]) {
-            self.change(world, dice, kind).await;
+            self.change(world, rng, kind).await;
         }
     }
 
-    async fn change(&mut self, world: &World, dice: &mut Dice, change: Change) {
-        let word = format!("h{}", dice.turn());
-        match (change, pick(dice, &self.accounts), pick(dice, &self.groups)) {
+    async fn change(&mut self, world: &World, rng: &mut SeededRng, change: Change) {
+        let word = format!("h{}", rng.next_serial());
+        match (change, pick(rng, &self.accounts), pick(rng, &self.groups)) {
             (Change::Rename, Some(account), _) => {
                 world
                     .change(account, "update postrider_identity.accounts set handle = handle || 'r' where id = $1")
@@ -154,7 +156,7 @@ enum Change {
 }
 
 impl Change {
-    fn some(dice: &mut Dice, count: usize) -> Vec<Self> {
+    fn some(rng: &mut SeededRng, count: usize) -> Vec<Self> {
         use Change::*;
         let all = [
             Rename,
@@ -171,7 +173,7 @@ impl Change {
             SwitchUnrecorded,
             Leave,
         ];
-        let mut changes: Vec<Self> = (0..count).filter_map(|_| pick(dice, &all)).collect();
+        let mut changes: Vec<Self> = (0..count).filter_map(|_| pick(rng, &all)).collect();
         changes.sort();
         changes
     }
@@ -209,7 +211,7 @@ impl Destination {
 
 async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn ProvisioningDirectory>) {
     let (world, mut host, mut destinations) = (World::new().await, Host::default(), Vec::new());
-    let (dice, tampering) = (&mut Dice::new(seed, 0), &mut Dice::new(seed, 1));
+    let (rng, tampering) = (&mut SeededRng::new(seed, 0), &mut SeededRng::new(seed, 1));
     for (name, server) in servers {
         let behind = match &server {
             Server::Imitated(mock) => mock.behind(),
@@ -219,7 +221,7 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
         destinations.push(Destination { name, server, id: world.destination(name, &front.url()).await, front });
     }
     let subsystem = world.start_over(Arc::clone(&directory)).await;
-    host.populate(&world, dice).await;
+    host.populate(&world, rng).await;
     for _ in 0..sized(2, 4) {
         // A group fails if a new member was deleted at the destination, and its later changes wait for the sync.
         world.settled_or_blocked().await;
@@ -227,10 +229,13 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             for _ in 0..3 {
                 server.tamper(tampering).await;
             }
-            front.fault(tampering.below(6) as usize, if tampering.percent(60) { Lost::Answer } else { Lost::Request });
+            front.fault(
+                tampering.below(6) as usize,
+                if tampering.percent_chance(60) { Lost::Answer } else { Lost::Request },
+            );
         }
-        for change in Change::some(dice, 5) {
-            host.change(&world, dice, change).await;
+        for change in Change::some(rng, 5) {
+            host.change(&world, rng, change).await;
         }
     }
     world.settled_or_blocked().await;

@@ -16,7 +16,7 @@ use sqlx::{AssertSqlSafe, PgPool};
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
 use crate::queue::scripted::{Script, patient, subsystem};
 use crate::queue::upkeep::audit::nothing_is_found;
-use support::sized;
+use support::{SeededRng, sized};
 
 const SOON: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(60);
@@ -29,28 +29,11 @@ async fn deadlocks(pool: &PgPool) -> i64 {
     sqlx::query_scalar(count).fetch_one(pool).await.unwrap()
 }
 
-/// Random numbers from a seed (SplitMix64).
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((mixed ^ (mixed >> 31)) % u64::try_from(bound).unwrap()).unwrap()
-    }
-
-    fn shuffle<T>(&mut self, all: &mut [T]) {
-        (1..all.len()).rev().for_each(|last| all.swap(last, self.below(last + 1)));
-    }
-}
-
 /// One session of the stress test.
 struct Session {
     queue: PgQueue,
     pool: PgPool,
-    dice: Dice,
+    rng: SeededRng,
     until: Instant,
     /// The deliveries that each session has changed.
     done: Arc<[AtomicUsize; 10]>,
@@ -72,7 +55,7 @@ impl Session {
             .await
             .unwrap();
         let mut ids: Vec<_> = ids.into_iter().map(DeliveryId::from_uuid).collect();
-        self.dice.shuffle(&mut ids);
+        self.rng.shuffle(&mut ids);
         ids
     }
 
@@ -81,12 +64,12 @@ impl Session {
     async fn work(mut self) -> usize {
         let mut done = 0;
         while self.goes_on(done) {
-            let slots = (1 + self.dice.below(40)).try_into().unwrap();
-            let lease = Duration::from_millis(1 + self.dice.below(40) as u64);
+            let slots = (1 + self.rng.index(40)).try_into().unwrap();
+            let lease = Duration::from_millis(1 + self.rng.below(40));
             let mut leases = self.queue.claim(&channel().name, slots, lease, Search::All).await.unwrap();
-            self.dice.shuffle(&mut leases);
+            self.rng.shuffle(&mut leases);
             let back = leases.split_off(leases.len() - leases.len() / 5);
-            if self.dice.below(3) == 0 {
+            if self.rng.index(3) == 0 {
                 tokio::time::sleep(lease).await;
             }
             let verdicts = [
@@ -97,7 +80,7 @@ impl Session {
                 Verdict::Defer { reason: Reason::Connection, wait: Duration::from_millis(5) },
             ];
             let ends: Vec<_> =
-                leases.iter().map(|lease| lease.ended(verdicts[self.dice.below(verdicts.len())])).collect();
+                leases.iter().map(|lease| lease.ended(verdicts[self.rng.index(verdicts.len())])).collect();
             // The leases of successors run out.
             let options = RecordOptions { hand_over: Some(lease), instead_of_claim: false };
             let (recorded, _) = self.queue.record_with(&channel(), &ends, options).await.unwrap();
@@ -114,7 +97,7 @@ impl Session {
         while self.goes_on(done) {
             let mut connection = self.pool.acquire().await.unwrap();
             for id in self.some_ids(8).await {
-                let wish = match self.dice.below(5) < 2 {
+                let wish = match self.rng.index(5) < 2 {
                     true => queue::cancel(&mut connection, id, &operator()).await,
                     false => queue::retry(&mut connection, id, &operator()).await,
                 };
@@ -136,7 +119,7 @@ impl Session {
             let mut connection = self.pool.acquire().await.unwrap();
             let now = "select statement_timestamp()";
             let at = sqlx::query_scalar(now).fetch_one(&mut *connection).await.unwrap();
-            let operated = match self.dice.below(5) < 2 {
+            let operated = match self.rng.index(5) < 2 {
                 true => queue::cancel_all(&mut connection, &ids, at, &operator()).await,
                 false => queue::retry_all(&mut connection, &ids, at, &operator()).await,
             };
@@ -186,9 +169,9 @@ impl Session {
             }
             let mut wanted = wishes(10, None);
             for _ in 0..5 {
-                wanted.extend(wishes(2, Some(&format!("key-{}", self.dice.below(12)))));
+                wanted.extend(wishes(2, Some(&format!("key-{}", self.rng.index(12)))));
             }
-            self.dice.shuffle(&mut wanted);
+            self.rng.shuffle(&mut wanted);
             let mut transaction = self.pool.begin().await.unwrap();
             done += recorder().record(&mut transaction, &Wished(wanted)).await.unwrap().deliveries.len();
             transaction.commit().await.unwrap();
@@ -210,7 +193,7 @@ async fn c37_claims_outcomes_operators_and_cleanup_over_the_same_rows_never_dead
         // Each session is a replica of its own, which looks for postponed releases by itself.
         queue: PgQueue::new(shared.clone()),
         pool: postgres.database.pool().clone(),
-        dice: Dice(seed),
+        rng: SeededRng::new(seed, 0),
         until,
         done: Arc::clone(&done),
         number: usize::try_from(seed).unwrap() - 1,

@@ -2,6 +2,7 @@
 
 use postrider::queue::{self, Waiting};
 use sqlx::PgConnection;
+use support::sql::execute;
 
 use crate::queue::by_hand::name;
 use crate::queue::harness::operator;
@@ -23,14 +24,8 @@ const NEW_URLS: &str = "
     update postrider_identity.event_streams set endpoint = endpoint || '1'";
 const CHANNELS: [&str; 3] = ["backchannel_logout", "ssf_push", "webhook"];
 
-async fn execute(connection: &mut PgConnection, statements: &[&'static str]) {
-    for statement in statements {
-        sqlx::raw_sql(*statement).execute(&mut *connection).await.unwrap();
-    }
-}
-
 async fn paths_when_made_due(connection: &mut PgConnection, channel: &str) -> Vec<String> {
-    execute(connection, &["update postrider.deliveries set due_at = now() + '1 h', ready_at = now() + '1 h'"]).await;
+    execute(connection, "update postrider.deliveries set due_at = now() + '1 h', ready_at = now() + '1 h'").await;
     queue::make_all_due(connection, &name(channel), None, Waiting::All, &operator()).await.unwrap();
     let paths = "select split_part(destination, '/', 4) from postrider.deliveries where channel = $1 order by 1";
     sqlx::query_scalar(paths).bind(channel).fetch_all(connection).await.unwrap()
@@ -40,12 +35,13 @@ async fn paths_when_made_due(connection: &mut PgConnection, channel: &str) -> Ve
 async fn a_delivery_keeps_a_url_that_its_receiver_never_had() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
-    execute(connection, &[RECORDED]).await;
+    execute(connection, RECORDED).await;
     for current in ["1", "111"] {
         for channel in CHANNELS {
             assert_eq!(paths_when_made_due(connection, channel).await, [current, "own"], "{channel}");
         }
-        execute(connection, &[NEW_URLS, NEW_URLS]).await;
+        execute(connection, NEW_URLS).await;
+        execute(connection, NEW_URLS).await;
     }
 }
 
@@ -54,7 +50,9 @@ async fn a_logout_follows_if_its_caller_chose_the_registered_uri() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
     let chosen = "select postrider.log_out_client('shop', 'https://a.example/1', 'ida')";
-    execute(connection, &[RECORDED, chosen, NEW_URLS]).await;
+    execute(connection, RECORDED).await;
+    execute(connection, chosen).await;
+    execute(connection, NEW_URLS).await;
     assert_eq!(paths_when_made_due(connection, "backchannel_logout").await, ["11", "11", "own"]);
 }
 
@@ -63,6 +61,8 @@ async fn a_logout_follows_a_uri_that_changed_before_the_upgrade_unless_its_calle
     let database = support::database().await;
     let connection = &mut database.connect().await;
     let upgrade = "update postrider_identity.oidc_clients set former_urls = default, former_urls_since = default";
-    execute(connection, &[RECORDED, NEW_URLS, upgrade]).await;
+    execute(connection, RECORDED).await;
+    execute(connection, NEW_URLS).await;
+    execute(connection, upgrade).await;
     assert_eq!(paths_when_made_due(connection, "backchannel_logout").await, ["11", "own"]);
 }

@@ -12,6 +12,7 @@ use crate::queue::harness::{Postgres, operator, postgres};
 use crate::queue::outcome::handover::hand_over;
 use crate::queue::record::enqueue::{declared, enqueue};
 use crate::queue::upkeep::audit::nothing_is_found;
+use support::sql::scalar;
 use support::{eventually, sized};
 
 /// An open transaction that has recorded to the key.
@@ -38,7 +39,7 @@ async fn a_key_advances_although_one_host_after_the_other_has_locked_it() {
     assert_eq!(queue::key_state(connection, &channel().name, "key").await.unwrap().unwrap().unfinished, 0);
     let cleanup = eventually(Duration::from_secs(30), "cleanup has counted the ends", async || {
         postgres.queue.clean_up(&Retention::default()).await.unwrap();
-        number(connection, "select count(*) from postrider.delivery_releases").await == 0
+        scalar::<i64>(connection, "select count(*) from postrider.delivery_releases").await == 0
     });
     tokio::join!(cleanup, async {
         eventually(Duration::from_secs(30), "cleanup queues for the key", async || postgres.somebody_waits().await)
@@ -111,10 +112,6 @@ async fn a_cancel_has_not_locked_the_key_while_it_writes_its_event() {
         assert_eq!(postgres.claimed("laws").await, [ids[1]]);
         nothing_is_found(&postgres, "after the cancel").await;
     }
-}
-
-async fn number(connection: &mut PgConnection, query: &'static str) -> i64 {
-    sqlx::query_scalar(query).fetch_one(connection).await.unwrap()
 }
 
 /// Records 60 deliveries of the key in 40 calls, from SQL and Rust in turns.
@@ -192,11 +189,14 @@ async fn a_call_neither_reads_the_rows_of_earlier_calls_nor_rewrites_its_key() {
         sized(100, 500)
     );
     sqlx::raw_sql(AssertSqlSafe(calls)).execute(&mut *host).await.unwrap();
-    let read =
-        number(host, "select seq_tup_read + idx_tup_fetch from pg_stat_xact_user_tables where relname = 'deliveries'")
-            .await;
+    let read = scalar::<i64>(
+        host,
+        "select seq_tup_read + idx_tup_fetch from pg_stat_xact_user_tables where relname = 'deliveries'",
+    )
+    .await;
     let rewritten =
-        number(host, "select n_tup_upd from pg_stat_xact_user_tables where relname = 'delivery_orderings'").await;
+        scalar::<i64>(host, "select n_tup_upd from pg_stat_xact_user_tables where relname = 'delivery_orderings'")
+            .await;
     assert!(read <= 1_000 && rewritten <= 20, "{read} deliveries read, the key rewritten {rewritten} times");
     sqlx::raw_sql("commit").execute(host).await.unwrap();
     nothing_is_found(&postgres, "after the commit").await;

@@ -7,7 +7,6 @@ use postrider::Limits;
 use postrider::queue::{self, HoldKind, ProblemState, Why};
 use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{Queue, Reason, Retention, Verdict};
-use sqlx::AssertSqlSafe;
 
 use crate::queue::by_hand::delivery;
 use crate::queue::harness::{Postgres, operator, postgres};
@@ -20,16 +19,12 @@ const OF_CUSTOMER: &str = "'token acme', 'customer', false";
 const OF_DEAD_ENDPOINT: &str = "'postrider', 'automatic', false";
 const RELEASE: &str = "delete from postrider.delivery_holds";
 
-async fn execute(postgres: &Postgres, statement: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statement)).execute(postgres.database.pool()).await.unwrap();
-}
-
 async fn hold_with(postgres: &Postgres, values: &str) {
     let hold = format!(
         "insert into postrider.delivery_holds (channel, owner, held_by, kind, is_probed) values ('laws', 'owner', {values})
              on conflict (channel, owner) do update set held_by = excluded.held_by, kind = excluded.kind, is_probed = excluded.is_probed"
     );
-    execute(postgres, &hold).await;
+    postgres.database.execute(&hold).await;
 }
 
 #[tokio::test]
@@ -41,7 +36,7 @@ async fn nothing_ages_during_a_hold_that_no_claim_has_seen() {
         postgres.ask("laws", vec![delivery("owner", "subject")]).await;
         postgres.let_pass(channel().max_age * 2).await;
         match by_hand {
-            true => execute(&postgres, RELEASE).await,
+            true => postgres.database.execute(RELEASE).await,
             false => assert!(queue::release(connection, &name, "owner", &operator()).await.unwrap()),
         }
         let lease = postgres.claim("laws").await.remove(0);
@@ -80,11 +75,11 @@ async fn only_the_end_of_an_operators_hold_puts_off_the_cleanup_of_a_customers_b
         let postgres = postgres().await;
         let slow = "insert into postrider.channels (name, max_age, errors, declared_at) values ('laws', '1 h', '{}', now());
                     insert into postrider.owner_rates (channel, owner, per_second, only_lowers) values ('laws', 'owner', 1, true)";
-        execute(&postgres, slow).await;
+        postgres.database.execute(slow).await;
         let id = postgres.ask("laws", vec![delivery("owner", "subject")]).await[0];
         hold_with(&postgres, values).await;
         postgres.let_pass(29 * DAY).await;
-        execute(&postgres, RELEASE).await;
+        postgres.database.execute(RELEASE).await;
         postgres.let_pass(2 * DAY).await;
         postgres.queue.clean_up(&Retention::default()).await.unwrap();
         assert_eq!(postgres.stands(id).await.0, stands, "{values}");

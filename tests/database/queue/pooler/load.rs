@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{ConnectOptions, PgConnection};
 use tokio::task::JoinSet;
 
 use support::bouncer::Mode;
+use support::sql::execute;
 
 /// The clients run until this is dropped.
 pub struct Load(#[expect(dead_code, reason = "dropped")] JoinSet<()>);
@@ -19,19 +20,15 @@ pub fn load(options: &PgConnectOptions, mode: Mode, clients: u64) -> Load {
         tasks.spawn(async move {
             let mut connection = options.connect().await.unwrap();
             loop {
-                simple(&mut connection, "select pg_sleep(random() * 0.002)").await;
+                execute(&mut connection, "select pg_sleep(random() * 0.002)").await;
                 if mode != Mode::Statement {
-                    simple(&mut connection, "begin").await;
-                    simple(&mut connection, "select pg_sleep(random() * 0.002)").await;
-                    simple(&mut connection, "commit").await;
+                    execute(&mut connection, "begin").await;
+                    execute(&mut connection, "select pg_sleep(random() * 0.002)").await;
+                    execute(&mut connection, "commit").await;
                 }
                 tokio::time::sleep(Duration::from_millis(client % 3)).await;
             }
         });
     }
     Load(tasks)
-}
-
-async fn simple(connection: &mut PgConnection, statement: &'static str) {
-    sqlx::raw_sql(statement).execute(connection).await.unwrap();
 }

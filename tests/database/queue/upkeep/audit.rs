@@ -12,9 +12,10 @@ use postrider_actors::{
     ActorState, AuditPolicy, DeliveryId, Engine, EngineConfig, FindingKind, Queue, Reason, Retention, Settled, Status,
     Verdict,
 };
-use sqlx::{AssertSqlSafe, PgConnection, PgPool};
+use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::queue::harness::{Postgres, Wished, operator, pool, postgres, recorder};
+use support::sql::execute;
 use support::{eventually, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -32,12 +33,12 @@ pub async fn nothing_is_found(postgres: &Postgres, where_: &str) {
     assert_eq!(audited(postgres, &policy(MINUTE)).await.findings, [], "{where_}");
 }
 
-async fn execute(pool: &PgPool, statement: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statement.to_owned())).execute(pool).await.unwrap();
-}
-
 async fn empty(pool: &PgPool) {
-    execute(pool, "truncate postrider.deliveries, postrider.delivery_orderings, postrider.delivery_releases").await;
+    execute(
+        &mut pool.acquire().await.unwrap(),
+        "truncate postrider.deliveries, postrider.delivery_orderings, postrider.delivery_releases",
+    )
+    .await;
 }
 
 /// The delivery that a finding must name: the first or second of a key's three, or the one without a key.
@@ -113,7 +114,7 @@ async fn each_kind_of_broken_promise_is_found_and_its_delivery_named() {
         let unordered = postgres.record(wishes(1, None)).await[0];
         let missing_before = usize::from(kinds.contains(&FindingKind::RuleMissing));
         assert_eq!(audited(&postgres, &policy(MINUTE)).await.findings.len(), missing_before, "before: {statement}");
-        execute(database, &statement).await;
+        postgres.database.execute(&statement).await;
         let Audit { findings, .. } = audited(&postgres, &policy(MINUTE)).await;
         assert_eq!(findings.len(), 1, "{statement}: {findings:#?}");
         let finding = &findings[0];
@@ -148,11 +149,10 @@ async fn what_has_just_been_released_is_not_late_however_long_it_waited_behind_i
     nothing_is_found(&postgres, "the next was due two minutes ago, but could not be claimed until now").await;
     let a_minute_ago = "update postrider.delivery_orderings set released_at = now() - interval '61 s';
                         update postrider.deliveries set ready_at = now() - interval '61 s'";
-    execute(postgres.database.pool(), a_minute_ago).await;
+    postgres.database.execute(a_minute_ago).await;
     let findings = audited(&postgres, &policy(MINUTE)).await.findings;
     assert_eq!(findings.iter().map(|finding| finding.kind).collect::<Vec<_>>(), [FindingKind::Overdue]);
-    execute(postgres.database.pool(), "update postrider.delivery_orderings set held_until = now() + interval '1 h'")
-        .await;
+    postgres.database.execute("update postrider.delivery_orderings set held_until = now() + interval '1 h'").await;
     nothing_is_found(&postgres, "its key is held").await;
 }
 
@@ -199,11 +199,12 @@ async fn a_healthy_queue_has_no_findings_whatever_state_its_deliveries_are_in() 
     nothing_is_found(&postgres, "a postponed release, its host done").await;
     postgres.claim("laws").await;
     nothing_is_found(&postgres, "a postponed release done").await;
-    execute(
-        database,
-        "update postrider.deliveries set status_since = status_since - interval '60 d' where status <> 'pending'",
-    )
-    .await;
+    postgres
+        .database
+        .execute(
+            "update postrider.deliveries set status_since = status_since - interval '60 d' where status <> 'pending'",
+        )
+        .await;
     postgres.queue.clean_up(&Retention::default()).await.unwrap();
     nothing_is_found(&postgres, "cleaned up").await;
 }
@@ -254,7 +255,7 @@ async fn an_audit_writes_nothing_and_waits_for_nobody() {
         sqlx::query(AssertSqlSafe(lock)).execute(&mut *everything).await.unwrap();
     }
     let mut connection = postgres.database.connect().await;
-    execute_on(&mut connection, "set default_transaction_read_only = on").await;
+    execute(&mut connection, "set default_transaction_read_only = on").await;
     let audit = audit(&mut connection, &policy(MINUTE), MINUTE).await.unwrap();
     assert_eq!(audit.findings, []);
     let after = "select current_setting('enable_seqscan')";
@@ -270,9 +271,8 @@ async fn audits_are_published_and_a_failed_one_leaves_no_number() {
     let shown = recorder.handle();
     let _guard = metrics::set_default_local_recorder(&recorder);
     let postgres = postgres().await;
-    let database = postgres.database.pool();
     postgres.record(wishes(3, Some("key"))).await;
-    execute(database, "update postrider.delivery_orderings set unfinished = 7").await;
+    postgres.database.execute("update postrider.delivery_orderings set unfinished = 7").await;
     let soon = Duration::from_millis(20);
     let config = EngineConfig { gauge_interval: soon, audit_interval: soon, ..EngineConfig::default() };
     let engine = Engine::start(postgres.queue(), Vec::new(), config, None).await.unwrap();
@@ -282,21 +282,17 @@ async fn audits_are_published_and_a_failed_one_leaves_no_number() {
     shows("postrider_audit_findings{kind=\"key_miscounted\"} 1").await;
     shows("postrider_audit_findings{kind=\"out_of_order\"} 0").await;
     // Only the audit reads this table, so the gauge can still count pending deliveries.
-    execute(database, "alter table postrider.delivery_releases rename column postponed_at to gone").await;
+    postgres.database.execute("alter table postrider.delivery_releases rename column postponed_at to gone").await;
     for kind in FindingKind::ALL {
         shows(&format!("postrider_audit_findings{{kind=\"{kind}\"}} NaN")).await;
     }
     let last = "postrider_audit_last_success_timestamp_seconds 1";
     assert!(shown.render().contains(last), "kept: {}", shown.render());
     assert!(engine.health().actors.iter().all(|actor| actor.state == ActorState::Running), "no actor is affected");
-    execute(database, "alter table postrider.delivery_releases rename column gone to postponed_at").await;
-    execute(database, "update postrider.delivery_orderings set unfinished = 3").await;
+    postgres.database.execute("alter table postrider.delivery_releases rename column gone to postponed_at").await;
+    postgres.database.execute("update postrider.delivery_orderings set unfinished = 3").await;
     shows("postrider_audit_findings{kind=\"key_miscounted\"} 0").await;
     engine.shut_down().await;
-}
-
-async fn execute_on(connection: &mut PgConnection, statement: &'static str) {
-    sqlx::query(statement).execute(connection).await.unwrap();
 }
 
 /// Hosts, workers, operators and cleanup run as fast as they can. No audit meanwhile may find anything.

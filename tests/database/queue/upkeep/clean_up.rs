@@ -2,14 +2,11 @@
 
 use postrider::queue;
 use postrider_actors::{Queue, Retention};
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{Connection, PgConnection};
+use support::sql::execute;
 
 use crate::queue::harness::postgres;
 use crate::queue::query_plans::{Explained, explained};
-
-pub(super) async fn run(connection: &mut PgConnection, statements: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statements.to_owned())).execute(connection).await.unwrap();
-}
 
 async fn bodies(connection: &mut PgConnection) -> i64 {
     sqlx::query_scalar("select count(*) from postrider.bodies").fetch_one(connection).await.unwrap()
@@ -39,7 +36,8 @@ async fn pass(explained: &Explained) -> (u64, u64) {
 async fn cleanup_reads_the_bodies_of_the_rows_that_it_deletes_and_few_others() {
     let explained = explained(postgres().await);
     let connection = &mut explained.postgres.database.connect().await;
-    run(connection, &(finished(8000, "succeeded", "1 day") + &finished(500, "succeeded", "8 days") + ADD_BODIES)).await;
+    execute(connection, &(finished(8000, "succeeded", "1 day") + &finished(500, "succeeded", "8 days") + ADD_BODIES))
+        .await;
     let (deleted, buffers) = pass(&explained).await;
     assert_eq!((deleted, bodies(connection).await), (500, 8000));
     assert!(buffers <= 30 * deleted, "{buffers} buffers");
@@ -49,11 +47,11 @@ async fn cleanup_reads_the_bodies_of_the_rows_that_it_deletes_and_few_others() {
 async fn a_purge_deletes_its_bodies_and_cleanup_finds_those_that_were_left_behind() {
     let postgres = postgres().await;
     let connection = &mut postgres.database.connect().await;
-    run(connection, &(finished(250, "succeeded", "1 day") + ADD_BODIES)).await;
+    execute(connection, &(finished(250, "succeeded", "1 day") + ADD_BODIES)).await;
     // The last is beyond the first batches, and the first is behind the walk.
     for (order, left) in [("desc", 249), ("asc", 248)] {
         let one = format!("select id from postrider.deliveries order by id {order} limit 1");
-        run(connection, &format!("delete from postrider.deliveries where id = ({one})")).await;
+        execute(connection, &format!("delete from postrider.deliveries where id = ({one})")).await;
         for _ in 0..3 {
             postgres.queue.clean_up(&Retention::default()).await.unwrap();
         }
@@ -68,17 +66,17 @@ async fn the_next_pass_erases_a_sealed_body_whose_last_deliveries_ended_side_by_
     let postgres = postgres().await;
     let [mut first, mut second] = [postgres.database.connect().await, postgres.database.connect().await];
     // The walk would take several passes to come to it.
-    run(&mut first, &(finished(300, "succeeded", "1 day") + ADD_BODIES)).await;
+    execute(&mut first, &(finished(300, "succeeded", "1 day") + ADD_BODIES)).await;
     let seal = r"select postrider.send_mail('{ada@rcpt.example,bob@rcpt.example}', sealed => '\x01' || repeat('x', 5000)::bytea)";
-    run(&mut first, seal).await;
+    execute(&mut first, seal).await;
     let end = |name| {
         format!(
             "update postrider.deliveries set status = 'succeeded' where payload #>> '{{message,address}}' ^@ '{name}'"
         )
     };
     let mut open = first.begin().await.unwrap();
-    run(&mut open, &end("ada")).await;
-    run(&mut second, &end("bob")).await;
+    execute(&mut open, &end("ada")).await;
+    execute(&mut second, &end("bob")).await;
     postgres.queue.clean_up(&Retention::default()).await.unwrap();
     open.commit().await.unwrap();
     assert_eq!(bodies(&mut second).await, 301);
@@ -93,12 +91,12 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
     let [connection, backup, host] =
         &mut [database.connect().await, database.connect().await, database.connect().await];
     // New statistics would change the plans between two passes.
-    run(connection, "alter table postrider.deliveries set (autovacuum_enabled = off)").await;
-    run(connection, "alter table postrider.bodies set (autovacuum_enabled = off)").await;
+    execute(connection, "alter table postrider.deliveries set (autovacuum_enabled = off)").await;
+    execute(connection, "alter table postrider.bodies set (autovacuum_enabled = off)").await;
     let old = finished(3500, "succeeded", "8 days") + &finished(3500, "failed", "31 days");
-    run(connection, &(old + &finished(1, "succeeded", "1 day") + ADD_BODIES)).await;
-    run(backup, "begin isolation level repeatable read; select from postrider.channels").await;
-    run(host, "begin; select from postrider.deliveries order by id limit 1 for update").await;
+    execute(connection, &(old + &finished(1, "succeeded", "1 day") + ADD_BODIES)).await;
+    execute(backup, "begin isolation level repeatable read; select from postrider.channels").await;
+    execute(host, "begin; select from postrider.deliveries order by id limit 1 for update").await;
 
     let mut passes = Vec::new();
     for _ in 0..5 {
@@ -108,7 +106,7 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
     // The deleted rows fill about 1,000 pages.
     assert!(passes[2].1 < passes[0].1.max(passes[1].1) + 200 && passes[4].1 < 200, "{passes:?}");
 
-    run(host, "rollback").await;
-    run(backup, "rollback").await;
+    execute(host, "rollback").await;
+    execute(backup, "rollback").await;
     assert_eq!(pass(&explained).await.0, 1, "the row that was locked");
 }

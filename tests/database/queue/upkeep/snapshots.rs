@@ -6,8 +6,9 @@ use postrider_actors::{Queue, Retention};
 use sqlx::{ConnectOptions, PgConnection, PgPool};
 use tempfile::TempDir;
 
-use crate::queue::upkeep::clean_up::{finished, run};
+use crate::queue::upkeep::clean_up::finished;
 use support::program::PATIENCE;
+use support::sql::execute;
 use support::{TempDirExt, eventually, role, temp_dir};
 
 fn options(scratch: &TempDir, name: &str) -> Options {
@@ -26,15 +27,15 @@ async fn wait_until(connection: &mut PgConnection, condition: &'static str) {
 async fn install(connection: &mut PgConnection) {
     support::migrate(connection).await;
     role::create(connection).await;
-    run(connection, &role::grants_of_the_manual(role::NAME)).await;
+    execute(connection, &role::grants_of_the_manual(role::NAME)).await;
 }
 
 /// Whether a second pass finds an old delivery behind the place where the first pass stopped.
 async fn starts_over(server: &PrivatePostgres, connection: &mut PgConnection) -> bool {
     let queue = PgQueue::new(PgPool::connect(&role::log_in(&server.url("postgres"))).await.unwrap());
-    run(connection, &finished(1, "succeeded", "1 day")).await;
+    execute(connection, &finished(1, "succeeded", "1 day")).await;
     assert_eq!(queue.clean_up(&Retention::default()).await.unwrap().deleted, 0);
-    run(connection, &finished(1, "succeeded", "8 days")).await;
+    execute(connection, &finished(1, "succeeded", "8 days")).await;
     queue.clean_up(&Retention::default()).await.unwrap().deleted == 1
 }
 
@@ -49,7 +50,7 @@ async fn a_long_autovacuum_of_the_hosts_table_is_no_old_snapshot() {
     let slow = "create table sessions (padding text)
                   with (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
                 insert into sessions select repeat('x', 800) from generate_series(1, 2000)";
-    run(connection, slow).await;
+    execute(connection, slow).await;
     wait_until(connection, "select exists (select from pg_stat_progress_vacuum where relid = 'sessions'::regclass)")
         .await;
     assert!(starts_over(&server, connection).await);
@@ -89,7 +90,7 @@ async fn the_feedback_of_a_standby_without_a_slot_is_an_old_snapshot() {
 
     let (connection, backup) = (&mut connect(&primary).await, &mut connect(&standby).await);
     // Hold one snapshot, so that the standby reports the same one in both passes.
-    run(backup, "begin isolation level repeatable read; select").await;
+    execute(backup, "begin isolation level repeatable read; select").await;
     wait_until(connection, "select exists (select from pg_stat_replication where backend_xmin is not null)").await;
     install(connection).await;
     assert!(!starts_over(&primary, connection).await);

@@ -16,6 +16,7 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::surroundings::shadows::SHADOWS;
 use support::TestDatabase;
+use support::sql::execute;
 
 /// The planner's settings that a function fixes together. Without `jit`, a step that is switched off but needed would be
 /// compiled in each call.
@@ -67,10 +68,6 @@ const CALLERS: [(&str, &str); 9] = [
 
 fn calls() -> impl Iterator<Item = &'static str> {
     include_str!("calls.sql").lines().filter(|line| !line.is_empty() && !line.starts_with("--"))
-}
-
-async fn execute(connection: &mut PgConnection, statements: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statements.to_owned())).execute(connection).await.expect(statements);
 }
 
 async fn texts(connection: &mut PgConnection, query: &str) -> Result<Vec<String>, sqlx::Error> {

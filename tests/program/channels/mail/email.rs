@@ -12,11 +12,10 @@ use postrider::local::mailbox::Mailbox;
 use postrider::{Channel, Channels, Recorder};
 use sqlx::Connection;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use uuid::Uuid;
 
 use crate::world::RSA_KEY;
+use support::http::{FORM, Request};
 use support::program::{PATIENCE, Serve, command, key, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
@@ -90,17 +89,9 @@ async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
 
     assert_eq!(serve.get(path).await.0, 200);
     assert!(wants_announcements(&mut database.connect().await, ada).await.unwrap(), "a GET changes nothing");
-    let mut stream = TcpStream::connect(serve.address()).await.unwrap();
-    let body = "List-Unsubscribe=One-Click";
-    let request = format!(
-        "POST {path} HTTP/1.1\r\nHost: id.example\r\nConnection: close\r\nContent-Length: {}\r\n\
-         Content-Type: application/x-www-form-urlencoded\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let request = Request::new(serve.address(), &format!("POST {path}")).http_1_1().header("Host", "id.example");
+    let response = request.header("Content-Type", FORM).body("List-Unsubscribe=One-Click").send().await;
+    assert_eq!(response.status, 200, "{response:?}");
     assert!(!wants_announcements(&mut database.connect().await, ada).await.unwrap());
     let log = serve.terminate().await;
     assert!(!log.contains("rcpt.example") && !log.contains(path), "{log}");

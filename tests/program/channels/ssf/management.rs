@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use crate::http::{Answer, request};
 use crate::world::{NO_RETRIES, RSA_KEY, leave_deadlocks_unresolved};
+use support::http::{Response, request};
 use support::program::{PATIENCE, Serve, key, run, secret};
 use support::{TestDatabase, eventually, sized, temp_dir};
 
@@ -95,7 +95,7 @@ impl Transmitter {
         Self { serve, issuer, database, _scratch: scratch }
     }
 
-    async fn send(&self, token: &str, line: &str, body: impl ToString) -> Answer {
+    async fn send(&self, token: &str, line: &str, body: impl ToString) -> Response {
         let header = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
         request(self.serve.address(), line, &header, &body.to_string()).await
     }
@@ -155,7 +155,7 @@ async fn a_receiver_manages_and_polls_its_own_stream_and_no_other() {
 
     let wanted = json!({ "events_requested": [REVOKED, "urn:unknown"], "description": "Shop" });
     let create = || it.send(&own, "POST /ssf/stream", &wanted);
-    let mut answers = <[Answer; 2]>::from(tokio::join!(create(), create()));
+    let mut answers = <[Response; 2]>::from(tokio::join!(create(), create()));
     answers.sort_by_key(|answer| answer.status);
     let (created, _) = (answers[0].is(201), answers[1].is(409));
     let id = created["stream_id"].as_str().unwrap();

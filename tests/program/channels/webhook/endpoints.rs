@@ -60,10 +60,6 @@ async fn set(site: &Site, id: &str, flags: &[&str]) -> Done {
     site.webhooks(&[&["set", id, "--webhook-key", &site.key], flags, &LOOPBACK].concat()).await
 }
 
-async fn sql(site: &Site, statement: &'static str) {
-    sqlx::raw_sql(statement).execute(site.database.pool()).await.unwrap();
-}
-
 #[tokio::test]
 async fn an_endpoint_gets_its_own_headers_and_the_secret_that_it_brought_and_nothing_shows_them() {
     let site = Site::new(accepted()).await;
@@ -276,9 +272,9 @@ async fn a_stream_that_has_moved_sends_its_authorization_only_to_the_new_server(
         async |words: &[&str]| run(&[&["streams", "--database-url", &database], words, &LOOPBACK].concat()).await.ok();
     let add = "add --name risk --audience rp --algorithm ES256 --authorization file:token --url";
     let id = streams(&[&add.split(' ').collect::<Vec<_>>()[..], &[&site.receiving.uri()]].concat()).await;
-    sql(&site, "select postrider.tell_streams('session-revoked', 'ada')").await;
+    site.database.execute("select postrider.tell_streams('session-revoked', 'ada')").await;
     streams(&["set", id.trim(), "--url", &format!("https://127.0.0.1:{}/events", new.port())]).await;
-    sql(&site, "select postrider.tell_streams('session-revoked', 'ben')").await;
+    site.database.execute("select postrider.tell_streams('session-revoked', 'ben')").await;
     file(&site, "token", "Bearer of-the-new-server");
     let flags = ["--ssf", "--secrets", &site.scratch.arg(""), "--database-url", &database];
     let _serve = site.receiving.serve(&site.scratch, &flags).await;

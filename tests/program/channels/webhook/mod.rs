@@ -549,12 +549,11 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
     site.add("acme", &[]).await;
     let serve = site.serve().await;
-    let execute = async |statements| sqlx::raw_sql(statements).execute(site.database.pool()).await.unwrap();
     let count = async |condition| {
         let count = sqlx::AssertSqlSafe(format!("select count(*) from postrider.deliveries where {condition}"));
         sqlx::query_scalar::<_, i64>(count).fetch_one(site.database.pool()).await.unwrap()
     };
-    execute(
+    site.database.execute(
         "alter table postrider.webhook_endpoints enable row level security;
          create policy own on postrider.webhook_endpoints using (owner is not distinct from current_setting('app.customer', true))",
     )
@@ -566,7 +565,7 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     assert!(serve.stderr().contains(cause) && doctor.stdout.contains(cause), "{doctor:?}");
 
     // This policy shows the service every row, so a missing endpoint is gone.
-    execute(
+    site.database.execute(
         "create policy service on postrider.webhook_endpoints using (owner = coalesce(current_setting('app.customer', true), owner));
          update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is null;
          select postrider.enqueue('webhook', gen_random_uuid()::text, 'https://hooks.example', '{}')",
@@ -577,12 +576,13 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     assert_eq!(site.messages().len(), 1);
 
     // The advised policy is enough, even beside one whose schema the service cannot use.
-    execute(
-        "create schema private; create function private.is_admin() returns boolean language sql as 'select false';
+    site.database
+        .execute(
+            "create schema private; create function private.is_admin() returns boolean language sql as 'select false';
          create policy admin on postrider.webhook_endpoints using (private.is_admin());
          create policy postrider on postrider.webhook_endpoints to postrider_test_app using (true)",
-    )
-    .await;
+        )
+        .await;
     let doctor = run(&["doctor", "--database-url", &site.database.url(), "--name-server", "127.0.0.1:9"]).await;
     assert!(!doctor.stdout.contains(cause), "{doctor:?}");
 }

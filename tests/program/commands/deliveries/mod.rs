@@ -7,7 +7,6 @@ mod names;
 mod summary;
 
 use serde_json::Value;
-use sqlx::AssertSqlSafe;
 use uuid::Uuid;
 
 use crate::world::{status, waiting};
@@ -38,10 +37,6 @@ const FIELDS: [&str; 21] = [
     "status_since",
     "subject",
 ];
-
-async fn execute(database: &TestDatabase, statement: &str) {
-    sqlx::query(AssertSqlSafe(statement.to_owned())).execute(database.pool()).await.unwrap();
-}
 
 #[tokio::test]
 async fn an_owner_is_held_listed_and_released() {
@@ -119,7 +114,7 @@ async fn metadata_keeps_every_digit_of_its_numbers() {
     let database = support::granted_database().await;
     let (url, id) = (database.url(), waiting(&database).await.to_string());
     let stored = r#"{"sum": 1234567890.123456789, "order": 987654321098765432109}"#;
-    execute(&database, &format!("update postrider.deliveries set metadata = '{stored}'")).await;
+    database.execute(&format!("update postrider.deliveries set metadata = '{stored}'")).await;
     for words in [&["show", &id][..], &["show", &id, "--json"], &["list", "--json"]] {
         let printed = run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await.ok();
         assert!(printed.contains(stored), "{printed}");
@@ -131,10 +126,10 @@ async fn deliveries_are_found_by_an_error_kind_of_a_hosts_own_channel() {
     let database = support::granted_database().await;
     let url = database.url();
     let id = waiting(&database).await;
-    execute(&database, "update postrider.deliveries set last_error = 'card_declined'").await;
+    database.execute("update postrider.deliveries set last_error = 'card_declined'").await;
     let declared = r#"{"card_declined": "the bank declined the card"}"#;
     let declares = format!("insert into postrider.channels values ('payout', '1 hour', '{declared}', now())");
-    execute(&database, &declares).await;
+    database.execute(&declares).await;
     let by_error = |error| ["deliveries", "list", "--error", error, "--json", "--database-url", &url];
     assert_eq!(run(&by_error("card_declined")).await.json()[0]["id"], id.to_string());
     run(&by_error("card_declind")).await.failed(2, &["card_declind", "docs/errors.md"]);
@@ -147,9 +142,9 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
     for _ in 0..6 {
         waiting(&database).await;
     }
-    execute(
-        &database,
-        "with numbered as (select id, row_number() over (order by id) as n from postrider.deliveries)
+    database
+        .execute(
+            "with numbered as (select id, row_number() over (order by id) as n from postrider.deliveries)
          update postrider.deliveries d
             set due_at = statement_timestamp() + interval '10 min 55 s',
                 claim_token = case when n = 2 then gen_random_uuid() end,
@@ -159,8 +154,8 @@ async fn the_table_says_in_words_where_each_delivery_stands() {
                 status_since = case when n in (1, 2, 4) then d.status_since
                                     else statement_timestamp() - interval '190 seconds' end
            from numbered where numbered.id = d.id",
-    )
-    .await;
+        )
+        .await;
     let table = run(&["deliveries", "list", "--database-url", &database.url()]).await.ok();
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(lines.len(), 7, "{table}");
@@ -194,7 +189,7 @@ async fn a_channel_is_known_by_registration_or_by_its_rows() {
     assert_eq!(of("backchannel_logout").await.ok(), "");
     of("pager").await.failed(2, &["--channel pager", "use one of: announcement, backchannel_logout, email"]);
     waiting(&database).await;
-    execute(&database, "update postrider.deliveries set channel = 'pager'").await;
+    database.execute("update postrider.deliveries set channel = 'pager'").await;
     assert_eq!(of("pager").await.ok().lines().count(), 2);
     of("pagr").await.failed(
         2,
@@ -216,7 +211,7 @@ async fn recorded(database: &TestDatabase) -> Vec<(String, String, String)> {
 async fn retry_and_cancel_do_it_and_record_who_did() {
     let database = support::granted_database().await;
     let (url, id) = (database.url(), waiting(&database).await);
-    execute(&database, "update postrider.deliveries set status = 'failed', attempt = 3, last_error = '404'").await;
+    database.execute("update postrider.deliveries set status = 'failed', attempt = 3, last_error = '404'").await;
     let retried = run(&["deliveries", "retry", &id.to_string(), "--by", "Ada", "--database-url", &url]).await;
     assert!(retried.stderr.contains("due now, by Ada"), "{retried:?}");
     assert_eq!(retried.ok(), "");
@@ -239,7 +234,7 @@ async fn cancelling_an_attempt_under_way_says_that_it_may_still_arrive() {
     let database = support::granted_database().await;
     let id = waiting(&database).await;
     let claim = "update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '1 minute'";
-    execute(&database, claim).await;
+    database.execute(claim).await;
     let cancelled = run(&["deliveries", "cancel", &id.to_string(), "--database-url", &database.url()]).await;
     assert!(cancelled.stderr.contains("may still reach the receiver"), "{cancelled:?}");
     assert_eq!(status(&database, id).await, "cancelled");
@@ -249,7 +244,7 @@ async fn cancelling_an_attempt_under_way_says_that_it_may_still_arrive() {
 async fn what_third_parties_named_cannot_steer_a_terminal() {
     let database = support::granted_database().await;
     let id: Uuid = waiting(&database).await;
-    execute(&database, "update postrider.deliveries set owner = E'\\x1b]0;owned\\x07'").await;
+    database.execute("update postrider.deliveries set owner = E'\\x1b]0;owned\\x07'").await;
     let url = database.url();
     for arguments in [vec!["deliveries", "list"], vec!["deliveries", "show", &id.to_string()]] {
         let text = run(&[&arguments[..], &["--database-url", &url]].concat()).await.ok();

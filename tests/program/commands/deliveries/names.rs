@@ -36,14 +36,10 @@ impl Desk {
         self.piped(&words).await.ok().trim().to_owned()
     }
 
-    async fn sql(&self, statement: &'static str) -> String {
-        sqlx::query_scalar(statement).fetch_one(self.0.pool()).await.unwrap()
-    }
-
     /// Records one webhook for the customer `acme`, and returns its id.
     async fn record(&self) -> String {
-        self.sql("select postrider.send_webhook('acme', 'invoice.paid', '{}')::text").await;
-        self.sql("select id::text from postrider.deliveries").await
+        self.0.scalar::<String>("select postrider.send_webhook('acme', 'invoice.paid', '{}')::text").await;
+        self.0.scalar::<String>("select id::text from postrider.deliveries").await
     }
 }
 
@@ -92,7 +88,7 @@ async fn the_list_of_tokens_fits_a_terminal() {
 async fn show_gives_the_reason_and_the_next_step_that_the_json_has() {
     let desk = Desk::new().await;
     let (_, id) = (desk.add("acme", "").await, desk.record().await);
-    desk.sql(
+    desk.0.scalar::<String>(
         "update postrider.deliveries
             set status = 'failed', attempt = 1, last_error = 'refused_destination', destination = 'https://acme.example/'
          returning status",

@@ -2,12 +2,11 @@
 
 use std::time::Instant;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use super::{Outside, built};
 use crate::world::has_left_the_list;
+use support::http::Request;
 use support::program::{PATIENCE, Serve, run_command, secret};
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -26,12 +25,8 @@ fn exports() -> String {
 }
 
 async fn ask_for_a_reset(service: &Serve, address: &str) {
-    let mut stream = TcpStream::connect(service.address()).await.unwrap();
-    let request = format!("POST /reset HTTP/1.0\r\nContent-Length: {}\r\n\r\n{address}", address.len());
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
-    assert!(answer.contains(" 202 "), "{answer}\n{}", service.stderr());
+    let response = Request::new(service.address(), "POST /reset").body(address).send().await;
+    assert_eq!(response.status, 202, "{response:?}\n{}", service.stderr());
 }
 
 #[test]

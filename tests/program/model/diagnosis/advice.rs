@@ -49,7 +49,7 @@ impl Stage {
     /// Stages one delivery, and returns what the view says.
     async fn advice(&self, view: &str, channel: &str, error: &'static str, (status, change, _): State) -> String {
         self.set(channel, false, &[Message::new("acme", MINUTE, status, error)]).await;
-        self.execute(change).await;
+        self.database.execute(change).await;
         let id = if view == "explain" { format!(" {}", self.value("id").await) } else { String::new() };
         self.deliveries(&format!("{view}{id}")).await.ok()
     }
@@ -170,7 +170,7 @@ async fn the_advice_points_to_the_operators_own_setting() {
 async fn the_summary_advises_no_cancel_that_would_take_mail_which_can_be_retried() {
     let stage = Stage::new().await;
     stage.set("email", false, &super::each("a b c", 5, "failed", "535 smtp_login")).await;
-    stage.execute(&format!("{ERASURE} where owner <> 'c'")).await;
+    stage.database.execute(&format!("{ERASURE} where owner <> 'c'")).await;
     let summary = stage.deliveries("summary").await.ok();
     assert!(summary.contains("deliveries retry") && !summary.contains("deliveries cancel"), "{summary}");
 }

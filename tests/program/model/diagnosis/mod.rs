@@ -15,8 +15,7 @@ use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::telemetry::metrics::{file, promtool};
-use support::dice::Dice;
-use support::{TempDirExt, TestDatabase, sized, temp_dir};
+use support::{SeededRng, TempDirExt, TestDatabase, sized, temp_dir};
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;
@@ -69,15 +68,9 @@ impl Stage {
     }
 
     async fn clear(&self) {
-        self.execute(
-            "delete from postrider.deliveries; delete from postrider.delivery_holds; delete from postrider.delivery_lanes;
-             delete from postrider.owner_rates; delete from postrider.channels; delete from postrider.replicas",
-        )
+        self.database.execute("delete from postrider.deliveries; delete from postrider.delivery_holds; delete from postrider.delivery_lanes;
+             delete from postrider.owner_rates; delete from postrider.channels; delete from postrider.replicas")
         .await;
-    }
-
-    async fn execute(&self, sql: &str) {
-        sqlx::raw_sql(sqlx::AssertSqlSafe(sql.to_owned())).execute(self.database.pool()).await.unwrap();
     }
 
     /// Adds a channel with a replica that sends in it.
@@ -111,7 +104,7 @@ impl Stage {
                 messages.iter().map(row).collect::<Vec<_>>().join(", ")
             );
         }
-        self.execute(&sql).await;
+        self.database.execute(&sql).await;
     }
 
     async fn headline(&self) -> Headline {
@@ -150,27 +143,27 @@ struct World {
     messages: Vec<Message>,
 }
 
-fn one_of<T: Copy>(dice: &mut Dice, choices: &[T]) -> T {
-    choices[dice.below(choices.len() as u64) as usize]
-}
-
 impl World {
     fn of(seed: u64) -> Self {
-        let dice = &mut Dice::new(seed, 0);
-        let channel = one_of(dice, &["email", LOGOUT]);
-        let faults: Vec<_> = (0..dice.below(3)).map(|_| Self::fault(dice, channel)).collect();
-        let receivers = if channel == LOGOUT { one_of(dice, &[1, 2, 5, 30]) } else { u64::MAX };
-        let max_age = if channel == LOGOUT { HOUR } else { one_of(dice, &[5 * MINUTE, 24 * HOUR]) };
-        let mut times: Vec<_> = (0..one_of(dice, &[0, 5, 40, 300])).map(|_| 1 + dice.below(3 * HOUR)).collect();
+        let rng = &mut SeededRng::new(seed, 0);
+        let channel = rng.choose(&["email", LOGOUT]);
+        let faults: Vec<_> = (0..rng.below(3)).map(|_| Self::fault(rng, channel)).collect();
+        let receivers = if channel == LOGOUT { rng.choose(&[1, 2, 5, 30]) } else { u64::MAX };
+        let max_age = if channel == LOGOUT { HOUR } else { rng.choose(&[5 * MINUTE, 24 * HOUR]) };
+        let mut times: Vec<_> = (0..rng.choose(&[0, 5, 40, 300])).map(|_| 1 + rng.below(3 * HOUR)).collect();
         times.sort_unstable();
         times.dedup();
         let message = |recorded: u64| {
-            let owner = dice.below(receivers);
+            let owner = rng.below(receivers);
             let new = |status, error| Message::new(&owner.to_string(), recorded, status, error);
             let hits =
                 |fault: &&Fault, at| (fault.until..=fault.from).contains(&at) && owner % 100 * 37 % 100 < fault.percent;
             let Some(fault) = faults.iter().find(|fault| hits(fault, recorded)) else {
-                return if channel != LOGOUT && dice.percent(4) { new("failed", "550") } else { new("succeeded", "") };
+                return if channel != LOGOUT && rng.percent_chance(4) {
+                    new("failed", "550")
+                } else {
+                    new("succeeded", "")
+                };
             };
             // It is tried once a minute.
             let mut retries = (recorded.saturating_sub(max_age)..recorded).rev().step_by(MINUTE as usize);
@@ -179,17 +172,17 @@ impl World {
                 Some(ended) => Message { ended, ..new("succeeded", fault.error) },
                 None if recorded > max_age => {
                     let ends = &["failed", "expired", "recovery_ended"][..if channel == LOGOUT { 2 } else { 3 }];
-                    Message { ended: recorded - max_age, ..new(one_of(dice, ends), fault.error) }
+                    Message { ended: recorded - max_age, ..new(rng.choose(ends), fault.error) }
                 }
                 None => new("pending", fault.error),
             }
         };
         let messages = times.into_iter().rev().map(message).collect();
-        Self { channel, is_held: dice.percent(5), faults, messages }
+        Self { channel, is_held: rng.percent_chance(5), faults, messages }
     }
 
-    fn fault(dice: &mut Dice, channel: &str) -> Fault {
-        let some = one_of(dice, &[5, 30, 70, 100]);
+    fn fault(rng: &mut SeededRng, channel: &str) -> Fault {
+        let some = rng.choose(&[5, 30, 70, 100]);
         let of_logouts =
             [("timeout", false, some), ("dns", false, 100), ("400", true, some), ("signing_key", false, 100)];
         let of_mail = [
@@ -199,9 +192,9 @@ impl World {
             ("554 smtp_content", true, some),
             ("template_fields", true, some),
         ];
-        let (error, is_final, percent) = one_of(dice, if channel == LOGOUT { &of_logouts[..] } else { &of_mail });
-        let from = 10 * MINUTE + dice.below(2 * HOUR);
-        Fault { error, is_final, percent, from, until: if dice.percent(30) { dice.below(from) } else { 0 } }
+        let (error, is_final, percent) = rng.choose(if channel == LOGOUT { &of_logouts[..] } else { &of_mail });
+        let from = 10 * MINUTE + rng.below(2 * HOUR);
+        Fault { error, is_final, percent, from, until: if rng.percent_chance(30) { rng.below(from) } else { 0 } }
     }
 
     /// Compares `severity` with the messages that the receivers got. Returns the reason if it does not fit them.
@@ -452,7 +445,7 @@ async fn a_relay_that_never_answers_is_a_warning_and_then_an_outage() {
     // A time in the future stays recent on a slow machine.
     for change in ["ready_at = now() + '1 hour'", "status_since = now() + '1 hour' where status = 'succeeded'"] {
         stage.set("email", false, &[each("a b c", 6, "under_way", ""), each("z", 9, "succeeded", "")].concat()).await;
-        stage.execute(&format!("update postrider.deliveries set {change}")).await;
+        stage.database.execute(&format!("update postrider.deliveries set {change}")).await;
         assert_eq!(stage.headline().await.severity, Severity::Notice, "{change}");
     }
 }
@@ -483,7 +476,7 @@ async fn a_replica_that_is_switched_off_hides_no_fault_of_another() {
             r#"update postrider.replicas set channels = '{{"email": {{"is_off": true}}}}';
                insert into postrider.replicas values ('other', '1', '{{"email": {other}}}', now(), 'infinity')"#
         );
-        stage.execute(&replicas).await;
+        stage.database.execute(&replicas).await;
         assert_eq!(stage.headline().await.severity, severity, "{other}");
     }
 }

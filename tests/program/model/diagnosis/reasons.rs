@@ -7,10 +7,9 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::web::api::{Client, Site};
-use support::dice::Dice;
-use support::eventually;
 use support::program::{PATIENCE, Serve};
 use support::sized;
+use support::{SeededRng, eventually};
 
 /// An error, and the cause beside it in the history.
 type Error = (&'static str, &'static str);
@@ -31,9 +30,9 @@ struct Night {
 
 impl Night {
     fn of(seed: u64) -> Self {
-        let (mut night, mut dice, mut served) = (Self::default(), Dice::new(seed, 0), Vec::new());
+        let (mut night, mut rng, mut served) = (Self::default(), SeededRng::new(seed, 0), Vec::new());
         for (channel, errors) in CHANNELS {
-            let (is_served, is_held) = (dice.percent(80), dice.percent(10));
+            let (is_served, is_held) = (rng.percent_chance(80), rng.percent_chance(10));
             served.extend(is_served.then(|| format!("\"{channel}\": {{}}")));
             let since = if is_held { "now(), 'kim'" } else { "null, null" };
             night.statements += &format!(
@@ -41,13 +40,13 @@ impl Night {
                  values ('{channel}', '1 day', '{{}}', now(), {since});"
             );
             // Few owners are named, and many are added up.
-            let (owners, errors) = [(2, errors), (8, errors), (40, &errors[..1])][dice.below(3) as usize];
+            let (owners, errors) = [(2, errors), (8, errors), (40, &errors[..1])][rng.index(3)];
             for owner in 0..owners {
                 let place = format!("'{channel}', 'owner {owner}'");
-                let is_held = night.restrain(&mut dice, &place) || is_held;
-                for _ in 0..=dice.below(60 / owners) {
-                    let error = errors[dice.below(errors.len() as u64) as usize];
-                    night.record(&mut dice, (channel, &place), error, is_held);
+                let is_held = night.restrain(&mut rng, &place) || is_held;
+                for _ in 0..=rng.below(60 / owners) {
+                    let error = errors[rng.index(errors.len())];
+                    night.record(&mut rng, (channel, &place), error, is_held);
                 }
             }
         }
@@ -58,7 +57,7 @@ impl Night {
     }
 
     /// Holds or slows down some owners. Returns whether this one is held.
-    fn restrain(&mut self, dice: &mut Dice, place: &str) -> bool {
+    fn restrain(&mut self, rng: &mut SeededRng, place: &str) -> bool {
         let hold = |values| {
             format!("insert into postrider.delivery_holds (channel, owner, kind, held_by) values ({place}, {values});")
         };
@@ -67,7 +66,7 @@ impl Night {
                 "insert into postrider.delivery_lanes (channel, owner, stands, failures, turn_at) values ({place}, {values});"
             )
         };
-        let roll = dice.below(14);
+        let roll = rng.below(14);
         self.statements += &match roll {
             0 => hold("'operator', 'kim'"),
             1 => hold("'customer', 'portal'"),
@@ -81,8 +80,8 @@ impl Night {
     }
 
     /// Records a delivery in some state, and sometimes two more behind it.
-    fn record(&mut self, dice: &mut Dice, (channel, place): (&str, &str), (error, cause): Error, is_held: bool) {
-        let (number, followers) = (self.rows, if dice.percent(25) { 2 } else { 0 });
+    fn record(&mut self, rng: &mut SeededRng, (channel, place): (&str, &str), (error, cause): Error, is_held: bool) {
+        let (number, followers) = (self.rows, if rng.percent_chance(25) { 2 } else { 0 });
         let key = if followers > 0 { format!("'key {number}'") } else { "null".to_owned() };
         let tried = |outcome: &str, attempt: u8| {
             let entry = format!("1 {} 5 {outcome} a {error} {cause}", 1_700_000_000_000 + number);
@@ -90,7 +89,7 @@ impl Night {
         };
         let (later, overdue) = ("due_at = now() + '30 min'", "due_at = now() - interval '5 min'");
         // The change, and whether the delivery is in trouble afterwards.
-        let (change, is_in_trouble) = match dice.below(9) {
+        let (change, is_in_trouble) = match rng.below(9) {
             0 => (format!("status = 'failed', {}", tried("failed", 1)), true),
             1 => (format!("status = 'failed', status_since = now() - interval '3 days', {}", tried("failed", 1)), true),
             2 => (format!("{later}, {}", tried("retried", 1)), true),

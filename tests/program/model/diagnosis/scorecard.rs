@@ -8,7 +8,7 @@ use std::ops::Range;
 use postrider::internal::diagnosis::Severity;
 
 use super::{LOGOUT, MINUTE, Message, Stage, alert_test, run_alert_tests};
-use support::dice::Dice;
+use support::SeededRng;
 use support::scorecard::check_table;
 
 const SEEDS: Range<u64> = 0..5;
@@ -41,7 +41,7 @@ enum Fate {
 }
 
 struct Site {
-    dice: Dice,
+    rng: SeededRng,
     channels: BTreeMap<&'static str, Vec<Message>>,
     /// A statement that sets a hold, a rate or the state of an actor.
     statement: Option<&'static str>,
@@ -50,7 +50,7 @@ struct Site {
 impl Site {
     /// A tiny or a larger site that delivered everything until four hours ago.
     fn after_a_good_day(seed: u64) -> Self {
-        let mut site = Self { dice: Dice::new(seed, 0), channels: BTreeMap::new(), statement: None };
+        let mut site = Self { rng: SeededRng::new(seed, 0), channels: BTreeMap::new(), statement: None };
         let count = if seed.is_multiple_of(2) { 5..10 } else { 40..80 };
         site.add("email", PEOPLE, count.clone(), DAY, Fate::Delivered);
         site.add(LOGOUT, CLIENTS, count.clone(), DAY, Fate::Delivered);
@@ -59,7 +59,7 @@ impl Site {
     }
 
     fn between(&mut self, range: &Range<u64>) -> u64 {
-        range.start + self.dice.below(range.end - range.start)
+        range.start + self.rng.below(range.end - range.start)
     }
 
     fn add(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, period: Range<u64>, fate: Fate) {
@@ -72,10 +72,10 @@ impl Site {
         };
         let mut owners = owners.iter().cycle();
         for _ in 0..self.between(&count) {
-            let event = self.dice.turn();
+            let event = self.rng.next_serial();
             let owner = owners.next().map_or_else(|| format!("person {event}"), ToString::to_string);
             // The database's clock runs. An age just above a multiple of ten minutes passes no threshold for nine minutes.
-            let age = self.between(&period) / 10 * 10 * MINUTE + 1 + self.dice.below(MINUTE);
+            let age = self.between(&period) / 10 * 10 * MINUTE + 1 + self.rng.below(MINUTE);
             let message = Message { event, ..Message::new(&owner, age, status, error) };
             self.channels.entry(channel).or_default().push(message);
         }
@@ -112,7 +112,7 @@ impl Kind {
             stage.add(channel, false, messages).await;
         }
         if let Some(statement) = site.statement {
-            stage.execute(statement).await;
+            stage.database.execute(statement).await;
         }
     }
 }

@@ -9,7 +9,6 @@ use postrider::queue::PgQueue;
 use postrider_actors::{Queue, Retention};
 use sqlx::{AssertSqlSafe, PgPool};
 
-use crate::channels::mail::custom::text;
 use crate::channels::mail::email::{account_at, announce};
 use crate::world::Receiving;
 use support::outbound::dns::{Dns, Found};
@@ -51,15 +50,15 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
     for (table, channel) in cases {
         let state =
             format!("select concat_ws(' ', status, last_error) from postrider.deliveries where channel = '{channel}'");
-        eventually(PATIENCE, channel, async || text(&database, &state).await != "pending").await;
-        assert_eq!(text(&database, &state).await, "pending database", "{table}");
+        eventually(PATIENCE, channel, async || database.scalar::<String>(&state).await != "pending").await;
+        assert_eq!(database.scalar::<String>(&state).await, "pending database", "{table}");
     }
     serve.terminate().await;
 
     execute(format!("alter table postrider.bodies disable row level security; {}", hide("postrider.deliveries"))).await;
     let at_once = Retention { succeeded: Duration::ZERO, failed: Duration::ZERO };
     PgQueue::new(PgPool::connect(&url).await.unwrap()).clean_up(&at_once).await.unwrap();
-    assert_eq!(text(&database, "select count(*)::text from postrider.bodies").await, "1");
+    assert_eq!(database.scalar::<String>("select count(*)::text from postrider.bodies").await, "1");
 }
 
 #[tokio::test]

@@ -52,25 +52,23 @@ impl Site {
         all.as_array().unwrap().iter().filter(|one| one["state"] == state).cloned().collect()
     }
 
-    async fn sql(&self, statement: &'static str) {
-        sqlx::raw_sql(statement).execute(self.database.pool()).await.unwrap();
-    }
-
     async fn send_mail(&self) {
-        self.sql(
-            r#"select postrider.send_email('ada@rcpt.example', 'alert',
+        self.database
+            .execute(
+                r#"select postrider.send_email('ada@rcpt.example', 'alert',
                       '{"handle": "ada", "title": "News", "text": "Some.", "page": "https://id.example"}')"#,
-        )
-        .await;
+            )
+            .await;
     }
 
     async fn let_a_minute_pass(&self) {
-        self.sql(
-            "update postrider.deliveries
+        self.database
+            .execute(
+                "update postrider.deliveries
                 set due_at = due_at - interval '1 min', ready_at = ready_at - interval '1 min',
                     status_since = status_since - interval '1 min'",
-        )
-        .await;
+            )
+            .await;
     }
 
     async fn until_dropped(&self) {
@@ -194,7 +192,7 @@ async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
     site.run(&[&["webhooks", "add", "--owner", "acme", "--url", &site.receiving.uri()], &local[..]].concat())
         .await
         .ok();
-    site.sql("select postrider.send_webhook('acme', 'invoice.paid', '{}')").await;
+    site.database.execute("select postrider.send_webhook('acme', 'invoice.paid', '{}')").await;
     site.let_a_minute_pass().await;
     let told = site.run(&["deliveries", "summary"]).await.ok();
     assert!(told.contains("No replica is running") && told.contains("--webhook-key"), "{told}");

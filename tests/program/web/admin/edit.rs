@@ -2,11 +2,11 @@
 
 use postrider::queue::Operator;
 use postrider::web::admin::{Admin, Role, Visitor, router};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use super::{Page, between, header, send, shows, unescaped};
 use crate::world::empty_answer;
+use support::http::{FORM, Request};
 use support::outbound::receiver::Step;
 use support::program::{PATIENCE, run};
 use support::{TempDirExt, eventually};
@@ -236,12 +236,9 @@ async fn viewers_and_forged_forms_change_no_receiver_and_a_page_without_the_key_
     let host = tokio::spawn(async { axum::serve(listener, site).await });
     let form = format!("token={}&owner={id}&generation=1&url=https://elsewhere.example.com/", page.token);
     let of_host = async |line: &str, role: &str| {
-        let head = format!("Cookie: {}\r\nX-{role}: 1\r\nContent-Type: application/x-www-form-urlencoded", page.cookie);
-        let (mut stream, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
-        let request = format!("{line} HTTP/1.0\r\n{head}\r\nContent-Length: {}\r\n\r\n{form}", form.len());
-        stream.write_all(request.as_bytes()).await.unwrap();
-        tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
-        answer
+        let request = Request::new(address, line).header("Cookie", &page.cookie).header(&format!("X-{role}"), "1");
+        let response = request.header("Content-Type", FORM).body(&form).send().await;
+        format!("{}\r\n\r\n{}", response.raw_head, response.body)
     };
     let paths = ["endpoint", "client", "stream", "destination"]
         .map(|noun| ["", "/redirect", "/remove"].map(|act| [noun, act].concat()));

@@ -6,12 +6,12 @@ use chrono::Utc;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::world::{NO_RETRIES, Receiving, sign_out, status, waiting};
+use support::http::{FORM, Request};
 use support::outbound::receiver::{Step, http};
 use support::program::{PATIENCE, Serve, command, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
@@ -21,25 +21,16 @@ use support::{peer, sized};
 pub type Answer = (u16, String, String);
 
 pub async fn send(serve: &Serve, line: &str, headers: &[(&str, &str)], body: &str) -> Answer {
-    let mut request = format!("{line} HTTP/1.1\r\nConnection: close\r\nContent-Length: {}\r\n", body.len());
+    let port = serve.address().rsplit_once(':').unwrap().1;
+    let mut request = Request::new(format!("127.0.0.1:{port}"), line).http_1_1();
     if !headers.iter().any(|(name, _)| *name == "Host") {
-        request += &format!("Host: {}\r\n", serve.address());
+        request = request.header("Host", serve.address());
     }
     for (name, value) in headers {
-        request += &format!("{name}: {value}\r\n");
+        request = request.header(name, value);
     }
-    let port = serve.address().rsplit_once(':').unwrap().1;
-    let exchange = async {
-        let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
-        let form = "Content-Type: application/x-www-form-urlencoded";
-        stream.write_all(format!("{request}{form}\r\n\r\n{body}").as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
-    };
-    let answer = timeout(PATIENCE, exchange).await.expect("an answer in time");
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), head.to_owned(), body.to_owned())
+    let response = request.header("Content-Type", FORM).body(body).send().await;
+    (response.status, response.raw_head, response.body)
 }
 
 pub fn header<'a>(answer: &'a Answer, name: &str) -> &'a str {
@@ -206,12 +197,8 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
     let flags = [&flags[..], &["--scim", "--name-server", "127.0.0.1:9"]].concat();
     let (login, right) = ("POST /admin/login", "name=ann&password=correct+horse+battery");
     let guess = async |serve: &Serve, name: &str| {
-        let (form, mut stream) =
-            (format!("name={name}&password=wrong"), TcpStream::connect(serve.address()).await.unwrap());
-        let head = format!("Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}", form.len());
-        let forged = "Cookie: postrider_admin_browser=forged";
-        stream.write_all(format!("{login} HTTP/1.0\r\n{forged}\r\n{head}\r\n\r\n{form}").as_bytes()).await.unwrap();
-        stream
+        let request = Request::new(serve.address(), login).header("Cookie", "postrider_admin_browser=forged");
+        request.header("Content-Type", FORM).body(&format!("name={name}&password=wrong")).start().await.unwrap()
     };
 
     let serve = Serve::start(&scratch, &flags).await;

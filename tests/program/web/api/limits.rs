@@ -45,7 +45,7 @@ async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_deliver
     // One customer's bodies never arrive. That takes its own places, and no connection.
     let mut slow = Vec::new();
     eventually(PATIENCE, "the customer has too many requests under way", async || {
-        slow.push(acme.begin("POST /endpoints", "Content-Length: 9\r\n\r\n").await);
+        slow.push(acme.begin("POST /endpoints", "Content-Length: 9\r\n", "").await);
         acme.ask("GET /endpoints").await.status == 429
     })
     .await;
@@ -57,7 +57,7 @@ async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_deliver
     sqlx::query("lock postrider.api_tokens").execute(&mut *lock).await.unwrap();
     let mut waiting = Vec::new();
     for _ in 0..30 {
-        waiting.push(api.begin("GET /clients", "\r\n").await);
+        waiting.push(api.begin("GET /clients", "", "").await);
     }
     let blocked = "select count(*) from pg_locks l join pg_database d on d.oid = l.database
                     where d.datname = current_database() and l.relation = 'postrider.api_tokens'::regclass and not l.granted";

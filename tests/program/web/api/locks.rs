@@ -36,12 +36,12 @@ async fn a_customers_slow_requests_take_one_connection_whatever_its_tokens_and_e
     .await;
     let slow = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
     let request = format!("POST /endpoints/{id}/rotate");
-    let first = one.begin(&request, "\r\n").await;
+    let first = one.begin(&request, "", "").await;
     eventually(PATIENCE, "the first request is slow", async || site.sql(slow).await == "1").await;
     drop(first);
     let mut others = Vec::new();
     for client in [one, two].repeat(3) {
-        others.push(client.begin(&request, "\r\n").await);
+        others.push(client.begin(&request, "", "").await);
     }
     for _ in 0..5 {
         globex.ask("GET /endpoints").await.is(200);
@@ -80,7 +80,7 @@ async fn removes_beside_the_host(scope: &[&str]) {
     let mut connection = site.database.connect().await;
     let mut host = connection.begin().await.unwrap();
     sqlx::query("update postrider.webhook_endpoints set description = 'paid'").execute(&mut *host).await.unwrap();
-    let removal = remover.begin(&format!("DELETE /endpoints/{id}"), "\r\n").await;
+    let removal = remover.begin(&format!("DELETE /endpoints/{id}"), "", "").await;
     eventually(PATIENCE, "the removal waits for the host", async || site.sql(WAITING).await == "1").await;
     let left = "select concat(count(*), ' up to ', max(ordinal)) from postrider.deliveries where status = 'pending'";
     assert_eq!(site.sql(left).await, "500 up to 500");

@@ -17,12 +17,11 @@ mod tokens;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
+use support::http::{Request, Response};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::program::{Done, Serve, run, secret};
 use support::{TestDatabase, temp_dir};
 
 /// A rate that no test reaches by chance.
@@ -107,15 +106,12 @@ impl Client<'_> {
     }
 
     pub async fn raw(self, request: &str, headers: &str, body: &str) -> Answer {
-        Answer::of(self.begin(request, &format!("{headers}Content-Length: {}\r\n\r\n{body}", body.len())).await).await
+        Answer::of(self.begin(request, headers, body).await).await
     }
 
-    pub async fn begin(self, request: &str, rest: &str) -> TcpStream {
-        let (request, token) = (request.replacen(' ', " /api/v1", 1), self.token);
-        let mut stream = TcpStream::connect(self.serve.address()).await.unwrap();
-        let text = format!("{request} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n{rest}");
-        stream.write_all(text.as_bytes()).await.unwrap();
-        stream
+    pub async fn begin(self, request: &str, headers: &str, body: &str) -> TcpStream {
+        let request = Request::new(self.serve.address(), &request.replacen(' ', " /api/v1", 1));
+        request.bearer_auth(self.token).raw_headers(headers).body(body).start().await.unwrap()
     }
 
     /// Adds a receiver and returns its id.
@@ -136,12 +132,9 @@ impl Client<'_> {
 }
 
 impl Answer {
-    pub async fn of(mut stream: TcpStream) -> Self {
-        let mut text = String::new();
-        timeout(PATIENCE, stream.read_to_string(&mut text)).await.unwrap().unwrap();
-        let (head, body) = text.split_once("\r\n\r\n").unwrap();
-        let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-        Self { status, head: head.to_lowercase(), json: serde_json::from_str(body).unwrap_or_default() }
+    pub async fn of(stream: TcpStream) -> Self {
+        let response = Response::read(stream).await.unwrap();
+        Self { status: response.status, json: response.json(), head: response.head }
     }
 
     #[track_caller]

@@ -9,9 +9,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 use postrider::internal::search::{Criteria, Criterion};
 use postrider::queue::{self, Cursor, Filter, Log, Period};
 use postrider_actors::Status;
-use proptest::test_runner::{RngAlgorithm, TestRng};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use support::{TestDatabase, sized};
+use support::{SeededRng, TestDatabase, sized};
 use uuid::Uuid;
 
 /// One delivery a minute for ten days. Every hundredth got its status days after it was recorded.
@@ -60,17 +59,8 @@ fn by(criterion: Criterion, value: &str) -> Criteria {
     Criteria::default().with([(criterion, Some(value))])
 }
 
-struct Dice(TestRng);
-
-impl Dice {
-    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
-        use proptest::prelude::Rng;
-        choices[self.0.next_u32() as usize % choices.len()].clone()
-    }
-}
-
 /// A search, the same in SQL, and whether a change of status can change what it matches.
-fn some_search(dice: &mut Dice, round: usize, now: DateTime<Utc>) -> (Criteria, String, bool) {
+fn some_search(rng: &mut SeededRng, round: usize, now: DateTime<Utc>) -> (Criteria, String, bool) {
     let fixed = [
         (None, "true"),
         (Some((Criterion::Receiver, "rare")), "owner = 'rare'"),
@@ -87,7 +77,7 @@ fn some_search(dice: &mut Dice, round: usize, now: DateTime<Utc>) -> (Criteria, 
         let criteria = filter.map_or_else(Criteria::default, |(criterion, value)| by(criterion, value));
         return (criteria, (*condition).to_owned(), false);
     }
-    let (first, second) = (fixed[round % fixed.len()], dice.pick(&[fixed[0], fixed[0], fixed[2], fixed[7]]));
+    let (first, second) = (fixed[round % fixed.len()], rng.choose(&[fixed[0], fixed[0], fixed[2], fixed[7]]));
     let second = if first.0.map(|one| one.0) == second.0.map(|one| one.0) { fixed[0] } else { second };
     let changing = [
         (None, "true"),
@@ -96,8 +86,8 @@ fn some_search(dice: &mut Dice, round: usize, now: DateTime<Utc>) -> (Criteria, 
         (Some((Criterion::Status, "succeeded")), "status = 'succeeded'"),
         (Some((Criterion::Error, "503")), "last_error = '503'"),
     ];
-    let third = dice.pick(&changing);
-    let days = dice.pick(&[(None, None), (None, None), (Some(9), None), (None, Some(1)), (Some(6), Some(5))]);
+    let third = rng.choose(&changing);
+    let days = rng.choose(&[(None, None), (None, None), (Some(9), None), (None, Some(1)), (Some(6), Some(5))]);
     let [since, until] = [days.0, days.1].map(|days| days.map(|days| now - TimeDelta::days(days)));
     let mut conditions = [first.1, second.1, third.1].map(str::to_owned).to_vec();
     conditions.extend(since.map(|since| format!("status_since >= '{since}'")));
@@ -110,21 +100,21 @@ fn some_search(dice: &mut Dice, round: usize, now: DateTime<Utc>) -> (Criteria, 
 /// `POSTRIDER_SEARCH_SEED` chooses other searches and changes.
 #[tokio::test]
 async fn pages_neither_skip_nor_repeat_a_delivery_while_statuses_change() {
-    let seed: u8 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let dice = &mut Dice(TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]));
+    let seed: u64 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let rng = &mut SeededRng::new(seed, 0);
     let (database, mut connection) = filled().await;
     let now = sqlx::query_scalar("select now()").fetch_one(&mut connection).await.unwrap();
     let (mut stopped_early, mut changed_and_listed) = (0, 0);
     // Every fourth round still has each filter and each size of page.
     for round in (0..45).step_by(sized(4, 1)) {
-        let (criteria, condition, can_change) = some_search(dice, round, now);
+        let (criteria, condition, can_change) = some_search(rng, round, now);
         let search = criteria.build_search(&mut connection).await.unwrap();
         let at_first = matching(&database, &condition).await;
         let limit = u32::try_from(at_first.len()).unwrap() / [4, 1, 3, 6, 2][round / 9] + 1;
         let (mut listed, mut changed, mut after) = (Vec::new(), BTreeSet::new(), None);
         loop {
             // Successes are final, so few of them leave enough to change.
-            let (status, number) = dice.pick(&[("pending", 40), ("failed", 40), ("cancelled", 20), ("succeeded", 3)]);
+            let (status, number) = rng.choose(&[("pending", 40), ("failed", 40), ("cancelled", 20), ("succeeded", 3)]);
             let change = sqlx::query_scalar(CHANGE).bind(status).bind(format!("{round} {after:?}")).bind(number);
             let (page, ids) =
                 tokio::join!(search.page(&mut connection, after, limit), change.fetch_all(database.pool()));

@@ -8,9 +8,8 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::channels::mail::content::folder::write;
 use crate::channels::mail::custom::{Post, read, refusal};
-use support::dice::Dice;
 use support::program::PATIENCE;
-use support::{Cases, TempDirExt, eventually, sized, temp_dir};
+use support::{Cases, SeededRng, TempDirExt, eventually, sized, temp_dir};
 
 const EXAMPLE: &str = r#"{
     "team": {"name": "Mill", "owner": {"name": "Ada"}}, "roles": ["miller"], "len": 1, "is_new": true, "unused": [1],
@@ -67,22 +66,22 @@ async fn verdict(connection: &mut PgConnection, template: &str, fields: &Value) 
 }
 
 /// Removes or replaces some values at any depth.
-fn disturb(value: &mut Value, dice: &mut Dice) {
+fn disturb(value: &mut Value, rng: &mut SeededRng) {
     match value {
-        _ if dice.percent(7) => {
+        _ if rng.percent_chance(7) => {
             let others = json!([
                 null, null, "", "a\r\nb\u{202e}", 0, 1.5, true, [], {}, [null], [[]], [{}], {"name": []}, "2026-01-31 09:30",
                 "https://bücher.example/ü?a=b", "https://[", "http://a:99999/\u{1}", "https://a b", "ftp://a", ["sessions_ended"]
             ]);
-            *value = others[dice.below(others.as_array().unwrap().len() as u64) as usize].clone();
+            *value = others[rng.index(others.as_array().unwrap().len())].clone();
         }
         Value::Array(items) => {
             items.extend(items.first().cloned());
-            items.iter_mut().for_each(|item| disturb(item, dice));
+            items.iter_mut().for_each(|item| disturb(item, rng));
         }
         Value::Object(members) => {
-            members.retain(|_, _| !dice.percent(4));
-            members.values_mut().for_each(|member| disturb(member, dice));
+            members.retain(|_, _| !rng.percent_chance(4));
+            members.values_mut().for_each(|member| disturb(member, rng));
         }
         _ => {}
     }
@@ -90,7 +89,7 @@ fn disturb(value: &mut Value, dice: &mut Dice) {
 
 #[tokio::test]
 async fn all_fields_that_the_call_accepts_are_rendered() {
-    let (post, mut dice) = (start().await, Dice::new(Cases::new().next(any::<u64>()), 0));
+    let (post, mut rng) = (start().await, SeededRng::new(Cases::new().next(any::<u64>()), 0));
     let connection = &mut post.database.connect().await;
     let samples = Content::samples();
     let built_in = samples.iter().filter_map(|one| Some((one.name(), serde_json::to_value(one).ok()?)));
@@ -98,14 +97,14 @@ async fn all_fields_that_the_call_accepts_are_rendered() {
     let (cases, mut accepted, mut refused) = (sized(90, 600), 0, 0);
     for (template, fields) in mails.iter().cycle().take(cases) {
         let mut disturbed = fields.clone();
-        disturb(&mut disturbed, &mut dice);
+        disturb(&mut disturbed, &mut rng);
         // Notices have so few fields that most would stay as they are.
         while *template != "report" && disturbed == *fields {
-            disturb(&mut disturbed, &mut dice);
+            disturb(&mut disturbed, &mut rng);
         }
         let Some(members) = disturbed.as_object() else { continue };
         let mail = Mail::template(*template, members.clone()).to("a@rcpt.example");
-        let sent = mail.in_language(if dice.percent(50) { "de" } else { "en" }).send(connection).await;
+        let sent = mail.in_language(if rng.percent_chance(50) { "de" } else { "en" }).send(connection).await;
         *(if sent.is_ok() { &mut accepted } else { &mut refused }) += 1;
         let of_shape = verdict(connection, template, &blanked(&disturbed)).await;
         assert_eq!(of_shape, verdict(connection, template, &disturbed).await, "no value counts: {disturbed}");

@@ -8,7 +8,7 @@ use postrider::queue::{self, BulkAction, Operator, PgQueue};
 use postrider_actors::{Queue, Retention};
 use serde_json::json;
 
-use crate::channels::mail::custom::{Post, read, refusal, seal_key, text};
+use crate::channels::mail::custom::{Post, read, refusal, seal_key};
 use support::program::PATIENCE;
 use support::{TempDirExt, eventually, sized, temp_dir};
 
@@ -40,12 +40,12 @@ async fn files_arrive_whole_with_their_names_and_types() {
     assert!(received.text().lines().all(|line| line.len() <= 78 && line.is_ascii()));
     let stored =
         "select concat(channel, ' ', metadata, ' ', octet_length(payload::text) < 300) from postrider.deliveries";
-    assert_eq!(text(&post.database, stored).await, r#"email {"reference": "invoice 7"} t"#);
+    assert_eq!(post.database.scalar::<String>(stored).await, r#"email {"reference": "invoice 7"} t"#);
 
     // PostgreSQL writes base64 with line breaks of its own.
     let from_sql = "select postrider.send_mail('{bob@rcpt.example}', 's', 't', attachments => jsonb_build_array(
                         jsonb_build_object('filename', 'a.txt', 'content', encode(repeat('ab', 500)::bytea, 'base64'))))::text";
-    text(&post.database, from_sql).await;
+    post.database.scalar::<String>(from_sql).await;
     let received = post.arrived("bob@rcpt.example").await;
     let message = MessageParser::default().parse(&received.bytes).unwrap();
     assert_eq!(message.attachment(0).unwrap().contents(), "ab".repeat(500).as_bytes());
@@ -66,14 +66,14 @@ async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient(
     post.becomes(ids[0], "succeeded").await;
     post.becomes(ids[1], "failed 550").await;
     assert_eq!(
-        text(&post.database, "select string_agg(distinct channel, ' ') from postrider.deliveries").await,
+        post.database.scalar::<String>("select string_agg(distinct channel, ' ') from postrider.deliveries").await,
         "email"
     );
-    assert_eq!(text(&post.database, BODIES).await, "1", "Bob's mail can still be retried");
+    assert_eq!(post.database.scalar::<String>(BODIES).await, "1", "Bob's mail can still be retried");
 
     let cancel = "update postrider.deliveries set status = 'cancelled' where status = 'failed' returning status";
-    text(&post.database, cancel).await;
-    assert_eq!(text(&post.database, BODIES).await, "0");
+    post.database.scalar::<String>(cancel).await;
+    assert_eq!(post.database.scalar::<String>(BODIES).await, "0");
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn a_large_finished_message_or_text_arrives_as_it_was() {
     post.send(Mail::new("s", &long).to("bob@rcpt.example")).await;
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&mime));
     assert!(read(&post.arrived("bob@rcpt.example").await)[1] == long.trim_end());
-    assert_eq!(text(&post.database, BODIES).await, "2");
+    assert_eq!(post.database.scalar::<String>(BODIES).await, "2");
 }
 
 #[tokio::test]
@@ -107,7 +107,7 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
         let stored = "select pg_column_size(d.payload) + coalesce(pg_column_size(b.content), 0)
                         from postrider.deliveries d left join postrider.bodies b on b.id = d.event_id where d.id = $1";
         bytes.push(sqlx::query_scalar::<_, i32>(stored).bind(id.as_uuid()).fetch_one(&mut *connection).await.unwrap());
-        text(&database, "update postrider.deliveries set status = 'succeeded' returning status").await;
+        database.scalar::<String>("update postrider.deliveries set status = 'succeeded' returning status").await;
         let shown = about(connection, id).await.unwrap().unwrap();
         let envelope = json!({ "kind": "mail", "address": "ada@rcpt.example" });
         assert_eq!((&shown.payload["message"], shown.withheld), (&envelope, Some(withheld)));
@@ -116,7 +116,7 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
 
     Mail::mime("Message-ID: <8@id.example>\n\nShort").to("ada@rcpt.example").send(connection).await.unwrap();
     let noted = "select string_agg(metadata ->> 'message_id', ' ' order by id) from postrider.deliveries";
-    assert_eq!(text(&database, noted).await, "7@id.example 8@id.example");
+    assert_eq!(database.scalar::<String>(noted).await, "7@id.example 8@id.example");
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn a_compressed_body_of_several_parts_is_unpacked_once() {
     post.send(Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example")).await;
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&lines));
     let is_compressed = "select (pg_column_compression(content) is not null)::text from postrider.bodies";
-    assert_eq!(text(&post.database, is_compressed).await, "true");
+    assert_eq!(post.database.scalar::<String>(is_compressed).await, "true");
 
     // A row of TOAST has about 2,000 bytes. A session reports its counts when it ends.
     let Post { serve, database, .. } = post;
@@ -134,8 +134,8 @@ async fn a_compressed_body_of_several_parts_is_unpacked_once() {
     let reads = "select round(s.idx_tup_fetch / (pg_column_size(b.content) / 2000.0))::text
                    from postrider.bodies b, pg_stat_all_tables s join pg_class c on c.reltoastrelid = s.relid
                   where c.oid = 'postrider.bodies'::regclass";
-    eventually(PATIENCE, "the counts", async || text(&database, reads).await != "0").await;
-    assert_eq!(text(&database, reads).await, "1");
+    eventually(PATIENCE, "the counts", async || database.scalar::<String>(reads).await != "0").await;
+    assert_eq!(database.scalar::<String>(reads).await, "1");
 }
 
 /// A call that records a mail of just over 1 MiB.
@@ -153,22 +153,23 @@ async fn large_mail_leaves_a_slot_to_a_reset() {
     let by = Operator::new("kim").unwrap();
     post.mailbox.answer_after(PATIENCE);
     queue::hold_channel(connection, &email, &by).await.unwrap();
-    text(&post.database, &large("'{ada@rcpt.example,bob@rcpt.example,eve@rcpt.example}'")).await;
+    post.database.scalar::<String>(&large("'{ada@rcpt.example,bob@rcpt.example,eve@rcpt.example}'")).await;
     post.send(Mail::new("Reset", "Link").to("eve@rcpt.example")).await;
     queue::release_channel(connection, &email, &by).await.unwrap();
     let begun = "select concat(string_agg(coalesce(payload #>> '{message,subject}', 'large'), ' ' order by created_at))
                    from postrider.deliveries where attempt > 0";
-    eventually(PATIENCE, "two attempts", async || text(&post.database, begun).await.contains(' ')).await;
-    assert_eq!(text(&post.database, begun).await, "large Reset");
+    eventually(PATIENCE, "two attempts", async || post.database.scalar::<String>(begun).await.contains(' ')).await;
+    assert_eq!(post.database.scalar::<String>(begun).await, "large Reset");
 }
 
 #[tokio::test]
 async fn cancelling_a_newsletter_leaves_out_the_large_mail_of_an_earlier_release() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
-    text(&database, &large("'{ada@rcpt.example}', reference => 'invoice 7'")).await;
-    let invoice = text(&database, "update postrider.deliveries set channel = 'announcement' returning id::text").await;
-    text(&database, &large("'{bob@rcpt.example}', bulk => true")).await;
+    database.scalar::<String>(&large("'{ada@rcpt.example}', reference => 'invoice 7'")).await;
+    let invoice =
+        database.scalar::<String>("update postrider.deliveries set channel = 'announcement' returning id::text").await;
+    database.scalar::<String>(&large("'{bob@rcpt.example}', bulk => true")).await;
     Mail::new("News", "Text").to("eve@rcpt.example").bulk().send(connection).await.unwrap();
 
     let all = Criteria::default().with([(Criterion::Channel, Some("announcement"))]);
@@ -188,23 +189,24 @@ async fn a_body_lasts_as_long_as_one_of_its_deliveries() {
     let both = mail.clone().to("ada@rcpt.example").to("bob@rcpt.example");
     both.clone().send(connection).await.unwrap();
     both.send(connection).await.unwrap();
-    assert_eq!(text(&database, BODIES).await, "1", "the second mail is a duplicate for both");
+    assert_eq!(database.scalar::<String>(BODIES).await, "1", "the second mail is a duplicate for both");
     for (address, left) in [("ada", "1"), ("bob", "0")] {
         queue.clean_up(&Retention::default()).await.unwrap();
-        assert_eq!(text(&database, BODIES).await, "1");
-        text(&database, &format!("select erased::text from postrider.erase(address => '{address}@rcpt.example')"))
+        assert_eq!(database.scalar::<String>(BODIES).await, "1");
+        database
+            .scalar::<String>(&format!("select erased::text from postrider.erase(address => '{address}@rcpt.example')"))
             .await;
-        assert_eq!(text(&database, BODIES).await, left);
+        assert_eq!(database.scalar::<String>(BODIES).await, left);
     }
 
     mail.to("eve@rcpt.example").send(connection).await.unwrap();
-    text(
-        &database,
-        "update postrider.deliveries set status = 'succeeded', status_since = '2020-01-01' returning status",
-    )
-    .await;
+    database
+        .scalar::<String>(
+            "update postrider.deliveries set status = 'succeeded', status_since = '2020-01-01' returning status",
+        )
+        .await;
     queue.clean_up(&Retention::default()).await.unwrap();
-    assert_eq!(text(&database, BODIES).await, "0");
+    assert_eq!(database.scalar::<String>(BODIES).await, "0");
 }
 
 #[tokio::test]

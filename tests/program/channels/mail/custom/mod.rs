@@ -68,12 +68,8 @@ impl Post {
     /// Waits until the delivery has this status and error.
     pub async fn becomes(&self, id: DeliveryId, state: &str) {
         let read = format!("select concat_ws(' ', status, last_error) from postrider.deliveries where id = '{id}'");
-        eventually(PATIENCE, state, async || text(&self.database, &read).await == state).await;
+        eventually(PATIENCE, state, async || self.database.scalar::<String>(&read).await == state).await;
     }
-}
-
-pub async fn text(database: &TestDatabase, statement: &str) -> String {
-    sqlx::query_scalar(AssertSqlSafe(statement.to_owned())).fetch_one(database.pool()).await.unwrap()
 }
 
 /// The message and the hint of the error that these arguments cause.
@@ -131,7 +127,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     assert!(ada.field("DKIM-Signature").unwrap().contains("d=shop.example; s=s1;"));
     assert!(ada.bytes.is_ascii() && ada.field("X-Note").is_some() && !ada.text().contains("bob@"), "{}", ada.text());
     let about = format!("select subject from postrider.deliveries where id = '{}'", ids[0]);
-    assert_eq!(text(&post.database, &about).await, "user-7");
+    assert_eq!(post.database.scalar::<String>(&about).await, "user-7");
 
     post.send(Mail::new("Text", "Only text").to("text@rcpt.example")).await;
     post.send(Mail::new("Page", "").with_html("<p>x</p>").with_sender("a@bücher.example").to("html@rcpt.example"))
@@ -178,7 +174,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     }
     let link = "select postrider.enqueue('email', 'a', 'a', jsonb_build_object('account', gen_random_uuid(), 'message',
                     jsonb_build_object('kind', 'verification_link', 'address', gen_random_uuid())))::text";
-    post.becomes(text(&post.database, link).await.parse().unwrap(), "pending missing_link_key").await;
+    post.becomes(post.database.scalar::<String>(link).await.parse().unwrap(), "pending missing_link_key").await;
     assert_eq!(post.mailbox.received_by("never@rcpt.example"), []);
     let log = post.serve.terminate().await;
     assert!(log.contains("channels: email, announcement\n") && log.contains("has no link key (--link-key)"), "{log}");
@@ -250,19 +246,19 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
                               ('refused', 'failed', '550'), ('old', 'failed', '550')) e (name, status, error)
                 where d.payload #>> '{message,address}' = e.name || '@rcpt.example'";
     sqlx::query(end).execute(&mut *connection).await.unwrap();
-    assert_eq!(text(&database, kept).await, "old refused waits");
+    assert_eq!(database.scalar::<String>(kept).await, "old refused waits");
     let at_own_age = "select bool_and(e.due_at = d.expires_at)::text from postrider.erasures e join postrider.deliveries d on d.id = e.delivery";
-    assert_eq!(text(&database, at_own_age).await, "true");
+    assert_eq!(database.scalar::<String>(at_own_age).await, "true");
 
     let age = sqlx::query("update postrider.erasures set due_at = now() where delivery = $1::text::uuid");
     age.bind(&ids[4]).execute(&mut *connection).await.unwrap();
     PgQueue::new(database.pool().clone()).clean_up(&Retention::default()).await.unwrap();
-    assert_eq!(text(&database, kept).await, "refused waits");
+    assert_eq!(database.scalar::<String>(kept).await, "refused waits");
     run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["sealed content was erased"]);
     let retried = run(&["deliveries", "retry", "--channel", "email", "--yes", "--database-url", &url]).await;
     assert!(retried.stderr.contains("left out: Erased: 2.") && retried.stdout == "retried 1 delivery\n", "{retried:?}");
     run(&["deliveries", "cancel", "--channel", "email", "--yes", "--database-url", &url]).await.ok();
-    assert_eq!(text(&database, &format!("select coalesce(({kept}), 'none')")).await, "none");
+    assert_eq!(database.scalar::<String>(&format!("select coalesce(({kept}), 'none')")).await, "none");
 }
 
 #[tokio::test]

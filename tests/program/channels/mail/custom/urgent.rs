@@ -6,7 +6,7 @@ use postrider::channels::mail::Mail;
 use postrider::queue::{self, Operator};
 use sqlx::{AssertSqlSafe, Connection, Row};
 
-use crate::channels::mail::custom::{Post, read, refusal, seal_key, text};
+use crate::channels::mail::custom::{Post, read, refusal, seal_key};
 use support::program::PATIENCE;
 use support::{eventually, sized, temp_dir};
 
@@ -30,7 +30,7 @@ async fn arrived_before_a_reset(post: &Post) -> usize {
            from generate_series(1, {}) n",
         batch_size()
     );
-    text(&post.database, &batch).await;
+    post.database.scalar::<String>(&batch).await;
     post.send(Mail::new("Reset", "Link").to("reset@rcpt.example")).await;
     queue::release_channel(connection, &email, &by).await.unwrap();
     post.arrived("reset@rcpt.example").await;
@@ -73,7 +73,7 @@ async fn a_mail_passes_a_batch_although_later_ones_must_wait_for_their_order() {
             "select count(postrider.send_mail(array['{name}' || n || '@rcpt.example'], '{subject}', 'Text'))::text
                from generate_series(1, {count}) n"
         );
-        text(&post.database, &record).await;
+        post.database.scalar::<String>(&record).await;
     }
     let mut locking = post.database.connect().await;
     let lock = "begin; select from postrider.deliveries where payload #>> '{message,subject}' = 'First' for update";
@@ -121,7 +121,7 @@ async fn each_person_gets_her_mails_in_order_after_a_hold() {
 async fn a_mail_waits_only_for_an_earlier_one_that_will_soon_be_sent() {
     let database = support::database().await;
     let send = "postrider.send_mail('{ada@rcpt.example}', 's', 't')";
-    text(&database, &format!("select {send}::text")).await;
+    database.scalar::<String>(&format!("select {send}::text")).await;
     let set = |columns: &str| format!("update postrider.deliveries set {columns}");
     let limited = set("last_error = 'sending_limit', due_at = now() + '50 s', ready_at = now() + '50 s'");
     for (change, is_next) in [
@@ -154,14 +154,14 @@ async fn bulk_mail_has_a_channel_of_its_own_if_the_replicas_can_send_it_there() 
     let mail = Mail::new("News", "Text").to("ada@rcpt.example").bulk();
     post.becomes(post.send(mail.clone()).await, "succeeded").await;
     let last = "select channel from postrider.deliveries order by id desc limit 1";
-    assert_eq!(text(&post.database, last).await, "announcement");
+    assert_eq!(post.database.scalar::<String>(last).await, "announcement");
 
     let mut transaction = post.database.pool().begin().await.unwrap();
     let as_of_0_2 = "update postrider.replicas set channels = channels #- '{announcement,offers}'";
     sqlx::query(as_of_0_2).execute(&mut *transaction).await.unwrap();
     mail.send(&mut transaction).await.unwrap();
     transaction.commit().await.unwrap();
-    assert_eq!(text(&post.database, last).await, "email");
+    assert_eq!(post.database.scalar::<String>(last).await, "email");
 }
 
 #[tokio::test]
@@ -175,7 +175,7 @@ async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
     let all = "select string_agg(concat_ws(' ', payload #>> '{message,text}', status, last_error, payload #>> '{message,sealed}'),
                                  ', ' order by id)
                  from postrider.deliveries";
-    assert_eq!(text(&database, all).await, "cancelled superseded, 2 pending, 3 pending");
+    assert_eq!(database.scalar::<String>(all).await, "cancelled superseded, 2 pending, 3 pending");
 
     let at_once = (0..8).map(|_| {
         let (pool, mail) = (database.pool().clone(), code("4", "ada"));
@@ -185,7 +185,7 @@ async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
         host.await.unwrap();
     }
     let waiting = "select string_agg(payload #>> '{message,text}', ' ' order by id) from postrider.deliveries where status = 'pending'";
-    assert_eq!(text(&database, waiting).await, "2 4");
+    assert_eq!(database.scalar::<String>(waiting).await, "2 4");
     assert!(refusal(&database, "'{a@b.example}', 's', 't', replace => true").await.contains("needs a dedup_key"));
 }
 
@@ -198,8 +198,11 @@ async fn replacing_does_not_fail_a_login_whose_snapshot_is_older_than_a_claim() 
     let mut login = connection.begin().await.unwrap();
     let snapshot = "set transaction isolation level repeatable read; select from postrider.deliveries";
     sqlx::raw_sql(AssertSqlSafe(snapshot)).execute(&mut *login).await.unwrap();
-    text(&database, "update postrider.deliveries set claim_token = id returning status").await;
+    database.scalar::<String>("update postrider.deliveries set claim_token = id returning status").await;
     mail.send(&mut login).await.unwrap();
     login.commit().await.unwrap();
-    assert_eq!(text(&database, "select count(*)::text from postrider.deliveries where status = 'pending'").await, "2");
+    assert_eq!(
+        database.scalar::<String>("select count(*)::text from postrider.deliveries where status = 'pending'").await,
+        "2"
+    );
 }

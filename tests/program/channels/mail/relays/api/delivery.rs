@@ -15,7 +15,6 @@ use serde_json::json;
 
 use super::mock::{Behavior, KEY, MockApi, Provider, body_of};
 use super::service::Service;
-use crate::channels::mail::custom::text;
 use crate::channels::mail::email::{account_at, announce};
 use crate::world::name_server;
 use support::program::PATIENCE;
@@ -55,7 +54,7 @@ async fn each_recipient_gets_one_copy_of_each_kind_of_mail(provider: Provider) {
     for (field, if_urgent, if_bulk) in options {
         assert_eq!([&urgent, &bulk].map(|body| body.pointer(field)?.as_str()), [if_urgent, if_bulk], "{field}");
     }
-    let stored = text(&service.database, "select schema_to_xml('postrider', true, false, '')::text").await;
+    let stored = service.database.scalar::<String>("select schema_to_xml('postrider', true, false, '')::text").await;
     assert!(stored.contains("file@rcpt.example") && !stored.contains(KEY) && !service.serve.stderr().contains(KEY));
 }
 
@@ -152,10 +151,10 @@ async fn a_sender_that_is_killed_in_mid_request_is_followed_by_the_same_idempote
     api.set(Behavior::Normal);
     Chaos::new(post.subsystem()).kill("email/sender").await.unwrap();
     let read = "select status || ' ' || coalesce(array_to_string(history, ' '), '') from postrider.deliveries";
-    eventually(PATIENCE, "the repeat", async || text(&database, read).await.starts_with("succeeded")).await;
+    eventually(PATIENCE, "the repeat", async || database.scalar::<String>(read).await.starts_with("succeeded")).await;
     post.shut_down().await;
 
-    assert!(text(&database, read).await.contains("sender_died"));
+    assert!(database.scalar::<String>(read).await.contains("sender_died"));
     let [first, repeat] = &api.sends()[..] else { panic!("{:?}", api.sends()) };
     assert!(first.header("idempotency-key").unwrap().starts_with(&ids[0].to_string()));
     assert_eq!((first.header("idempotency-key"), &first.body), (repeat.header("idempotency-key"), &repeat.body));

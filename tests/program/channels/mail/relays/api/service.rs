@@ -5,7 +5,6 @@ use postrider_actors::DeliveryId;
 use tempfile::TempDir;
 
 use super::mock::MockApi;
-use crate::channels::mail::custom::text;
 use crate::world::{RSA_KEY, name_server};
 use support::program::{PATIENCE, Serve, command, run, secret};
 use support::{TestDatabase, eventually, temp_dir};
@@ -41,7 +40,7 @@ impl Service {
     pub async fn states(&self) -> String {
         let read = "select string_agg(n || ' ' || state, ', ' order by state)
                       from (select concat_ws(' ', status, last_error), count(*) from postrider.deliveries group by 1) s (state, n)";
-        text(&self.database, read).await
+        self.database.scalar::<String>(read).await
     }
 
     pub async fn wait_for(&self, states: &str) {
