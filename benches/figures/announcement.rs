@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use crate::fixture::{Message, ServeFixture};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 use crate::steady::{self, Meter, SHORT_WARM_UP, Steady};
 use support::program;
 use support::{TempDirExt, temp_dir};
@@ -25,7 +25,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     let mut fast = Vec::new();
     let mut retried = Vec::new();
     for _ in 0..settings.rounds {
-        let mut site = Site::start(Message::Mail).await;
+        let mut site = ServeFixture::start(Message::Mail).await;
         site.stop().await;
         sqlx::query(ADD_ACCOUNTS).bind(accounts).execute(site.database.pool()).await.unwrap();
         rows::settle(&mut site.database.connect().await).await;
@@ -44,7 +44,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 /// Returns the time of the whole command.
-async fn announce(site: &Site) -> Duration {
+async fn announce(site: &ServeFixture) -> Duration {
     let scratch = temp_dir();
     let text = scratch.arg("text");
     std::fs::write(&text, "word ".repeat(400)).unwrap();
@@ -55,7 +55,7 @@ async fn announce(site: &Site) -> Duration {
 }
 
 /// Sends a part of the announcement, and adds the number of its mails to `sent`.
-async fn send(site: &mut Site, answer_after: Duration, accounts: i64, sent: &mut i64) -> Steady {
+async fn send(site: &mut ServeFixture, answer_after: Duration, accounts: i64, sent: &mut i64) -> Steady {
     site.relay.answer_after(answer_after);
     site.resume().await;
     let backlog = Some(accounts - *sent);

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use crate::fixture::{Message, ServeFixture};
 use crate::peer::{JOBS, Order, Peer, Sending};
 use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 use crate::steady::{self, LONG_WARM_UP, Meter, PEERS_WARM_UP, SHORT_WARM_UP, Steady};
 
 pub struct Load {
@@ -67,7 +67,7 @@ pub const LOADS: [Load; 4] = [
 impl Load {
     pub async fn run(&self, settings: &Settings, report: &mut Report) {
         let backlog = settings.rows(self.backlog);
-        let mut site = Site::after_a_week(Message::Webhook).await;
+        let mut site = ServeFixture::after_a_week(Message::Webhook).await;
         site.add(0..self.endpoints, self.kind, self.is_ordered).await;
         site.stop().await;
         let mut ours = Vec::new();
@@ -91,7 +91,7 @@ impl Load {
     }
 
     /// Replaces the webhooks that the last round has sent, and vacuums.
-    async fn fill_up(&self, site: &Site, backlog: i64) {
+    async fn fill_up(&self, site: &ServeFixture, backlog: i64) {
         let pending = "select count(*) from postrider.deliveries where channel = 'webhook' and status = 'pending'";
         let pending: i64 = sqlx::query_scalar(pending).fetch_one(site.database.pool()).await.unwrap();
         // Recording takes longer than sending, so it uses two cores.
@@ -100,7 +100,7 @@ impl Load {
         rows::settle(&mut site.database.connect().await).await;
     }
 
-    async fn postrider(&self, site: &mut Site, backlog: i64) -> Steady {
+    async fn postrider(&self, site: &mut ServeFixture, backlog: i64) -> Steady {
         site.resume().await;
         let meter = Meter {
             database: &site.database,

@@ -10,10 +10,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
+use crate::fixture::{Message, ServeFixture};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 
 const ROUND_TRIP: Duration = Duration::from_millis(25);
 /// Three quarters of the rate of 32 connections with two round trips for each message.
@@ -29,7 +29,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
                 tokio::spawn(pass_on(client, near));
             }
         });
-        let site = Site::start_with(Message::Mail, rows::database_after_a_week().await, address, relay).await;
+        let site = ServeFixture::start_with(Message::Mail, rows::database_after_a_week().await, address, relay).await;
         rates.push(site.rate(0..1, settings.rows(5_000)).await);
         site.end().await;
         accepting.abort();

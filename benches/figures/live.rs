@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::fixture::{Message, ServeFixture};
 use crate::login::{SEND_WEBHOOK, SESSIONS, TOUCH_SESSION, WEBHOOK_JOB, add_job, create_sessions};
 use crate::peer::{JOBS, Peer};
 use crate::pgbench::{self, Until};
@@ -10,7 +11,6 @@ use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 use crate::steady::{self, LONG_WARM_UP, Meter, PEERS_WARM_UP, Steady};
 use support::TestDatabase;
 
@@ -19,7 +19,7 @@ const HOSTS: usize = 8;
 const GATHER: Duration = Duration::from_millis(20);
 
 pub async fn run(settings: &Settings, report: &mut Report) {
-    let mut site = Site::after_a_week(Message::Webhook).await;
+    let mut site = ServeFixture::after_a_week(Message::Webhook).await;
     site.add(0..ENDPOINTS, Kind::Fast, false).await;
     site.stop().await;
     create_sessions(&mut site.database.connect().await).await;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::drain::MIB;
+use crate::fixture::{Message, ServeFixture};
 use crate::process;
 use crate::receiver::{Kind, Order};
 use crate::report::Report;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 use support::eventually;
 
 const SLOTS: i64 = 768;
@@ -20,7 +20,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 async fn peak(bytes: i32, count: i64) -> f64 {
-    let mut site = Site::start(Message::Webhook).await;
+    let mut site = ServeFixture::start(Message::Webhook).await;
     site.add(0..SLOTS, Kind::Holding, false).await;
     let record = "select count(postrider.send_webhook((n % $1)::text, 'invoice.paid', to_jsonb(repeat('x', $2))))
                     from generate_series(1, $3) n";

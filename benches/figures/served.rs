@@ -3,10 +3,10 @@
 
 use postrider::keys::signing::SigningAlgorithm::{Es256, Rs256};
 
+use crate::fixture::{Message, ServeFixture};
 use crate::receiver::{ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::settings::Settings;
-use crate::site::{Message, Site};
 
 pub async fn run(settings: &Settings, report: &mut Report) {
     for (what, message, receivers, kind, count) in [
@@ -20,7 +20,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         let count = settings.rows(count);
         let mut rates = Vec::new();
         for _ in 0..settings.rounds {
-            let site = Site::after_a_week(message).await;
+            let site = ServeFixture::after_a_week(message).await;
             site.add(0..receivers, kind, false).await;
             rates.push(site.rate(0..receivers, count).await);
             site.end().await;
@@ -29,7 +29,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     }
     against_an_empty_table(settings, report).await;
     for message in [Message::Webhook, Message::Logout(Es256), Message::Mail] {
-        let mut site = Site::after_a_week(message).await;
+        let mut site = ServeFixture::after_a_week(message).await;
         site.add(0..ENDPOINTS, Kind::Fast, false).await;
         site.latency(0..ENDPOINTS, 500).await.add(report, "served", &format!("{message:?}, call to answer"));
         site.end().await;
@@ -42,7 +42,11 @@ async fn against_an_empty_table(settings: &Settings, report: &mut Report) {
     for _ in 0..3 {
         for (has_history, rates) in [(true, &mut week), (false, &mut empty)] {
             let message = Message::Webhook;
-            let site = if has_history { Site::after_a_week(message).await } else { Site::start(message).await };
+            let site = if has_history {
+                ServeFixture::after_a_week(message).await
+            } else {
+                ServeFixture::start(message).await
+            };
             site.add(0..ENDPOINTS, Kind::Fast, false).await;
             rates.push(site.rate(0..ENDPOINTS, settings.rows(50_000)).await);
             site.end().await;

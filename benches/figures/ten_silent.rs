@@ -5,6 +5,7 @@ use std::time::Duration;
 use sqlx::AssertSqlSafe;
 use uuid::Uuid;
 
+use crate::fixture::{Message, PACE, ServeFixture};
 use crate::latency::Latency;
 use crate::login::add_job;
 use crate::peer::Peer;
@@ -12,7 +13,6 @@ use crate::process::{Moments, now};
 use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::settings::Settings;
-use crate::site::{Message, PACE, Site};
 use support::eventually;
 
 const SILENT: i64 = 10;
@@ -36,7 +36,7 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 }
 
 async fn postrider() -> Latency {
-    let mut site = Site::start(Message::Webhook).await;
+    let mut site = ServeFixture::start(Message::Webhook).await;
     site.add(0..SILENT, Kind::Silent, false).await;
     site.add(SILENT..ENDPOINTS, Kind::Fast, false).await;
     site.record_at_pace(0..ENDPOINTS, MESSAGES).await;

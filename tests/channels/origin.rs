@@ -14,18 +14,18 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
+use crate::mail::delivery::fixture::{PAGES, SOON, key};
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::{PAGES, SOON, key};
 use support::outbound::dns::without_names;
-use support::program::{Done, Serve, run};
+use support::program::{ProgramOutput, Serve, run};
 use support::{TempDirExt, eventually, temp_dir};
 
-struct Site {
+struct SharedQueueFixture {
     idp: Idp,
     scratch: TempDir,
 }
 
-impl Site {
+impl SharedQueueFixture {
     async fn new() -> Self {
         let site = Self { idp: Idp::new().await, scratch: temp_dir() };
         Club::found(&mut site.idp.connect().await).await;
@@ -69,7 +69,7 @@ impl Site {
         Serve::start(&self.scratch, &flags.each_ref().map(String::as_str)).await
     }
 
-    async fn run(&self, arguments: &[&str]) -> Done {
+    async fn run(&self, arguments: &[&str]) -> ProgramOutput {
         run(&[arguments, &["--database-url", &self.idp.database.url()]].concat()).await
     }
 
@@ -101,7 +101,7 @@ impl Site {
 
 #[tokio::test]
 async fn all_200_mails_of_a_host_arrive_beside_serve() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let host = site.host().await;
     let serve = site.serve().await;
     let mut transaction = site.idp.database.pool().begin().await.unwrap();
@@ -132,7 +132,7 @@ async fn all_200_mails_of_a_host_arrive_beside_serve() {
 
 #[tokio::test]
 async fn mail_waits_with_its_reason_while_the_host_is_down_and_a_deleted_account_gets_none() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let recorder = site.stopped_host().await;
     let mut transaction = site.idp.database.pool().begin().await.unwrap();
     site.sign_up(&mut transaction, &recorder, "ada").await;
@@ -163,7 +163,7 @@ async fn mail_waits_with_its_reason_while_the_host_is_down_and_a_deleted_account
 
 #[tokio::test]
 async fn a_host_leaves_the_mail_of_the_reference_tables_to_serve() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     site.idp.deliver().await;
     let (ada, _) = site.idp.account_with_address("ada").await;
     let second = site.idp.unverified(ada, "second@rcpt.example").await;
@@ -179,7 +179,7 @@ async fn a_host_leaves_the_mail_of_the_reference_tables_to_serve() {
 
 #[tokio::test]
 async fn a_host_sends_and_ends_the_links_of_an_earlier_release_even_without_the_identity_schema() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     site.idp.deliver().await;
     let recorder = site.stopped_host().await;
     for name in ["ada", "gone"] {
@@ -197,7 +197,7 @@ async fn a_host_sends_and_ends_the_links_of_an_earlier_release_even_without_the_
 
 #[tokio::test]
 async fn a_site_that_moves_to_the_reference_tables_sends_the_links_that_it_has_copied() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let account = site.idp.account("ada").await;
     let address = site.idp.unverified(account, "ada@rcpt.example").await;
     site.idp.ask_to_verify(address).await;
@@ -213,7 +213,7 @@ async fn a_site_that_moves_to_the_reference_tables_sends_the_links_that_it_has_c
 
 #[tokio::test]
 async fn a_search_by_address_says_that_it_cannot_see_the_hosts_tables() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let warns = async |to: &str| {
         site.run(&["deliveries", "list", "--to", to]).await.stderr.contains("cannot see the addresses")
     };
@@ -259,7 +259,7 @@ impl Directory for Withholding {
 
 #[tokio::test]
 async fn a_wrapper_withholds_a_link_that_another_process_has_recorded() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     site.idp.deliver().await;
     let address = site.idp.unverified(site.idp.account("ada").await, "ada@rcpt.example").await;
     site.idp.ask_to_verify(address).await;
@@ -270,7 +270,7 @@ async fn a_wrapper_withholds_a_link_that_another_process_has_recorded() {
 
 #[tokio::test]
 async fn a_wrapper_decides_alone_if_serve_has_never_run() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let address = site.idp.unverified(site.idp.account("ada").await, "ada@rcpt.example").await;
     site.idp.ask_to_verify(address).await;
     let host = site.host_over(Withholding { looks_first: false }).await;
@@ -280,7 +280,7 @@ async fn a_wrapper_decides_alone_if_serve_has_never_run() {
 
 #[tokio::test]
 async fn both_a_wrapper_and_serve_end_a_link_that_the_wrapper_has_recorded() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     site.idp.deliver().await;
     let address = site.idp.unverified(site.idp.account("ada").await, "ada@rcpt.example").await;
     let host = site.host_over(Withholding { looks_first: false }).await;
@@ -300,7 +300,7 @@ async fn both_a_wrapper_and_serve_end_a_link_that_the_wrapper_has_recorded() {
 
 #[tokio::test]
 async fn doctor_checks_the_queue_of_a_host_with_a_link_key_and_no_identity_schema() {
-    let site = Site::new().await;
+    let site = SharedQueueFixture::new().await;
     let database = support::empty_granted_database().await;
     let url = format!("--database-url={}", database.url());
     run(&["migrate", "--without-identity", &url]).await.ok();

@@ -10,7 +10,7 @@ use sqlx::{ConnectOptions, PgConnection};
 use tokio::process::Command;
 
 use crate::processes::{Signal, send};
-use crate::settings::PATIENCE;
+use crate::settings::TIMEOUT;
 
 pub const DATABASE: &str = "chaos";
 
@@ -80,7 +80,7 @@ impl Cluster {
         while self.server.is_none() {
             match PrivatePostgres::start(self.options.clone()).await {
                 Ok(server) => self.server = Some(server),
-                Err(error) => assert!(begun.elapsed() < PATIENCE, "{error}"),
+                Err(error) => assert!(begun.elapsed() < TIMEOUT, "{error}"),
             }
         }
     }

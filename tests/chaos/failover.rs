@@ -28,7 +28,7 @@ use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::roles::{PLAIN, create_roles, role};
 use crate::run_folder::RunFolder;
-use crate::settings::{PATIENCE, Size};
+use crate::settings::{Size, TIMEOUT};
 use crate::silence::catch_calls;
 use crate::storm::{drain, evidence};
 use support::logins::{APPLICATION, Excuse};
@@ -36,7 +36,7 @@ use support::{is_full, sized};
 
 /// The longest time that a replica may need to send again, on a busy machine.
 fn recovery() -> Duration {
-    sized(PATIENCE, Duration::from_secs(40))
+    sized(TIMEOUT, Duration::from_secs(40))
 }
 
 /// The places whose connections stay open and hear nothing more, as if the primary's machine had lost power. One has a
@@ -75,7 +75,7 @@ async fn judged(test: &'static str, scratch: &RunFolder) {
     for statement in ["alter system set synchronous_standby_names = 'standby'", "select pg_reload_conf()"] {
         sqlx::query(statement).execute(&mut connection).await.unwrap();
     }
-    support::eventually(PATIENCE, "the standby is synchronous", async || {
+    support::eventually(TIMEOUT, "the standby is synchronous", async || {
         let state = sqlx::query_scalar::<_, String>("select sync_state from pg_stat_replication");
         state.fetch_optional(&mut connection).await.unwrap().as_deref() == Some("sync")
     })
@@ -104,11 +104,11 @@ async fn judged(test: &'static str, scratch: &RunFolder) {
     }
 
     // Fail over in the middle of the load, after the time that it takes to catch calls.
-    support::eventually(PATIENCE, "a fifth is recorded, and replicas send", async || {
+    support::eventually(TIMEOUT, "a fifth is recorded, and replicas send", async || {
         log.commits().len() as u64 > size.hosts * size.transactions_per_host / 5 && !receiver.received().is_empty()
     })
     .await;
-    support::eventually(PATIENCE, "the replicas that will be silenced have started", async || {
+    support::eventually(TIMEOUT, "the replicas that will be silenced have started", async || {
         postrider::queue::replicas(&mut on_primary).await.unwrap().iter().count() >= SILENCED.len()
     })
     .await;
@@ -121,7 +121,7 @@ async fn judged(test: &'static str, scratch: &RunFolder) {
     tokio::join!(silence_in_mid_call(silenced[0]), silence_in_mid_call(silenced[1]));
     let cut_off = Instant::now();
     replication.stall(1, true);
-    support::eventually(PATIENCE, "commits wait for the standby", async || {
+    support::eventually(TIMEOUT, "commits wait for the standby", async || {
         let waiting = "select count(*) > $1 and bool_or(application_name = $2)
                          from pg_stat_activity where wait_event = 'SyncRep'";
         let waiting = sqlx::query_scalar::<_, bool>(waiting).bind(sized(1_i64, 3)).bind(OTHER_HOST);
@@ -149,7 +149,7 @@ async fn judged(test: &'static str, scratch: &RunFolder) {
     }
     // Replicas look for the database again after 5 s at the latest. Outcomes of that time may be recorded too late.
     let promoted = clock.now();
-    let until = promoted + sized(PATIENCE, Duration::from_secs(6));
+    let until = promoted + sized(TIMEOUT, Duration::from_secs(6));
     log.fault(Fault { kind: FaultKind::PostmasterKilled, scope: Scope::Database, from, until });
     support::eventually(recovery(), "hosts record after the failover", async || committed() > before).await;
     enough.cancel();
@@ -193,7 +193,7 @@ async fn silence_in_mid_call(way: &Proxy) {
     } else {
         way.catch_calls(Some(1));
         // Three can be those of the heartbeat, cleanup and the gauge.
-        support::eventually(PATIENCE, "a claimer's call is caught", async || way.calls_caught() > 3).await;
+        support::eventually(TIMEOUT, "a claimer's call is caught", async || way.calls_caught() > 3).await;
         way.catch_calls(None);
     }
     way.go_silent();

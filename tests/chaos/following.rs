@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, DATABASE};
 use crate::commits::{commits_wait_for, record, waiting};
 use crate::proxy::Proxy;
 use crate::run_folder::RunFolder;
-use support::program::{self, PATIENCE, Serve};
+use support::program::{self, Serve, TIMEOUT};
 use support::{eventually, temp_dir};
 
 /// Shorter than a lease, and than the time for which a silent connection may keep its place.
@@ -92,7 +92,7 @@ async fn actors_pages_commands_and_the_hosts_pool_leave_a_fenced_server() {
     let (first, second) = (old.options().get_port(), new.options().get_port());
     let any = format!("postgresql://postgres@127.0.0.1:{first},127.0.0.1:{second}/{DATABASE}?sslmode=disable");
     let url = format!("{any}&target_session_attrs=read-write");
-    let primary = Primary::find(url.parse().unwrap(), PATIENCE).await.unwrap();
+    let primary = Primary::find(url.parse().unwrap(), TIMEOUT).await.unwrap();
     let (host, serve) = (primary.pool(PgPoolOptions::new()), start_serve(&files, &url, &mailbox).await);
     mail_arrives(&host, &mailbox, "old@rcpt.example").await;
     // The API is off on a database without tokens.
@@ -141,7 +141,7 @@ async fn a_linked_postrider_follows_a_failover_also_after_its_follower_has_died(
     let (mut settings, mailbox) = (Settings::default(), Mailbox::start(None).await.unwrap());
     settings.database_url =
         Some(format!("postgresql://postgres@{hosts}/{DATABASE}?sslmode=disable&target_session_attrs=read-write"));
-    settings.database_timeout = PATIENCE;
+    settings.database_timeout = TIMEOUT;
     settings.smtp_urls = vec![format!("smtp+plain://{}", mailbox.address())];
     settings.mail_from = Some("post@id.example".into());
     settings.name_server = Some("127.0.0.1:9".parse().unwrap());
@@ -162,7 +162,7 @@ async fn a_lost_connection_does_not_lead_back_to_an_old_primary_that_runs_again(
     let (first, second) = (old.options().get_port(), new.options().get_port());
     let url = format!("postgresql://postgres@127.0.0.1:{first},127.0.0.1:{second}/{DATABASE}?sslmode=disable");
     old.cluster.stop().await;
-    let primary = Primary::find(url.parse().unwrap(), PATIENCE).await.unwrap();
+    let primary = Primary::find(url.parse().unwrap(), TIMEOUT).await.unwrap();
     old.cluster.start_again().await;
     // Only the connection that checks the server lasts this long. The second one shows that the search is over.
     let end = "select pg_terminate_backend(pid, 30000) from pg_stat_activity

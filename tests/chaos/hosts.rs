@@ -39,7 +39,7 @@ pub struct Commit {
 }
 
 /// The longest a transaction may take.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A host that gets no connection for this long has failed. It is the default of sqlx's pool.
 pub const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -85,7 +85,7 @@ impl Host {
     async fn connect(&self) -> Option<PgConnection> {
         let (from, mut was_refused) = (self.clock.now(), false);
         loop {
-            let answer = tokio::time::timeout(PATIENCE, self.options.connect()).await;
+            let answer = tokio::time::timeout(TRANSACTION_TIMEOUT, self.options.connect()).await;
             let is_full = matches!(&answer, Ok(Err(sqlx::Error::Database(error)))
                 if error.code().as_deref() == Some(TOO_MANY_CONNECTIONS));
             let waited = self.clock.now() - from;
@@ -114,7 +114,7 @@ impl Host {
         };
         let mut recorded: Option<(Vec<DeliveryId>, u64)> = None;
         let mut committing = false;
-        let done = tokio::time::timeout(PATIENCE, async {
+        let done = tokio::time::timeout(TRANSACTION_TIMEOUT, async {
             let mut transaction = connection.begin().await?;
             let made = recorder.record(&mut transaction, happened).await.map_err(std::io::Error::other)?;
             recorded = Some((made.deliveries.clone(), self.places.fetch_add(1, Ordering::SeqCst)));

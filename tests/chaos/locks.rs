@@ -6,7 +6,7 @@ use sqlx::{ConnectOptions, Connection};
 
 use crate::fault::{FaultKind, Scope};
 use crate::logins::OTHER_HOST;
-use crate::nemesis::World;
+use crate::nemesis::ChaosFixture;
 use crate::settings::lease;
 use support::SeededRng;
 
@@ -52,20 +52,20 @@ impl Rows {
     }
 }
 
-pub async fn lock_deliveries(world: &World, rng: &mut SeededRng) {
+pub async fn lock_deliveries(world: &ChaosFixture, rng: &mut SeededRng) {
     lock_rows(world, rng, Rows::Deliveries).await;
 }
 
-pub async fn lock_keys(world: &World, rng: &mut SeededRng) {
+pub async fn lock_keys(world: &ChaosFixture, rng: &mut SeededRng) {
     lock_rows(world, rng, Rows::Keys).await;
 }
 
-pub async fn lock_lanes(world: &World, rng: &mut SeededRng) {
+pub async fn lock_lanes(world: &ChaosFixture, rng: &mut SeededRng) {
     lock_rows(world, rng, Rows::Lanes).await;
 }
 
 /// Locks a few of `rows`, keeps them for seconds, and commits or rolls back.
-async fn lock_rows(world: &World, rng: &mut SeededRng, rows: Rows) {
+async fn lock_rows(world: &ChaosFixture, rng: &mut SeededRng, rows: Rows) {
     let lease = u64::try_from(lease().as_millis()).unwrap();
     let longest = if world.size.long { lease * 3 } else { lease };
     let (lasts, commits) = (rng.millis_between(1000, longest), rng.percent_chance(50));

@@ -33,7 +33,7 @@ const SETTLING: Duration = Duration::from_millis(500);
 const UNREAD: Duration = Duration::from_millis(250);
 
 /// Everything that can be broken.
-pub struct World {
+pub struct ChaosFixture {
     pub size: Size,
     pub clock: Clock,
     pub log: Arc<Log>,
@@ -50,7 +50,7 @@ pub struct World {
     pub spared: std::sync::Mutex<Option<usize>>,
 }
 
-impl World {
+impl ChaosFixture {
     pub fn fault(&self, kind: FaultKind, scope: Scope, from: Duration) {
         self.log.fault(Fault { kind, scope, from, until: self.clock.now() + SETTLING });
     }
@@ -65,7 +65,7 @@ impl World {
 }
 
 /// Runs every nemesis until the storm is over, and leaves nothing broken.
-pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
+pub async fn storm(world: &Arc<ChaosFixture>, over: &CancellationToken) {
     let mut nemeses = JoinSet::new();
     let size = world.size.clone();
     macro_rules! every {
@@ -107,7 +107,7 @@ pub async fn storm(world: &Arc<World>, over: &CancellationToken) {
 }
 
 /// Restarts replicas that have ended, as a host's process manager would, until it is told to stop.
-pub async fn keep_replicas_running(world: Arc<World>, over: CancellationToken) {
+pub async fn keep_replicas_running(world: Arc<ChaosFixture>, over: CancellationToken) {
     while !over.is_cancelled() {
         let from = world.clock.now();
         for (replica, status) in world.fleet.mend().await {
@@ -124,7 +124,7 @@ pub async fn keep_replicas_running(world: Arc<World>, over: CancellationToken) {
     }
 }
 
-async fn kill_an_actor(world: &World, rng: &mut SeededRng) {
+async fn kill_an_actor(world: &ChaosFixture, rng: &mut SeededRng) {
     let (place, from) = (world.place(rng), world.clock.now());
     let channel = rng.index(2);
     let (kind, child) = match rng.below(100) {
@@ -147,7 +147,7 @@ async fn kill_an_actor(world: &World, rng: &mut SeededRng) {
     world.fault(kind, scope, from);
 }
 
-async fn kill_a_replica(world: &World, rng: &mut SeededRng) {
+async fn kill_a_replica(world: &ChaosFixture, rng: &mut SeededRng) {
     let (place, from) = (world.place(rng), world.clock.now());
     // Every second time, make sure that the receiver has unread requests. Otherwise only luck would hit that gap.
     let unread = rng.next_serial().is_multiple_of(2);
@@ -163,7 +163,7 @@ async fn kill_a_replica(world: &World, rng: &mut SeededRng) {
     world.fault(FaultKind::ReplicaKilled, Scope::Replica { replica }, from);
 }
 
-async fn freeze_a_replica(world: &World, rng: &mut SeededRng) {
+async fn freeze_a_replica(world: &ChaosFixture, rng: &mut SeededRng) {
     let (place, from) = (world.place(rng), world.clock.now());
     let replica = world.fleet.replica(place).await;
     world.fleet.signal(place, replica, Signal::Stop).await;
@@ -173,7 +173,7 @@ async fn freeze_a_replica(world: &World, rng: &mut SeededRng) {
     world.fault(FaultKind::ReplicaFrozen, Scope::Replica { replica }, from);
 }
 
-async fn break_the_database(world: &World, rng: &mut SeededRng) {
+async fn break_the_database(world: &ChaosFixture, rng: &mut SeededRng) {
     let mut cluster = world.cluster.lock().await;
     let (from, since) = (world.clock.now(), Instant::now());
     // In turn, so that each kind comes even in a short run.
@@ -202,7 +202,7 @@ async fn break_the_database(world: &World, rng: &mut SeededRng) {
     world.fault(kind, Scope::Database, from);
 }
 
-async fn cut_a_connection(world: &World, rng: &mut SeededRng) {
+async fn cut_a_connection(world: &ChaosFixture, rng: &mut SeededRng) {
     // The hosts' proxy counts as one more place.
     let place = world.unless_spared(rng.index(world.fleet.len() + 1));
     let (proxy, scope) = match world.fleet.proxies.get(place) {
@@ -250,7 +250,7 @@ async fn cut_a_connection(world: &World, rng: &mut SeededRng) {
     }
 }
 
-async fn silence_the_receiver(world: &World, _: &mut SeededRng) {
+async fn silence_the_receiver(world: &ChaosFixture, _: &mut SeededRng) {
     let from = world.clock.now();
     world.receiver.set_out(true);
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -258,7 +258,7 @@ async fn silence_the_receiver(world: &World, _: &mut SeededRng) {
     world.fault(FaultKind::ReceiverOut, Scope::Receiver, from);
 }
 
-async fn break_the_name_server(world: &World, rng: &mut SeededRng) {
+async fn break_the_name_server(world: &ChaosFixture, rng: &mut SeededRng) {
     let (failure, kind) = match rng.next_serial() % 3 {
         0 => (Failure::ServFail, FaultKind::NamesServFail),
         1 => (Failure::Silent, FaultKind::NamesSilent),

@@ -38,7 +38,7 @@ pub struct Act {
     pub result: Came,
 }
 
-const PATIENCE: Duration = Duration::from_secs(4);
+const ACTION_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub struct Desk {
     pub options: PgConnectOptions,
@@ -70,21 +70,21 @@ impl Desk {
     }
 
     async fn connect(&self) -> Option<PgConnection> {
-        tokio::time::timeout(PATIENCE, self.options.connect()).await.ok()?.ok()
+        tokio::time::timeout(ACTION_TIMEOUT, self.options.connect()).await.ok()?.ok()
     }
 
     async fn failed(&self) -> Vec<Uuid> {
         let Some(mut connection) = self.connect().await else { return Vec::new() };
         let failed =
             sqlx::query_scalar("select id from postrider.deliveries where status = 'failed' order by status_since");
-        let failed = tokio::time::timeout(PATIENCE, failed.fetch_all(&mut connection)).await;
+        let failed = tokio::time::timeout(ACTION_TIMEOUT, failed.fetch_all(&mut connection)).await;
         failed.map(Result::unwrap_or_default).unwrap_or_default()
     }
 
     async fn act(&self, kind: Kind, delivery: Uuid) {
         let Some(mut connection) = self.connect().await else { return };
         let (from, by, id) = (self.clock.now(), Operator::new("chaos").unwrap(), DeliveryId::from_uuid(delivery));
-        let done = tokio::time::timeout(PATIENCE, async {
+        let done = tokio::time::timeout(ACTION_TIMEOUT, async {
             match kind {
                 Kind::Retry => retry(&mut connection, id, &by).await,
                 Kind::Cancel => cancel(&mut connection, id, &by).await,

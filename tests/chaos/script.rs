@@ -5,25 +5,25 @@ use std::time::{Duration, Instant};
 
 use crate::channel::CHANNELS;
 use crate::fault::{Fault, FaultKind, Scope};
-use crate::nemesis::World;
+use crate::nemesis::ChaosFixture;
 use crate::processes::Signal;
 use crate::proxy::CommitCut;
 use crate::receiver::Received;
-use crate::settings::{PATIENCE, send_timeout};
+use crate::settings::{TIMEOUT, send_timeout};
 use crate::silent_operator::cancel_reminder;
 use crate::worker_log::{self, Line};
 use support::eventually;
 use support::logins::Excuse;
 
-pub async fn play(world: &World) {
+pub async fn play(world: &ChaosFixture) {
     for channel in 0..CHANNELS.len() {
-        eventually(PATIENCE, "senders die in mid-send", async || kill_senders(world, channel).await).await;
+        eventually(TIMEOUT, "senders die in mid-send", async || kill_senders(world, channel).await).await;
     }
     kill_the_other_actors(world).await;
-    eventually(PATIENCE, "a replica dies in mid-send", async || kill_a_replica(world).await).await;
+    eventually(TIMEOUT, "a replica dies in mid-send", async || kill_a_replica(world).await).await;
     kill_a_supervisor(world).await;
     freeze_a_replica_and_cut_connections(world).await;
-    eventually(PATIENCE, "an operator goes silent", async || cancel_reminder(world).await).await;
+    eventually(TIMEOUT, "an operator goes silent", async || cancel_reminder(world).await).await;
     kill_the_postmaster(world).await;
 }
 
@@ -35,9 +35,9 @@ struct Unanswered {
 }
 
 impl Unanswered {
-    async fn next(world: &World, channel: usize) -> Self {
+    async fn next(world: &ChaosFixture, channel: usize) -> Self {
         loop {
-            let request = tokio::time::timeout(PATIENCE, world.receiver.leave_unanswered(channel)).await;
+            let request = tokio::time::timeout(TIMEOUT, world.receiver.leave_unanswered(channel)).await;
             let request = request.expect("no replica sends").unwrap();
             // The request can be the last one of a replica that was killed.
             for place in 0..world.fleet.len() {
@@ -49,7 +49,7 @@ impl Unanswered {
     }
 
     /// The line of the replica's log that tells how the attempt ended.
-    fn end(&self, world: &World) -> Option<Line> {
+    fn end(&self, world: &ChaosFixture) -> Option<Line> {
         let lines = worker_log::read(&world.fleet.log(self.request.replica));
         let own = lines.iter().find_map(|line| match line {
             Line::Began { delivery, token, .. } if *delivery == self.request.delivery => Some(*token),
@@ -63,18 +63,18 @@ impl Unanswered {
 }
 
 /// Returns false if the send timeout may have ended the attempt first.
-async fn kill_senders(world: &World, channel: usize) -> bool {
+async fn kill_senders(world: &ChaosFixture, channel: usize) -> bool {
     let send = Unanswered::next(world, channel).await;
     let Received { replica, at, .. } = send.request;
     for index in 0..2 {
         world.fleet.kill_actor(send.place, &format!("sender {channel} {index}")).await.unwrap();
     }
-    eventually(PATIENCE, "the attempt ends", async || send.end(world).is_some()).await;
+    eventually(TIMEOUT, "the attempt ends", async || send.end(world).is_some()).await;
     world.fault(FaultKind::SenderKilled, Scope::Senders { replica, channel }, at);
     matches!(send.end(world), Some(Line::Dropped { after, .. }) if after < send_timeout() * 3 / 4)
 }
 
-async fn kill_the_other_actors(world: &World) {
+async fn kill_the_other_actors(world: &ChaosFixture) {
     let Unanswered { request, place } = Unanswered::next(world, 0).await;
     for child in ["claimer 0", "claimer 1", "cleanup", "gauge"] {
         world.fleet.kill_actor(place, child).await.unwrap();
@@ -84,7 +84,7 @@ async fn kill_the_other_actors(world: &World) {
 }
 
 /// Returns false if the send timeout ended the attempt first.
-async fn kill_a_replica(world: &World) -> bool {
+async fn kill_a_replica(world: &ChaosFixture) -> bool {
     let send = Unanswered::next(world, 0).await;
     let replica = world.fleet.kill(send.place).await;
     world.fault(FaultKind::ReplicaKilled, Scope::Replica { replica }, send.request.at);
@@ -93,27 +93,27 @@ async fn kill_a_replica(world: &World) -> bool {
 }
 
 /// `keep_replicas_running` notes this fault once the process has ended.
-async fn kill_a_supervisor(world: &World) {
+async fn kill_a_supervisor(world: &ChaosFixture) {
     let send = Unanswered::next(world, 1).await;
     world.to_end.lock().unwrap().insert(send.request.replica);
     world.fleet.kill_actor(send.place, "supervisor").await.unwrap();
     until_replaced(world, &send).await;
 }
 
-async fn until_replaced(world: &World, send: &Unanswered) {
+async fn until_replaced(world: &ChaosFixture, send: &Unanswered) {
     let is_replaced = async || world.fleet.replica(send.place).await != send.request.replica;
-    eventually(PATIENCE, "another replica starts", is_replaced).await;
+    eventually(TIMEOUT, "another replica starts", is_replaced).await;
 }
 
 /// The replica stands still until two commits of hosts have been cut, and wakes up without its connections.
-async fn freeze_a_replica_and_cut_connections(world: &World) {
+async fn freeze_a_replica_and_cut_connections(world: &ChaosFixture) {
     let Unanswered { request: Received { replica, at, .. }, place } = Unanswered::next(world, 1).await;
     world.fleet.signal(place, replica, Signal::Stop).await;
     world.fleet.proxies[place].cut_all();
     for (cut, kind) in [(CommitCut::Before, FaultKind::CommitCutBefore), (CommitCut::After, FaultKind::CommitCutAfter)]
     {
         world.hosts.arm(cut);
-        eventually(PATIENCE, "a commit is cut", async || world.hosts.commits_cut(cut) > 0).await;
+        eventually(TIMEOUT, "a commit is cut", async || world.hosts.commits_cut(cut) > 0).await;
         world.fault(kind, Scope::Harmless, at);
     }
     world.fleet.signal(place, replica, Signal::Continue).await;
@@ -124,7 +124,7 @@ async fn freeze_a_replica_and_cut_connections(world: &World) {
 
 /// A crash can undo the claims of unordered deliveries. On a slow machine, no time limits when those were made and
 /// when they are sent. So this fault comes last, and counts from a checkpoint to the end of the run.
-async fn kill_the_postmaster(world: &World) {
+async fn kill_the_postmaster(world: &ChaosFixture) {
     let (mut cluster, from) = (world.cluster.lock().await, world.clock.now());
     sqlx::raw_sql("checkpoint").execute(&mut cluster.connect().await).await.unwrap();
     Unanswered::next(world, 0).await;

@@ -11,7 +11,7 @@ use crate::hosting::{Hosting, RECORDING_HOSTS};
 use support::{is_full, sized};
 
 /// The longest wait for an event. Only a run that fails waits this long.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const TIMEOUT: Duration = Duration::from_secs(90);
 pub const BACKOFF_CAP: Duration = Duration::from_secs(1);
 
 /// Replicas inherit the environment, so they have the same times as the run.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::fault::{FaultKind, Scope};
-use crate::nemesis::World;
+use crate::nemesis::ChaosFixture;
 use crate::proxy::Proxy;
 use support::SeededRng;
 
@@ -28,13 +28,13 @@ pub const KINDS: [FaultKind; 4] = [
     FaultKind::SilentServerAsPlainRole,
 ];
 
-fn count(world: &World, kind: FaultKind) -> usize {
+fn count(world: &ChaosFixture, kind: FaultKind) -> usize {
     world.log.faults().iter().filter(|fault| fault.kind == kind).count()
 }
 
 /// Tries the missing kinds in turn. Once every kind has happened, only a long run goes on, and skips most turns,
 /// because each silence takes a replica out for seconds.
-pub async fn outlast_a_call(world: &World, rng: &mut SeededRng) {
+pub async fn outlast_a_call(world: &ChaosFixture, rng: &mut SeededRng) {
     let (turn, mut kinds) = (usize::try_from(rng.next_serial()).unwrap(), KINDS);
     kinds.rotate_left(turn % KINDS.len());
     let rarest =
@@ -45,7 +45,7 @@ pub async fn outlast_a_call(world: &World, rng: &mut SeededRng) {
 }
 
 /// Causes the kinds that have not happened yet.
-pub async fn catch_up(world: &World, rng: &mut SeededRng) {
+pub async fn catch_up(world: &ChaosFixture, rng: &mut SeededRng) {
     let begun = std::time::Instant::now();
     for kind in KINDS.into_iter().filter(|kind| world.size.can_have(*kind)) {
         while count(world, kind) == 0 && begun.elapsed() < LATE_TRIES {
@@ -54,7 +54,7 @@ pub async fn catch_up(world: &World, rng: &mut SeededRng) {
     }
 }
 
-async fn cause(world: &World, rng: &mut SeededRng, kind: FaultKind) {
+async fn cause(world: &ChaosFixture, rng: &mut SeededRng, kind: FaultKind) {
     let fits = |place: &usize| world.size.hosting.is_superuser(*place) == kind.needs_superuser();
     let places: Vec<_> = (0..world.fleet.len()).filter(fits).collect();
     let place = places[rng.index(places.len())];

@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use crate::fault::{FaultKind, Scope};
-use crate::nemesis::World;
+use crate::nemesis::ChaosFixture;
 use crate::proxy::CommitCut;
 use support::{SeededRng, program, sized};
 
-pub async fn silence_an_operator(world: &World, _: &mut SeededRng) {
+pub async fn silence_an_operator(world: &ChaosFixture, _: &mut SeededRng) {
     cancel_reminder(world).await;
 }
 
 /// Cancels the reminder that logins need. Returns false if the command ended before its commit, as other faults can cause.
-pub async fn cancel_reminder(world: &World) -> bool {
+pub async fn cancel_reminder(world: &ChaosFixture) -> bool {
     let socket = world.cluster.lock().await.socket();
     let (proxy, from) = (world.size.hosting.proxy(socket).await, world.clock.now());
     proxy.arm(CommitCut::Silently);

@@ -11,7 +11,7 @@ use crate::commits::commits_wait_for;
 use crate::fault::{FaultKind, Scope};
 use crate::fleet::Fleet;
 use crate::hosting::Hosting;
-use crate::nemesis::World;
+use crate::nemesis::ChaosFixture;
 use crate::replica::connections;
 use crate::roles::role;
 use support::SeededRng;
@@ -40,7 +40,7 @@ pub struct Backends {
 }
 
 /// Makes commits wait for a standby that does not exist, for some seconds.
-pub async fn lose_the_standby(world: &World, rng: &mut SeededRng) {
+pub async fn lose_the_standby(world: &ChaosFixture, rng: &mut SeededRng) {
     let (lasts, from) = (rng.millis_between(2500, 5000), world.clock.now());
     let mut places: Vec<Place> = Vec::new();
     for place in 0..world.fleet.len() {
@@ -72,7 +72,7 @@ pub async fn lose_the_standby(world: &World, rng: &mut SeededRng) {
     }
 }
 
-async fn wait_for(world: &World, standby: &str) {
+async fn wait_for(world: &ChaosFixture, standby: &str) {
     // Hold the lock until the setting has been read, so that no other fault ends the session before.
     let cluster = world.cluster.lock().await;
     commits_wait_for(&mut cluster.connect().await, standby).await;
@@ -110,13 +110,13 @@ struct Place {
 }
 
 impl Place {
-    async fn new(world: &World, place: usize) -> Self {
+    async fn new(world: &ChaosFixture, place: usize) -> Self {
         let replicas = HashSet::from([world.fleet.replica(place).await]);
         let cut_before = world.fleet.proxies[place].connections_cut();
         Self { place, replicas, cut_before, exceeds_since: None, reported: false }
     }
 
-    async fn look(&mut self, world: &World, backends: Vec<String>) {
+    async fn look(&mut self, world: &ChaosFixture, backends: Vec<String>) {
         self.replicas.insert(world.fleet.replica(self.place).await);
         // A session whose connection was cut or is silent may also go on, because the server sees no end of it.
         let proxy = &world.fleet.proxies[self.place];

@@ -19,21 +19,21 @@ use crate::hosts::{ACQUIRE_TIMEOUT, Commit, Host};
 use crate::journal::Transition;
 use crate::logins::{LoginHost, OTHER_HOST};
 use crate::names::Names;
-use crate::nemesis::{World, keep_replicas_running, storm};
+use crate::nemesis::{ChaosFixture, keep_replicas_running, storm};
 use crate::operator::Desk;
 use crate::receiver::Receiver;
 use crate::record::Log;
 use crate::report::Summary;
 use crate::roles::create_roles;
 use crate::run_folder::RunFolder;
-use crate::settings::{BACKOFF_CAP, PATIENCE, Size, lease, slowed};
+use crate::settings::{BACKOFF_CAP, Size, TIMEOUT, lease, slowed};
 use crate::worker_log::{Came, Line};
 use crate::{gaps, journal, judge, script, worker_log};
 use support::logins::Verdict;
 
 /// Extra time for a busy machine, and for keys whose deliveries go out one by one.
 fn margin() -> Duration {
-    support::sized(PATIENCE, slowed(Duration::from_secs(20)))
+    support::sized(TIMEOUT, slowed(Duration::from_secs(20)))
 }
 
 pub fn run(test: &'static str) {
@@ -70,7 +70,7 @@ async fn judged(test: &'static str, size: Size, scratch: &RunFolder) {
     let cluster = Mutex::new(cluster);
     let (to_end, spared) = Default::default();
     let (theirs, size_of_all) = (Arc::clone(&log), size.clone());
-    let world = Arc::new(World {
+    let world = Arc::new(ChaosFixture {
         size: size_of_all,
         clock,
         log: theirs,

@@ -6,8 +6,8 @@ use postrider::local::postgres::{Found, look};
 use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 
-use crate::world::{Receiving, sign_out};
-use support::program::{PATIENCE, run, signal};
+use crate::fixtures::{Receiving, sign_out};
+use support::program::{TIMEOUT, run, signal};
 use support::{TempDirExt, eventually, temp_dir};
 
 async fn connect(data: &Path) -> PgConnection {
@@ -29,7 +29,7 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
     assert!(serve.stderr().contains("open it with: psql -h"), "{}", serve.stderr());
     let first = sign_out(&mut connect(&folder).await, &receiving.uri()).await;
     // While it runs, commands attach to it.
-    eventually(PATIENCE, "delivered", async || is_listed(&data, first, "succeeded").await).await;
+    eventually(TIMEOUT, "delivered", async || is_listed(&data, first, "succeeded").await).await;
     serve.terminate().await;
     assert_eq!(look(&folder).unwrap(), Found::Stopped);
 
@@ -44,7 +44,7 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
     serve.kill().await;
 
     let serve = receiving.serve(&scratch, &["--data", &data]).await;
-    eventually(PATIENCE, "delivered after the kill", async || is_listed(&data, second, "succeeded").await).await;
+    eventually(TIMEOUT, "delivered after the kill", async || is_listed(&data, second, "succeeded").await).await;
     assert!(is_listed(&data, first, "succeeded").await);
     let taken = ["serve", "--data", &data, "--issuer", "https://id.example", "--signing-key", &scratch.arg("key.pem")];
     let taken = [&taken[..], &["--listen", "127.0.0.1:0"]].concat();

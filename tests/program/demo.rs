@@ -3,10 +3,10 @@
 use postrider::queue::{Listing, list};
 use sqlx::Executor;
 
-use support::program::{Done, PATIENCE, command, run};
+use support::program::{ProgramOutput, TIMEOUT, command, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
-async fn demo(database: &TestDatabase) -> Done {
+async fn demo(database: &TestDatabase) -> ProgramOutput {
     run(&["demo", "--database-url", &database.url()]).await
 }
 
@@ -50,7 +50,7 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
     let mut first = command(&["demo", "--database-url", &database.url()]);
     let first = first.stdout(std::process::Stdio::null()).spawn().unwrap();
     let mut connection = database.connect().await;
-    eventually(PATIENCE, "the first demo has reached its e-mail", async || {
+    eventually(TIMEOUT, "the first demo has reached its e-mail", async || {
         let listing = Listing { status: None, channel: "email".parse().ok(), limit: 1 };
         !list(&mut connection, &listing).await.unwrap().is_empty()
     })
@@ -65,7 +65,7 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
     signal(rustix::process::Signal::INT);
     signal(rustix::process::Signal::CONT);
     assert_eq!(first.wait_with_output().await.unwrap().status.code(), Some(130));
-    eventually(PATIENCE, "the server has released the first demo's lock", async || {
+    eventually(TIMEOUT, "the server has released the first demo's lock", async || {
         let held = "select count(*) from pg_locks l join pg_database d on d.oid = l.database
                      where l.locktype = 'advisory' and d.datname = current_database()";
         sqlx::query_scalar::<_, i64>(held).fetch_one(&mut connection).await.unwrap() == 0

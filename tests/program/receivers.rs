@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use crate::world::{NO_RETRIES, Receiving, wake};
+use crate::fixtures::{NO_RETRIES, Receiving, wake};
 use support::outbound::receiver::{Step, http};
-use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::program::{ProgramOutput, Serve, TIMEOUT, run, secret};
 use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
@@ -66,7 +66,7 @@ const DESTINATION: Kind = Kind {
 };
 
 /// A database, and a server that plays every receiver. The first part of a request's path tells them apart.
-struct Site {
+struct ReceiverFixture {
     kind: Kind,
     scratch: TempDir,
     database: TestDatabase,
@@ -74,7 +74,7 @@ struct Site {
     is_down: Arc<AtomicBool>,
 }
 
-impl Site {
+impl ReceiverFixture {
     async fn new(kind: Kind) -> Self {
         let (scratch, database, is_down) =
             (temp_dir(), support::granted_database().await, Arc::new(AtomicBool::new(false)));
@@ -112,11 +112,11 @@ impl Site {
         Serve::start(&self.scratch, &[channels, &usual, &reach, &LOOPBACK].concat()).await
     }
 
-    async fn run(&self, words: &[&str]) -> Done {
+    async fn run(&self, words: &[&str]) -> ProgramOutput {
         run(&[words, &["--database-url", &self.database.url()]].concat()).await
     }
 
-    async fn verb(&self, words: &[&str]) -> Done {
+    async fn verb(&self, words: &[&str]) -> ProgramOutput {
         self.run(&[&[self.kind.command], words].concat()).await
     }
 
@@ -124,7 +124,7 @@ impl Site {
         format!("https://127.0.0.1:{}/{path}", self.receiving.receiver.port())
     }
 
-    async fn try_add(&self, name: &str, url: &str) -> Done {
+    async fn try_add(&self, name: &str, url: &str) -> ProgramOutput {
         let id = format!("id-of-{name}");
         let mut words = vec!["add", self.kind.name.0, name, "--url", url, "--by", "kim"];
         words.extend((self.kind.command == "clients").then_some(id.as_str()));
@@ -137,7 +137,7 @@ impl Site {
         self.try_add(name, &self.url(name)).await.ok().trim().to_owned()
     }
 
-    async fn set(&self, id: &str, words: &[&str]) -> Done {
+    async fn set(&self, id: &str, words: &[&str]) -> ProgramOutput {
         self.verb(&[&["set", id, "--by", "kim"], words, &LOOPBACK].concat()).await
     }
 
@@ -165,7 +165,7 @@ impl Site {
     }
 
     async fn delivered(&self, id: &str, count: usize) {
-        eventually(PATIENCE, "all are delivered", async || self.statuses(id).await == vec!["succeeded"; count]).await;
+        eventually(TIMEOUT, "all are delivered", async || self.statuses(id).await == vec!["succeeded"; count]).await;
     }
 
     /// A stream's test message waits for earlier events until it is five seconds old. The small size records it that old.
@@ -181,7 +181,7 @@ impl Site {
 
     async fn until_held(&self, id: &str) {
         let is_held = "select exists (select from postrider.delivery_holds where owner = $1)";
-        eventually(PATIENCE, "it is held", async || {
+        eventually(TIMEOUT, "it is held", async || {
             sqlx::query_scalar(is_held).bind(id).fetch_one(self.database.pool()).await.unwrap()
         })
         .await;
@@ -214,7 +214,7 @@ macro_rules! for_each_kind {
             $(#[tokio::test]
             $(#[$attribute])*
             async fn $test() {
-                super::$test(super::Site::new(super::$kind).await).await;
+                super::$test(super::ReceiverFixture::new(super::$kind).await).await;
             })+
         }
     };
@@ -236,7 +236,7 @@ for_each_kind!(
     a_removed_receiver_leaves_no_hold_and_no_waiting_delivery,
 );
 
-async fn an_added_receiver_is_listed_and_bad_input_changes_nothing(site: Site) {
+async fn an_added_receiver_is_listed_and_bad_input_changes_nothing(site: ReceiverFixture) {
     assert_eq!(site.verb(&["list", "--json"]).await.json(), json!([]));
     site.try_add("acme", "http://acme.example/").await.failed(2, &["must begin with https://"]);
     let (id, _) = (site.add("acme").await, site.add("globex").await);
@@ -258,7 +258,7 @@ async fn an_added_receiver_is_listed_and_bad_input_changes_nothing(site: Site) {
     assert_eq!(site.acts().await, ["receiver_added"; 2]);
 }
 
-async fn a_change_keeps_what_it_does_not_name(site: Site) {
+async fn a_change_keeps_what_it_does_not_name(site: ReceiverFixture) {
     let (id, other) = (site.add("acme").await, site.add("globex").await);
     let (mut expected, untouched) = (site.listed(&id).await, site.listed(&other).await);
     for (flag, field, value) in
@@ -289,7 +289,7 @@ async fn a_change_keeps_what_it_does_not_name(site: Site) {
     assert_eq!(site.acts().await[2..], ["receiver_changed"; 3]);
 }
 
-async fn each_verb_takes_the_name_that_the_list_shows(site: Site) {
+async fn each_verb_takes_the_name_that_the_list_shows(site: ReceiverFixture) {
     let (id, other) = (site.add("acme").await, site.add("globex").await);
     let untouched = site.listed(&other).await;
     if site.kind.command == "clients" {
@@ -316,7 +316,7 @@ async fn each_verb_takes_the_name_that_the_list_shows(site: Site) {
     assert_eq!([site.listed(&id).await, site.listed(&other).await], [Value::Null, untouched]);
 }
 
-async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: Site) {
+async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: ReceiverFixture) {
     let _serve = site.serve(&[]).await;
     let id = site.add("acme").await;
     site.verb(&["hold", &id]).await.ok();
@@ -340,7 +340,7 @@ async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: Site) {
     assert!(acts.iter().any(|act| act.by() == "kim" && act.words() == words), "{acts:?}");
 }
 
-async fn a_retry_goes_to_the_corrected_url(site: Site) {
+async fn a_retry_goes_to_the_corrected_url(site: ReceiverFixture) {
     let id = site.add("acme").await;
     for _ in 0..3 {
         site.record().await;
@@ -361,7 +361,7 @@ async fn a_retry_goes_to_the_corrected_url(site: Site) {
     assert!(site.acts().await.contains(&"deliveries_moved".to_owned()));
 }
 
-async fn a_test_that_succeeds_ends_a_hold_with_probes(site: Site) {
+async fn a_test_that_succeeds_ends_a_hold_with_probes(site: ReceiverFixture) {
     site.skip_the_wait_for_earlier_events().await;
     let backoff = format!("{}=100ms..1s", site.kind.channel);
     let _serve = site.serve(&["--hold-after", "2", "--backoff", &backoff]).await;
@@ -376,7 +376,7 @@ async fn a_test_that_succeeds_ends_a_hold_with_probes(site: Site) {
     site.delivered(&id, 2).await;
 }
 
-async fn a_test_message_tells_whether_the_receiver_works(site: Site) {
+async fn a_test_message_tells_whether_the_receiver_works(site: ReceiverFixture) {
     site.skip_the_wait_for_earlier_events().await;
     let _serve = site.serve(&NO_RETRIES).await;
     let id = site.add("acme").await;
@@ -399,7 +399,7 @@ async fn a_test_message_tells_whether_the_receiver_works(site: Site) {
     site.verb(&["test", &id]).await.failed(2, &["the channel is held", "release it first"]);
 }
 
-async fn a_held_receiver_gets_nothing_until_it_is_released(site: Site) {
+async fn a_held_receiver_gets_nothing_until_it_is_released(site: ReceiverFixture) {
     let _serve = site.serve(&[]).await;
     let (id, other) = (site.add("acme").await, site.add("globex").await);
     let (by_id, by_name) =
@@ -420,7 +420,7 @@ async fn a_held_receiver_gets_nothing_until_it_is_released(site: Site) {
     assert_eq!(site.acts().await[2..], ["owner_held", "owner_released", "owner_held", "owner_released"]);
 }
 
-async fn a_receiver_that_does_not_answer_is_held_automatically(site: Site) {
+async fn a_receiver_that_does_not_answer_is_held_automatically(site: ReceiverFixture) {
     let backoff = format!("{}=100ms..1s", site.kind.channel);
     let _serve = site.serve(&["--hold-after", "2", "--backoff", &backoff]).await;
     let id = site.add("acme").await;
@@ -436,7 +436,7 @@ async fn a_receiver_that_does_not_answer_is_held_automatically(site: Site) {
     site.delivered(&id, 1).await;
 }
 
-async fn a_removed_receiver_leaves_no_hold_and_no_waiting_delivery(site: Site) {
+async fn a_removed_receiver_leaves_no_hold_and_no_waiting_delivery(site: ReceiverFixture) {
     let _serve = site.serve(&[]).await;
     let (id, other) = (site.add("acme").await, site.add("globex").await);
     site.verb(&["hold", &id]).await.ok();
@@ -454,7 +454,7 @@ async fn a_removed_receiver_leaves_no_hold_and_no_waiting_delivery(site: Site) {
 
 #[tokio::test]
 async fn a_customers_name_stands_for_all_its_endpoints() {
-    let site = Site::new(ENDPOINT).await;
+    let site = ReceiverFixture::new(ENDPOINT).await;
     let ids = [site.add("acme").await, site.add("acme").await];
     site.add("globex").await;
     site.record().await;
@@ -479,7 +479,7 @@ async fn a_customers_name_stands_for_all_its_endpoints() {
 
 #[tokio::test]
 async fn names_are_found_without_the_identity_schema() {
-    let site = Site::new(ENDPOINT).await;
+    let site = ReceiverFixture::new(ENDPOINT).await;
     let id = site.add("acme").await;
     let mut connection = site.database.connect().await;
     sqlx::query("drop schema postrider_identity cascade").execute(&mut connection).await.unwrap();

@@ -11,10 +11,10 @@ use tokio::process::Command;
 use uuid::Uuid;
 
 use crate::channels::webhook::LOOPBACK;
-use crate::world::{ISSUER, NO_RETRIES, Receiving, empty_answer, sign_out, status};
+use crate::fixtures::{ISSUER, NO_RETRIES, Receiving, empty_answer, sign_out, status};
 use support::outbound::dns::{Dns, Found};
 use support::outbound::receiver::Step;
-use support::program::{Done, PATIENCE, Serve, command, run, run_command};
+use support::program::{ProgramOutput, Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 /// The commands in a text, without the program's name. Quick starts try `serve` and `dev`.
@@ -59,7 +59,7 @@ struct Operator {
 
 impl Operator {
     /// Types a line in a new folder, in a shell that knows no database. Confirms and enters a password when asked.
-    async fn enter(&self, line: &str) -> Done {
+    async fn enter(&self, line: &str) -> ProgramOutput {
         let program = PathBuf::from(command(&[]).as_std().get_program());
         let folder = temp_dir();
         std::fs::create_dir(folder.join("DIR")).unwrap();
@@ -80,7 +80,7 @@ impl Operator {
         if done.stderr.contains("confirmation needed") { run_command(shell(" --yes")).await } else { done }
     }
 
-    async fn type_with_flag(&self, line: &str) -> Done {
+    async fn type_with_flag(&self, line: &str) -> ProgramOutput {
         let here = if line.contains("https://127.") { LOOPBACK.join(" ") } else { String::new() };
         self.enter(&format!("{line} {here} --settings {}", self.scratch.arg("settings"))).await
     }
@@ -124,7 +124,7 @@ impl Operator {
     }
 
     async fn await_error(&self, id: Uuid) {
-        eventually(PATIENCE, "the attempt has ended", async || {
+        eventually(TIMEOUT, "the attempt has ended", async || {
             let has_error = sqlx::query_scalar("select last_error is not null from postrider.deliveries where id = $1");
             has_error.bind(id).fetch_one(self.database.pool()).await.unwrap()
         })
@@ -134,7 +134,7 @@ impl Operator {
     /// Waits until no delivery meets the condition.
     async fn await_none(&self, condition: &str) {
         let none = format!("select not exists (select from postrider.deliveries where {condition})");
-        eventually(PATIENCE, &none, async || {
+        eventually(TIMEOUT, &none, async || {
             sqlx::query_scalar(AssertSqlSafe(none.as_str())).fetch_one(self.database.pool()).await.unwrap()
         })
         .await;
@@ -177,7 +177,7 @@ async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve:
     operator.copy_from(&added.stderr.replace("FILE", &key)).await;
     operator.followed.insert(format!("webhooks secret {id} --webhook-key FILE"));
     operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '1')").await;
-    eventually(PATIENCE, "it is held", async || serve.stderr().contains("`postrider webhooks release")).await;
+    eventually(TIMEOUT, "it is held", async || serve.stderr().contains("`postrider webhooks release")).await;
     operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '2')").await;
     operator.follow(&format!("webhooks set {id} --url {url}")).await;
     operator.adapt(&format!("webhooks release {id}"), &[]).await;
@@ -191,10 +191,10 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     let (waits, failed) =
         (operator.logout_to(&uri(busy.port())).await, operator.logout_to(&uri(refusing.port())).await);
     operator.follow("deliveries summary").await;
-    eventually(PATIENCE, "both are tried again", async || busy.seen().len() > 1 && refusing.seen().len() > 1).await;
+    eventually(TIMEOUT, "both are tried again", async || busy.seen().len() > 1 && refusing.seen().len() > 1).await;
     let has_failed = async |operator: &Operator| {
         let is_failed = async || status(&operator.database, failed.parse().unwrap()).await == "failed";
-        eventually(PATIENCE, "it has failed again", is_failed).await;
+        eventually(TIMEOUT, "it has failed again", is_failed).await;
     };
     has_failed(operator).await;
     operator.follow(&format!("deliveries explain {failed}")).await;
@@ -203,7 +203,7 @@ async fn operate_deliveries(operator: &mut Operator, receiving: &Receiving) -> S
     // An attempt under way has no next step.
     let explain = format!("deliveries explain {waits}");
     let waits_again = async || operator.type_with_flag(&explain).await.stdout.contains(" --error 503 ");
-    eventually(PATIENCE, "only deliveries with this error are to be made due", waits_again).await;
+    eventually(TIMEOUT, "only deliveries with this error are to be made due", waits_again).await;
     operator.follow(&explain).await;
     operator.type_with_flag("deliveries hold --channel backchannel_logout --all").await.ok();
     operator.await_none("claim_token is not null").await;

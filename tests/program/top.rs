@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::world::Receiving;
+use crate::fixtures::Receiving;
 use support::peer::{python, script};
 use support::program::run;
 use support::temp_dir;

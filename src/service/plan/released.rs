@@ -176,7 +176,8 @@ fn describe_plan_in_subprocess(scratch: &TempDir, settings: Vec<FlagVariableValu
             (false, _) => flags.extend(value.split(',').map(|item| format!("--{flag}={item}"))),
         }
     }
-    let printed = support::program::Done::of(child.env(CHILD_FLAGS_VARIABLE, flags.join("\n")).output().unwrap()).ok();
+    let printed =
+        support::program::ProgramOutput::of(child.env(CHILD_FLAGS_VARIABLE, flags.join("\n")).output().unwrap()).ok();
     printed.lines().filter_map(|line| Some(line.split_once("fact: ")?.1.to_owned())).collect()
 }
 

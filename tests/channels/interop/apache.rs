@@ -9,9 +9,9 @@ use std::time::Duration;
 use postrider::keys::signing::SigningAlgorithm;
 use tokio::net::TcpStream;
 
+use crate::interop::fixture::{PROTECTED, RelyingParty};
 use crate::interop::host::{Folder, NOBODY, free_port, is_root};
 use crate::interop::provider::{CLIENT_ID, CLIENT_SECRET};
-use crate::interop::site::{PROTECTED, RelyingParty};
 use support::eventually;
 use support::outbound::Ca;
 

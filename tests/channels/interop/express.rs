@@ -3,8 +3,8 @@
 use postrider::keys::signing::SigningAlgorithm;
 use serde_json::json;
 
+use crate::interop::fixture::{PROTECTED, RelyingParty};
 use crate::interop::provider::{CLIENT_ID, CLIENT_SECRET};
-use crate::interop::site::{PROTECTED, RelyingParty};
 use support::node::Application;
 use support::outbound::Ca;
 

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::interop::postfix::PASSWORD;
 use crate::interop::relay::{Relaying, relay};
-use crate::mail::delivery::world::World;
+use crate::mail::delivery::fixture::MailFixture;
 use crate::mail::message::reader::Reader;
 use crate::mail::message::sample::address;
 use support::peer::Peer;
@@ -33,7 +33,7 @@ fn mime(kind: &str) -> String {
 }
 
 /// Sends each message to one mailbox. Returns the errors.
-async fn send(world: &World, mailer: Mailer, messages: &[String]) -> Vec<String> {
+async fn send(world: &MailFixture, mailer: Mailer, messages: &[String]) -> Vec<String> {
     for mime in messages {
         Mail::mime(mime.clone()).to("someone@mail.test").send(&mut world.connect().await).await.unwrap();
     }
@@ -55,7 +55,7 @@ fn assert_same_in_seven_bits(delivered: &[u8]) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_relay_without_8bitmime_gets_seven_bits_unless_the_content_is_signed() {
-    let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
+    let (world, relaying) = (MailFixture::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let smtp = relaying.smtp_at(&relay("smtp", PASSWORD, relaying.postfix.ports.bare));
     assert_eq!(send(&world, world.mailer(Some(smtp)), &[mime("mixed"), mime("signed")]).await, ["no_8bitmime"]);
     assert_same_in_seven_bits(&relaying.postfix.messages("someone@mail.test", 1).await[0]);
@@ -64,7 +64,7 @@ async fn a_relay_without_8bitmime_gets_seven_bits_unless_the_content_is_signed()
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_signature_is_made_over_seven_bits_and_covers_the_callers_headers() {
-    let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
+    let (world, relaying) = (MailFixture::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let key = SigningKey::generate(SigningAlgorithm::EdDsa).unwrap();
     let private_key = key.to_pkcs8_pem().unwrap();
     let signer = Arc::new(DkimSigner::new("id.example", "s1", key).unwrap());
@@ -91,7 +91,7 @@ async fn a_signature_is_made_over_seven_bits_and_covers_the_callers_headers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_pdf_opens_from_the_mailbox_and_its_signature_holds() {
-    let (world, relaying) = (World::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
+    let (world, relaying) = (MailFixture::new(Arc::new(ReferenceDirectory)).await, Relaying::new().await);
     let key = SigningKey::generate(SigningAlgorithm::EdDsa).unwrap();
     let private_key = key.to_pkcs8_pem().unwrap();
     let signer = Arc::new(DkimSigner::new("id.example", "s1", key).unwrap());

@@ -29,7 +29,7 @@ async fn postfix_ends_when_the_process_that_started_it_is_gone_without_a_word() 
     let mut postfix = Postfix::start(&Ca::new()).await;
     let (folder, master) = (postfix.folder().to_owned(), postfix.master());
     postfix.abandon();
-    eventually(crate::logout::world::SOON, "Postfix and its folder are gone", async || {
+    eventually(crate::logout::fixture::SOON, "Postfix and its folder are gone", async || {
         group_has_ended(master) && !folder.exists()
     })
     .await;

@@ -13,27 +13,27 @@ use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 
 use crate::interop::postfix::{PASSWORD, Ports};
 use crate::interop::relay::{Relaying, relay};
-use crate::logout::world::SOON;
-use crate::mail::delivery::world::{PAGES, World};
+use crate::logout::fixture::SOON;
+use crate::mail::delivery::fixture::{MailFixture, PAGES};
 use crate::mail::message::reader::{Read, Reader};
 use support::{eventually, is_full, sized};
 
 /// An identity provider whose mail goes through Postfix.
-struct Site {
-    world: World,
+struct PostfixFixture {
+    world: MailFixture,
     relaying: Relaying,
     channels: Channels,
     recorder: Recorder,
 }
 
-impl Site {
+impl PostfixFixture {
     async fn new() -> Self {
         Self::at(|ports| ports.starttls).await
     }
 
     async fn at(port: fn(Ports) -> u16) -> Self {
         let directory = Arc::new(ReferenceDirectory);
-        let (world, relaying) = (World::new(directory.clone()).await, Relaying::new().await);
+        let (world, relaying) = (MailFixture::new(directory.clone()).await, Relaying::new().await);
         let smtp = relaying.smtp_at(&relay("smtp", PASSWORD, port(relaying.postfix.ports)));
         let mailer = || world.mailer(Some(smtp.clone()));
         let email = Email::new(directory.clone(), world.links.clone(), mailer());
@@ -76,7 +76,7 @@ impl Site {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_link_that_arrives_through_postfix_verifies_the_address() {
-    let site = Site::new().await;
+    let site = PostfixFixture::new().await;
     let account = site.joins("björn", "björn.ünal@mail.test").await;
     let subsystem = site.world.start_with(site.channels.clone()).await;
     let delivered = site.relaying.postfix.messages("björn.ünal@mail.test", 1).await;
@@ -95,7 +95,7 @@ async fn the_link_that_arrives_through_postfix_verifies_the_address() {
 async fn an_announcement_reaches_through_postfix_everybody_who_wants_it_once() {
     const READERS: usize = 20;
     const SUBJECT: &str = "新しい利用規約 — from 1 January";
-    let site = Site::new().await;
+    let site = PostfixFixture::new().await;
     for number in 0..READERS {
         site.joins_verified(&format!("reader{number}"), &format!("reader{number}@club.test")).await;
     }
@@ -141,7 +141,7 @@ async fn an_announcement_reaches_through_postfix_everybody_who_wants_it_once() {
 #[ignore = "needs third-party programs: make test-peers"]
 async fn at_the_limits_of_postfix_a_reset_passes_a_newsletter_and_no_mail_fails() {
     const NEWSLETTERS_SEEN: usize = 30;
-    let site = Site::at(|ports| ports.limited).await;
+    let site = PostfixFixture::at(|ports| ports.limited).await;
     let (database, postfix) = (&site.world.database, &site.relaying.postfix);
     let readers: Vec<_> = (0..500).map(|number| format!("reader{number}@club.test")).collect();
     let news = sqlx::query("select postrider.send_mail(array[r], 'News', 'Text', bulk => true) from unnest($1) r");

@@ -5,7 +5,7 @@ use postrider_actors::Outcome;
 
 use crate::interop::exim::Exim;
 use crate::interop::relay::{Relaying, failed, retry, smtp_trusting, to};
-use crate::logout::world::SOON;
+use crate::logout::fixture::SOON;
 use support::eventually;
 use support::outbound::Ca;
 

@@ -8,7 +8,7 @@ use postrider_actors::{Outcome, Reason, ReplyCode};
 use tokio::task::JoinSet;
 
 use crate::interop::postfix::{PASSWORD, Postfix, SMALL_BYTES, USER};
-use crate::logout::world::SOON;
+use crate::logout::fixture::SOON;
 use crate::mail::message::sample::{Sample, address, mailbox};
 use support::eventually;
 use support::outbound::Ca;

@@ -6,11 +6,11 @@ use postrider::keys::signing::{SigningAlgorithm, SigningKeys};
 
 use crate::interop::apache::Apache;
 use crate::interop::express::Express;
+use crate::interop::fixture::{RelyingPartyFixture, generate, losing_the_first_answer};
 use crate::interop::provider::CLIENT_ID;
-use crate::interop::site::{Site, generate, losing_the_first_answer};
 
 async fn ends_the_session_that_the_logout_token_names_and_no_other(algorithm: SigningAlgorithm) {
-    let site = Site::<Apache>::new(algorithm).await;
+    let site = RelyingPartyFixture::<Apache>::new(algorithm).await;
     let (alice, mut of_alice) = site.signed_in(site.world.account).await;
     let (_, mut of_alice_elsewhere) = site.signed_in(site.world.account).await;
     let bob = create_account(&mut site.world.database.connect().await, "bob").await.unwrap();
@@ -38,7 +38,7 @@ async fn mod_auth_openidc_ends_the_session_that_an_rs256_logout_token_names_and_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_refuses_a_logout_token_signed_with_a_key_that_is_not_published() {
-    let mut site = Site::<Apache>::new(SigningAlgorithm::Es256).await;
+    let mut site = RelyingPartyFixture::<Apache>::new(SigningAlgorithm::Es256).await;
     let (session, mut browser) = site.signed_in(site.world.account).await;
     site.world.keys = SigningKeys::new(vec![generate(SigningAlgorithm::Es256)]).unwrap();
     assert_eq!(site.revoke(session, "failed").await.as_deref(), Some("400"));
@@ -48,7 +48,7 @@ async fn mod_auth_openidc_refuses_a_logout_token_signed_with_a_key_that_is_not_p
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn mod_auth_openidc_refuses_a_repeat_after_a_lost_answer_unless_it_has_another_jti() {
-    let site = Site::<Apache>::new(SigningAlgorithm::Es256).await;
+    let site = RelyingPartyFixture::<Apache>::new(SigningAlgorithm::Es256).await;
     let mut options = LogoutOptions::default();
     for (jti_per_attempt, status, error) in [(false, "failed", Some("probably_logged_out")), (true, "succeeded", None)]
     {
@@ -71,7 +71,7 @@ async fn mod_auth_openidc_refuses_a_repeat_after_a_lost_answer_unless_it_has_ano
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_ends_every_session_of_the_account_that_a_logout_token_names_and_no_other() {
-    let site = Site::<Express>::new(SigningAlgorithm::Es256).await;
+    let site = RelyingPartyFixture::<Express>::new(SigningAlgorithm::Es256).await;
     let (alice, mut of_alice) = site.signed_in(site.world.account).await;
     let (_, mut of_alice_elsewhere) = site.signed_in(site.world.account).await;
     let bob = create_account(&mut site.world.database.connect().await, "bob").await.unwrap();
@@ -86,7 +86,7 @@ async fn express_openid_connect_ends_every_session_of_the_account_that_a_logout_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_refuses_a_logout_token_signed_with_a_key_that_is_not_published() {
-    let mut site = Site::<Express>::new(SigningAlgorithm::Es256).await;
+    let mut site = RelyingPartyFixture::<Express>::new(SigningAlgorithm::Es256).await;
     let (session, mut browser) = site.signed_in(site.world.account).await;
     site.world.keys = SigningKeys::new(vec![generate(SigningAlgorithm::Es256)]).unwrap();
     assert_eq!(site.revoke(session, "failed").await.as_deref(), Some("400"));
@@ -96,7 +96,7 @@ async fn express_openid_connect_refuses_a_logout_token_signed_with_a_key_that_is
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn express_openid_connect_accepts_a_repeat_after_a_lost_answer() {
-    let site = Site::<Express>::new(SigningAlgorithm::Es256).await;
+    let site = RelyingPartyFixture::<Express>::new(SigningAlgorithm::Es256).await;
     let gateway = losing_the_first_answer(&site).await;
     site.world.register(CLIENT_ID, &gateway, "/logout").await;
     let (session, mut browser) = site.signed_in(site.world.account).await;

@@ -12,12 +12,12 @@ use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, DestinationError};
 use postrider::{Channels, Recorder};
 
-use crate::logout::world::{SOON, World};
+use crate::logout::fixture::{LogoutFixture, SOON};
 use support::eventually;
 
 #[tokio::test]
 async fn each_session_revoked_is_one_event_with_a_delivery_for_each_client_that_has_tokens_and_a_uri() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     for client in ["one", "two", "three"] {
         world.register(client, &receiver, "/").await;
@@ -50,7 +50,7 @@ async fn each_session_revoked_is_one_event_with_a_delivery_for_each_client_that_
 
 #[tokio::test]
 async fn a_session_cannot_end_early_without_being_revoked() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let mut connection = world.database.connect().await;
     let session = create_session(&mut connection, world.account).await.unwrap();
     let delete = "delete from postrider_identity.sessions where id = $1";
@@ -65,7 +65,7 @@ async fn a_session_cannot_end_early_without_being_revoked() {
 /// A trigger notes the client, whichever release redeems the code and with whichever statement.
 #[tokio::test]
 async fn a_client_is_noted_however_its_code_is_redeemed() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let mut connection = world.database.connect().await;
@@ -90,7 +90,7 @@ async fn a_client_is_noted_however_its_code_is_redeemed() {
 
 #[tokio::test]
 async fn a_client_with_a_uri_that_could_never_be_delivered_to_is_not_registered() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let mut connection = world.database.connect().await;
     for (uri, kind) in [
         ("http://rp.example/", DestinationError::Scheme),
@@ -117,7 +117,7 @@ async fn a_client_with_a_uri_that_could_never_be_delivered_to_is_not_registered(
 /// C53: the check at send time does not rely on the one at registration.
 #[tokio::test(flavor = "multi_thread")]
 async fn c53_a_destination_that_got_into_a_row_past_registration_is_refused_at_the_send() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let subsystem = world.start().await;
     let uris = [
         "https://127.200.0.1/",
@@ -147,7 +147,7 @@ async fn c53_a_destination_that_got_into_a_row_past_registration_is_refused_at_t
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payload_of_a_newer_release_is_left_for_a_newer_replica_and_never_failed() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     world.tell(&["rp"]).await;
@@ -168,7 +168,7 @@ async fn a_payload_of_a_newer_release_is_left_for_a_newer_replica_and_never_fail
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_whose_algorithm_has_no_key_waits_for_one() {
-    let mut world = World::new().await;
+    let mut world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register_signed("rp", &receiver, "/", SigningAlgorithm::Rs256).await;
     let subsystem = world.start().await;
@@ -188,7 +188,7 @@ async fn a_client_whose_algorithm_has_no_key_waits_for_one() {
 async fn a_redeem_that_races_a_revocation_leaves_no_client_untold() {
     use postrider::identity::{issue_code, redeem_code};
 
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     for redeems_first in [true, false] {
@@ -227,7 +227,7 @@ async fn a_redeem_that_races_a_revocation_leaves_no_client_untold() {
 async fn c41_the_domains_statements_and_trigger_go_on_in_a_session_that_knew_the_older_tables() {
     use postrider::identity::{issue_code, redeem_code};
 
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let mut connection = world.database.connect().await;
@@ -264,7 +264,7 @@ impl Directory for Nameless {
 
 #[tokio::test]
 async fn a_logout_without_sub_and_sid_is_refused_at_the_call_and_one_that_is_stored_fails() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let client = postrider::outbound::HttpsClient::new(support::outbound::config(&world.ca)).unwrap();
     let channel = BackchannelLogout::new(Arc::new(Nameless), client, world.issuer.clone(), world.keys.clone());
     let recorder = Recorder::new(Channels::new(vec![Arc::new(channel)]).unwrap());

@@ -6,8 +6,8 @@ use postrider_actors::{ChildId, SenderIndex};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::layer::SubscriberExt;
 
+use crate::logout::fixture::{LogoutFixture, SOON, token_of};
 use crate::logout::log::Log;
-use crate::logout::world::{SOON, World, token_of};
 use support::eventually;
 use support::outbound::{Step, capture_with};
 
@@ -15,7 +15,7 @@ use support::outbound::{Step, capture_with};
 /// it.
 #[tokio::test(flavor = "multi_thread")]
 async fn self_contained_deleting_account_session_and_client_later_changes_nothing() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let session = world.session(&["rp"]).await;
@@ -42,7 +42,7 @@ async fn self_contained_deleting_account_session_and_client_later_changes_nothin
 
 #[tokio::test(flavor = "multi_thread")]
 async fn c31_a_rolled_back_logout_is_never_sent_and_the_session_goes_on() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let subsystem = world.start().await;
@@ -61,7 +61,7 @@ async fn c31_a_rolled_back_logout_is_never_sent_and_the_session_goes_on() {
 /// The worker dies after the receiver has read the whole request and before an outcome is recorded.
 #[tokio::test(flavor = "multi_thread")]
 async fn at_least_once_after_a_sender_dies_another_sends_under_the_same_id() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let ok = Step::Send(support::outbound::http("200 OK", &["Content-Length: 0"], ""));
     let receiver = world.receiver(vec![vec![Step::AwaitClose], vec![ok]]).await;
     world.register("rp", &receiver, "/").await;
@@ -81,7 +81,7 @@ async fn at_least_once_after_a_sender_dies_another_sends_under_the_same_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operators_win_a_cancel_in_mid_attempt_discards_its_outcome() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let ok = support::outbound::http("200 OK", &["Content-Length: 0"], "");
     let hold = CancellationToken::new();
     let receiver = world.receiver(vec![vec![Step::Await(hold.clone()), Step::Send(ok)]]).await;
@@ -132,7 +132,7 @@ async fn never_secret_no_token_url_or_peers_text_in_rows_logs_and_metrics() {
     // A global recorder would also count the attempts of other tests.
     let _recording = metrics::set_default_local_recorder(&metrics);
 
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let answer = support::outbound::http("400 peer-text", &["Content-Length: 9", "X: peer-text"], "peer-text");
     let answering = world.receiver(vec![vec![Step::Send(answer)]]).await;
     let garbage = world.receiver(vec![vec![Step::Send(b"peer-text\r\n\r\n".to_vec())]]).await;

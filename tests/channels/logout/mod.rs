@@ -2,6 +2,7 @@
 //! receivers.
 
 mod domain;
+pub mod fixture;
 mod guarantees;
 pub mod log;
 mod prepared;
@@ -9,4 +10,3 @@ mod relying_parties;
 mod relying_party;
 pub mod token;
 mod transport;
-pub mod world;

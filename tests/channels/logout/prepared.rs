@@ -13,7 +13,7 @@ use sqlx::PgConnection;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::patient_engine;
-use crate::logout::world::{SOON, World};
+use crate::logout::fixture::{LogoutFixture, SOON};
 use support::eventually;
 use support::outbound::{Step, config, http, loopback};
 
@@ -75,7 +75,7 @@ impl Transport<Effect> for NumberingTransport {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_send_prepares_is_committed_before_it_and_no_connection_is_held_meanwhile() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     world.database.execute("create table numbers (delivery uuid primary key, number int generated always as identity, attempts int default 1)")
         .await;
     // More sends hang at once than there are connections to prepare with.

@@ -6,8 +6,8 @@ use postrider::keys::signing::{KeyFile, SigningAlgorithm, SigningKeys};
 use postrider::queue::{self, DeliveryRow};
 use postrider_actors::DeliveryId;
 
+use crate::logout::fixture::LogoutFixture;
 use crate::logout::relying_party::{Product, RelyingParty};
-use crate::logout::world::World;
 
 /// The client ids, each with the product that it runs and its options.
 type Clients = [(&'static str, Product, LogoutOptions)];
@@ -19,14 +19,18 @@ fn options(set: impl FnOnce(&mut LogoutOptions)) -> LogoutOptions {
 }
 
 /// An issuer that publishes its keys under names of its own.
-async fn issuer() -> World {
+async fn issuer() -> LogoutFixture {
     let file = |name: &str| KeyFile::parse(format!("{}/tests/data/keys/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let keys = SigningKeys::from_key_files(&[file("rsa2048.jwk"), file("p256_pkcs8.pem#idp/2026")]).unwrap();
-    World { keys, ..World::new().await }
+    LogoutFixture { keys, ..LogoutFixture::new().await }
 }
 
 /// Registers the clients and signs them in to one session.
-async fn sign_in(world: &World, clients: &Clients, algorithm: SigningAlgorithm) -> (SessionId, Vec<RelyingParty>) {
+async fn sign_in(
+    world: &LogoutFixture,
+    clients: &Clients,
+    algorithm: SigningAlgorithm,
+) -> (SessionId, Vec<RelyingParty>) {
     let mut parties = Vec::new();
     for (id, product, options) in clients {
         let party = RelyingParty::start(*product, id, &world.ca, world.keys.jwks()).await;
@@ -40,7 +44,7 @@ async fn sign_in(world: &World, clients: &Clients, algorithm: SigningAlgorithm) 
     (session, parties)
 }
 
-async fn explained(world: &World, row: &DeliveryRow) -> String {
+async fn explained(world: &LogoutFixture, row: &DeliveryRow) -> String {
     let id = DeliveryId::from_uuid(row.id);
     let (now, why) = queue::explain(&mut world.database.connect().await, id, &[]).await.unwrap().unwrap();
     why.iter().map(|why| why.sentence(now)).collect()
@@ -104,7 +108,7 @@ async fn mod_auth_openidc_refuses_a_repeat_and_the_delivery_says_what_that_means
 /// is not: then 400 is a refusal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let clients = ["first", "after-503", "after-504", "after-a-crash", "after-a-kill"];
     let first = world.answering(&["400 No"]).await;
     let after_503 = world.answering(&["503 Later", "400 No"]).await;

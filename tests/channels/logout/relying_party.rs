@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use postrider::identity::SessionId;
 use serde_json::Value;
 
-use crate::logout::world::{ISSUER, token_of};
+use crate::logout::fixture::{ISSUER, token_of};
 use support::outbound::{Ca, Receiver, Step, http};
 
 const EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";

@@ -7,13 +7,13 @@ use postrider_actors::EngineConfig;
 use serde_json::json;
 
 use crate::clock::patient_engine;
-use crate::logout::world::{ISSUER, SOON, World, token_of};
+use crate::logout::fixture::{ISSUER, LogoutFixture, SOON, token_of};
 use support::eventually;
 use support::outbound::{Step, http};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn checks_23_to_28_a_post_to_the_exact_uri_with_the_token_as_the_only_form_field() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register("rp", &receiver, "/logout/%20x?tenant=a&b=%2F").await;
     let subsystem = world.start().await;
@@ -53,7 +53,7 @@ async fn checks_23_to_28_a_post_to_the_exact_uri_with_the_token_as_the_only_form
 
 #[tokio::test(flavor = "multi_thread")]
 async fn check_04_the_token_is_signed_as_the_client_registered() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["200 OK"]).await;
     world.register_signed("eddsa", &receiver, "/", SigningAlgorithm::EdDsa).await;
     let subsystem = world.start().await;
@@ -66,7 +66,7 @@ async fn check_04_the_token_is_signed_as_the_client_registered() {
 /// Checks 12 and 13: jti is the delivery's id in every attempt; only iat, exp and the signature change.
 #[tokio::test(flavor = "multi_thread")]
 async fn checks_12_and_13_every_attempt_carries_the_same_jti_and_is_signed_anew() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["503 Later", "500 Oops", "200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let subsystem = world.start().await;
@@ -95,7 +95,7 @@ async fn checks_12_and_13_every_attempt_carries_the_same_jti_and_is_signed_anew(
 /// Check 33: receivers are independent of each other.
 #[tokio::test(flavor = "multi_thread")]
 async fn check_33_a_client_that_hangs_holds_up_no_other() {
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let slow = world.receiver(vec![vec![Step::AwaitClose]]).await;
     let quick = world.answering(&["200 OK"]).await;
     world.register("slow", &slow, "/").await;
@@ -112,7 +112,7 @@ async fn check_33_a_client_that_hangs_holds_up_no_other() {
 #[tokio::test(flavor = "multi_thread")]
 async fn c29_each_answer_has_its_outcome_and_none_of_its_text_is_kept() {
     const MARKER: &str = "marker-of-the-peer";
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let mut receivers = Vec::new();
     let table = [
         ("200", "succeeded", None),
@@ -139,7 +139,7 @@ async fn c29_each_answer_has_its_outcome_and_none_of_its_text_is_kept() {
     let clients: Vec<&str> = clients.iter().map(String::as_str).collect();
     world.tell(&clients).await;
     for (client, (_, expected, error)) in clients.iter().zip(table) {
-        support::eventually(crate::logout::world::SOON, client, async || {
+        support::eventually(crate::logout::fixture::SOON, client, async || {
             let row = world.row(client).await;
             row.status == expected && row.last_error.as_deref() == error
         })
@@ -159,7 +159,7 @@ async fn c29_each_answer_has_its_outcome_and_none_of_its_text_is_kept() {
 fn an_rsa_token_is_not_signed_on_the_thread_that_answers_the_hosts_routes() {
     let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let mut world = World::new().await;
+        let mut world = LogoutFixture::new().await;
         let file = support::repository("tests/data/keys/rsa2048_pkcs8.pem");
         world.keys = SigningKeys::new(vec![SigningKey::from_pem_file(&file).unwrap()]).unwrap();
         let receiver = world.answering(&["200 OK"]).await;

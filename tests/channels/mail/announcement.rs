@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use postrider::identity::{AccountState, delete_account, set_announcements, set_state};
 
+use crate::mail::delivery::fixture::{Mail, SOON};
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::{Mail, SOON};
 use support::eventually;
 
 #[tokio::test]

@@ -16,9 +16,9 @@ use proptest::sample::select;
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
 
-use crate::mail::delivery::world::{World, key};
+use crate::mail::delivery::fixture::{MailFixture, key};
 
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{Cases, TempDirExt, eventually, temp_dir};
 
 /// The ids of the deliveries, or the error.
@@ -26,7 +26,7 @@ type Verdict = Result<Vec<DeliveryId>, String>;
 
 /// The replica that the vectors describe, and the calls that it has to send.
 struct Office {
-    world: World,
+    world: MailFixture,
     subsystem: Subsystem,
     connection: PgConnection,
     key: SealKey,
@@ -35,7 +35,7 @@ struct Office {
 
 impl Office {
     async fn open() -> Self {
-        let (world, templates) = (World::new(Arc::new(ReferenceDirectory)).await, temp_dir());
+        let (world, templates) = (MailFixture::new(Arc::new(ReferenceDirectory)).await, temp_dir());
         std::fs::create_dir(templates.join("own")).unwrap();
         std::fs::write(templates.join("own/join.txt.hbs"), "Subject: Join {{name}}\n\nHello {{name}}\n").unwrap();
         std::fs::write(templates.join("own/join.json"), r#"{"name": "Ada"}"#).unwrap();
@@ -47,7 +47,7 @@ impl Office {
         let subsystem = world.start_with(Channels::new(vec![Arc::new(Email::without_links(mailer))]).unwrap()).await;
         let offers = "select exists (select from postrider.replicas where channels #> '{email,offers}' ? 'domains')";
         let has_offered = async || sqlx::query_scalar(offers).fetch_one(world.database.pool()).await.unwrap();
-        eventually(PATIENCE, "the replica says what it offers", has_offered).await;
+        eventually(TIMEOUT, "the replica says what it offers", has_offered).await;
         Self { connection: world.connect().await, world, subsystem, key: seal_key(), accepted: Vec::new() }
     }
 
@@ -67,7 +67,7 @@ impl Office {
         let tried =
             "select not exists (select from postrider.deliveries where status = 'pending' and last_error is null)";
         // One wait for each hundred, because a busy machine needs longer for more.
-        let patience = PATIENCE * u32::try_from(1 + all / 100).unwrap();
+        let patience = TIMEOUT * u32::try_from(1 + all / 100).unwrap();
         eventually(patience, "each mail was tried", async || sqlx::query_scalar(tried).fetch_one(pool).await.unwrap())
             .await;
         let unsent = "select id, last_error from postrider.deliveries

@@ -12,8 +12,8 @@ use postrider::identity::{
 use postrider::telemetry::observers::{Observer, Observers, Transition};
 use postrider::{Subsystem, SubsystemConfig};
 
+use crate::mail::delivery::fixture::{SOON, keys};
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::{SOON, keys};
 use support::eventually;
 
 /// The token at the end of the link to `page` in a text.

@@ -9,22 +9,22 @@ use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
-use crate::mail::delivery::world::{World, keys};
+use crate::mail::delivery::fixture::{MailFixture, keys};
 
 const ONE_CLICK: &str = "List-Unsubscribe=One-Click";
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// A site that serves the unsubscribe pages and has two subscribed members.
-struct Site {
-    world: World,
+struct UnsubscribeServer {
+    world: MailFixture,
     address: std::net::SocketAddr,
     ada: AccountId,
     serving: tokio::task::JoinHandle<()>,
 }
 
-impl Site {
+impl UnsubscribeServer {
     async fn open() -> Self {
-        let world = World::new(Arc::new(Club)).await;
+        let world = MailFixture::new(Arc::new(Club)).await;
         let mut connection = world.connect().await;
         Club::found(&mut connection).await;
         let ada = Club::join(&mut connection, "ada", "ada@club.example").await;
@@ -58,7 +58,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for UnsubscribeServer {
     fn drop(&mut self) {
         self.serving.abort();
     }
@@ -68,7 +68,7 @@ impl Drop for Site {
 /// more.
 #[tokio::test]
 async fn a_post_unsubscribes_the_one_recipient_and_again_the_same() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     let first = site.post(&site.token()).await;
     assert_eq!((first.0, site.subscribed().await), (200, 1));
     assert!(first.1.contains("cache-control: no-store") && !first.1.contains("set-cookie"), "{}", first.1);
@@ -80,7 +80,7 @@ async fn a_post_unsubscribes_the_one_recipient_and_again_the_same() {
 /// 15: the endpoint accepts both forms of body.
 #[tokio::test]
 async fn a_multipart_body_is_taken_too() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     let body = "--b\r\nContent-Disposition: form-data; name=\"List-Unsubscribe\"\r\n\r\nOne-Click\r\n--b--\r\n";
     let (status, ..) = site.ask("POST", &site.token(), "multipart/form-data; boundary=b", body).await;
     assert_eq!((status, site.subscribed().await), (200, 1));
@@ -89,7 +89,7 @@ async fn a_multipart_body_is_taken_too() {
 /// 17: scanners follow links, so only a POST changes anything. 16: no answer is a redirect.
 #[tokio::test]
 async fn c22_a_get_changes_nothing_and_shows_a_form_that_posts() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     for method in ["GET", "HEAD", "OPTIONS", "PUT", "DELETE", "PATCH"] {
         let (status, head, body) = site.ask(method, &site.token(), FORM, ONE_CLICK).await;
         assert!(!head.contains("location:") && !(300..400).contains(&status), "{method}: {head}");
@@ -107,7 +107,7 @@ async fn c22_a_get_changes_nothing_and_shows_a_form_that_posts() {
 /// 12, 19: the answers tell a guesser nothing, not even whether a guess was right.
 #[tokio::test]
 async fn a_wrong_token_changes_nothing_and_is_answered_as_a_right_one() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     let right = site.token();
     let last = if right.ends_with('A') { "B" } else { "A" };
     let nobody = site.world.links.keys.unsubscribe_token(AccountId(Uuid::new_v4()));
@@ -133,7 +133,7 @@ async fn a_wrong_token_changes_nothing_and_is_answered_as_a_right_one() {
 /// 13: a token made with an older key still works.
 #[tokio::test]
 async fn a_token_of_an_older_key_is_good_while_the_key_is_there() {
-    let mut site = Site::open().await;
+    let mut site = UnsubscribeServer::open().await;
     let old = site.token();
     site.serving.abort();
     let keys = keys(&[2, 1]);
@@ -150,7 +150,7 @@ async fn a_token_of_an_older_key_is_good_while_the_key_is_there() {
 /// 21: a POST without the pair `List-Unsubscribe=One-Click` changes nothing.
 #[tokio::test]
 async fn a_post_that_does_not_say_one_click_changes_nothing_and_gets_400() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     let part = |value: &str| {
         format!("--b\r\nContent-Disposition: form-data; name=\"List-Unsubscribe\"\r\n\r\n{value}\r\n--b--\r\n")
     };
@@ -176,7 +176,7 @@ async fn a_post_that_does_not_say_one_click_changes_nothing_and_gets_400() {
 /// The page reports success only after the change is stored.
 #[tokio::test]
 async fn while_the_database_fails_it_asks_to_try_again() {
-    let site = Site::open().await;
+    let site = UnsubscribeServer::open().await;
     sqlx::query("alter table members rename to elsewhere").execute(site.world.database.pool()).await.unwrap();
     let (status, head, body) = site.post(&site.token()).await;
     assert_eq!(status, 503);

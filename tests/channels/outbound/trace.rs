@@ -3,8 +3,8 @@
 use postrider::actors::TraceParent;
 use postrider::identity::{RevokedBy, Sessions, revoke_sessions};
 
+use crate::logout::fixture::LogoutFixture;
 use crate::logout::log::Log;
-use crate::logout::world::World;
 use support::outbound::capture_with;
 
 const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -16,7 +16,7 @@ async fn a_trace_leads_from_the_request_to_the_receiver_and_each_step_names_the_
     let subscriber = tracing_subscriber::fmt().with_env_filter("postrider::delivery=debug").with_ansi(false);
     let _subscriber = capture_with(subscriber.with_writer(move || writer.clone()).finish());
 
-    let world = World::new().await;
+    let world = LogoutFixture::new().await;
     let receiver = world.answering(&["503 Service Unavailable", "200 OK"]).await;
     world.register("rp", &receiver, "/").await;
     let which = Sessions::One(world.session(&["rp"]).await);

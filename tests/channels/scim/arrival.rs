@@ -11,14 +11,14 @@ use sqlx::PgConnection;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::front::{Behind, Front, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
-use crate::scim::world::World;
 
 const WITHOUT_PATCH: Profile = Profile { declares_patch: Some(false), methods: &["PUT"], ..PLAIN };
 
 /// A destination that has the account `ben` and the empty group `Staff`.
-async fn with_staff(world: &World, behind: Behind) -> (Front, AccountId, GroupId) {
+async fn with_staff(world: &ScimFixture, behind: Behind) -> (Front, AccountId, GroupId) {
     let front = world.front(behind).await;
     world.destination("app", &front.url()).await;
     let (ben, staff) = (world.account("ben").await, world.group("Staff").await);
@@ -26,7 +26,7 @@ async fn with_staff(world: &World, behind: Behind) -> (Front, AccountId, GroupId
     (front, ben, staff)
 }
 
-async fn retry_the_failed_one(world: &World) {
+async fn retry_the_failed_one(world: &ScimFixture) {
     let failed = world.rows().await.into_iter().find(|row| row.status == "failed").unwrap();
     let (connection, olga) = (&mut world.database.connect().await, Operator::new("olga").unwrap());
     queue::retry(connection, DeliveryId::from_uuid(failed.id), &olga).await.unwrap();
@@ -38,7 +38,7 @@ async fn retry_the_failed_one(world: &World) {
 async fn a_refused_account_joins_a_group_that_the_destination_has_already() {
     let cases = [(PLAIN, false), (WITHOUT_PATCH, true), (PLAIN, true), (WITHOUT_PATCH, false)];
     for (profile, with_ben) in cases.into_iter().take(support::sized(2, 4)) {
-        let (world, mock) = (World::new().await, Mock::new(Profile { longest_user_name: 8, ..profile }));
+        let (world, mock) = (ScimFixture::new().await, Mock::new(Profile { longest_user_name: 8, ..profile }));
         let (_front, ben, staff) = with_staff(&world, mock.behind()).await;
         let ada = world.account("ada-lovelace").await;
         world.join(staff, ada).await;
@@ -58,7 +58,7 @@ async fn a_refused_account_joins_a_group_that_the_destination_has_already() {
 /// The destination carries out each write of `ada` and answers with a refusal. So the retry finds her, and fails too.
 #[tokio::test]
 async fn an_account_that_is_linked_joins_its_group_even_if_its_update_fails() {
-    let (world, mock) = (World::new().await, Mock::new(PLAIN));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(PLAIN));
     let Behind::Script(script) = mock.behind() else { panic!("a script") };
     let refusing = move |request: &Request| {
         let (answer, is_ada) = (script(request), request.body.to_string().contains("ada@"));
@@ -130,7 +130,7 @@ impl ProvisioningDirectory for InBetween {
 
 #[tokio::test]
 async fn an_account_that_arrives_during_its_groups_attempt_joins_the_group() {
-    let (world, mock) = (World::new().await, Mock::new(PLAIN));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(PLAIN));
     let (_front, _, group) = with_staff(&world, mock.behind()).await;
     let account = world.account("ada").await;
     world.join(group, account).await;

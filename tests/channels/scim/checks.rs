@@ -6,9 +6,9 @@ use postrider::identity::{create_group, join_group};
 use postrider_actors::{Outcome, Reason, ReplyCode};
 use serde_json::{Value, json};
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::played::{Played, found};
 use crate::scim::server::TOKEN;
-use crate::scim::world::World;
 
 const CREATED: &str = r#"{"id":"7"}"#;
 
@@ -130,7 +130,7 @@ async fn checks_23_to_25_a_version_is_sent_as_it_was_told_and_a_stale_one_never_
     played.front.requests();
     played.world.change(played.ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
     let three_attempts = "select attempt >= 3 from postrider.deliveries order by ordinal desc limit 1";
-    support::eventually(crate::scim::world::SOON, "three attempts", async || {
+    support::eventually(crate::scim::fixture::SOON, "three attempts", async || {
         sqlx::query_scalar(three_attempts).fetch_one(played.world.pool()).await.unwrap()
     })
     .await;
@@ -231,7 +231,7 @@ async fn check_35_one_address_at_most_is_primary() {
 
 #[tokio::test]
 async fn check_36_names_of_attributes_have_no_case_when_they_are_read() {
-    let world = World::new().await;
+    let world = ScimFixture::new().await;
     let ada = world.account("ada").await;
     let there = found(&json!({ "ID": "7", "EXTERNALID": ada.to_string() }));
     let shouting = there.replace("Resources", "RESOURCES");

@@ -3,17 +3,17 @@
 use postrider::channels::scim::{destinations, pause_destination, remove_destination};
 use postrider_actors::{Outcome, Reason};
 
+use crate::scim::fixture::{SOON, ScimFixture, ScimServerFixture};
 use crate::scim::front::Behind;
 use crate::scim::played::Played;
 use crate::scim::server::TOKEN;
-use crate::scim::world::{SOON, Site, World};
 use support::eventually;
 use support::outbound::{Captured, without_refusals};
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let (world, paused) = (&site.world, site.destination);
     let other = world.front(Behind::Server(site.server.port)).await;
     let mut connection = world.database.connect().await;
@@ -40,7 +40,7 @@ async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_waits_for_a_destination_that_is_removed_is_called_off_and_so_is_what_comes_later() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let (world, id) = (&site.world, site.destination);
     let ada = world.account("ada").await;
     let mut host = world.pool().begin().await.unwrap();
@@ -69,7 +69,7 @@ async fn a_destination_whose_secret_cannot_be_had_waits_for_it() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn several_requests_go_over_one_connection() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     site.world.account("ada").await;
     let subsystem = site.world.start().await;
     site.arrives().await;
@@ -108,7 +108,7 @@ async fn never_secret_no_authorization_and_no_peers_text_in_rows_and_logs() {
 /// Every change of an account reads the destinations, so it would queue behind a request for their lock.
 #[tokio::test]
 async fn adding_a_destination_waits_for_a_long_transaction_and_holds_up_no_other() {
-    let world = World::new().await;
+    let world = ScimFixture::new().await;
     let mut long = world.pool().begin().await.unwrap();
     sqlx::query("select from postrider_identity.scim_destinations").execute(&mut *long).await.unwrap();
     let beside = async {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::scim::world::Site;
+use crate::scim::fixture::ScimServerFixture;
 use support::program::run;
 use support::{TempDirExt, temp_dir};
 
@@ -23,7 +23,7 @@ const TABLES: &str = "
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_names() {
-    let (site, scratch) = (Site::new().await, temp_dir());
+    let (site, scratch) = (ScimServerFixture::new().await, temp_dir());
     let (world, server) = (&site.world, &site.server);
     let (url, text) = (world.database.url(), scratch.arg("text"));
     std::fs::write(&text, "Text.").unwrap();

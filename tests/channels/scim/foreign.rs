@@ -12,8 +12,8 @@ use postrider::{Channels, Recorder};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::scim::fixture::{Imitated, SOON, ScimFixture};
 use crate::scim::mock::PLAIN;
-use crate::scim::world::{Imitated, SOON, World};
 use support::eventually;
 
 /// A host with one account.
@@ -60,14 +60,14 @@ impl Host {
         Recorder::new(Channels::new(vec![Arc::new(Scim::recording(Arc::new(self)))]).unwrap())
     }
 
-    async fn record_change(self, world: &World) {
+    async fn record_change(self, world: &ScimFixture) {
         self.recorder()
             .record(&mut world.database.connect().await, &AccountChanged { account: self.account })
             .await
             .unwrap();
     }
 
-    async fn deliver(self, world: &World) {
+    async fn deliver(self, world: &ScimFixture) {
         let subsystem = world.start_over(Arc::new(self)).await;
         world.settled().await;
         subsystem.shut_down().await;
@@ -75,7 +75,7 @@ impl Host {
 }
 
 /// The status and the error of the newest delivery, once it was tried.
-async fn last_end(world: &World) -> String {
+async fn last_end(world: &ScimFixture) -> String {
     eventually(SOON, "it was tried", async || world.ends().await.last().unwrap() != "pending").await;
     world.ends().await.pop().unwrap()
 }

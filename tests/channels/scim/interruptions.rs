@@ -7,9 +7,9 @@ use postrider::identity::{AccountId, GroupId, delete_group};
 use serde_json::json;
 use uuid::Uuid;
 
+use crate::scim::fixture::{SOON, ScimServerFixture};
 use crate::scim::front::Lost;
 use crate::scim::server::ScimServer;
-use crate::scim::world::{SOON, Site};
 use support::{SeededRng, eventually};
 
 const ROUNDS: u64 = 30;
@@ -22,7 +22,7 @@ struct Life {
 }
 
 impl Life {
-    async fn goes_on(&mut self, site: &Site) {
+    async fn goes_on(&mut self, site: &ScimServerFixture) {
         let world = &site.world;
         let name = format!("n{}", self.rng.next_serial());
         let (account, group) = (self.one(&self.accounts.clone()), self.one(&self.groups.clone()));
@@ -54,7 +54,7 @@ impl Life {
 }
 
 /// Waits until no delivery is pending, and ends each lease that a fault has taken once its old attempt is over.
-async fn settled(site: &Site, subsystem: &Subsystem) {
+async fn settled(site: &ScimServerFixture, subsystem: &Subsystem) {
     let taken =
         "select id from postrider.deliveries where claim_token is not null and due_at > now() + interval '12 hours'";
     let end = "update postrider.deliveries set due_at = now() where id = any ($1)";
@@ -70,7 +70,7 @@ async fn settled(site: &Site, subsystem: &Subsystem) {
 }
 
 async fn interrupted(server: ScimServer, seed: u64) {
-    let site = Site::with(server).await;
+    let site = ScimServerFixture::with(server).await;
     let subsystem = site.world.start().await;
     let mut life = Life { rng: SeededRng::new(seed, 0), accounts: Vec::new(), groups: Vec::new() };
     for round in 0..ROUNDS {
@@ -111,7 +111,7 @@ async fn so_it_does_at_a_destination_that_takes_no_patch() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_slow_destination_gets_there_step_by_step() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let (world, front) = (&site.world, &site.front);
     let ada = world.account("ada").await;
     front.takes(Duration::from_millis(600));

@@ -6,10 +6,10 @@ use postrider::queue::{self, Operator};
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
+use crate::scim::fixture::Imitated;
 use crate::scim::front::Lost;
 use crate::scim::mock::{PLAIN, Profile};
 use crate::scim::profiles::AWS_IAM_IDENTITY_CENTER;
-use crate::scim::world::Imitated;
 
 /// Without its limit of the rate, so that the requests are the same in each run.
 const AWS: Profile = Profile { too_many: "", ..AWS_IAM_IDENTITY_CENTER };

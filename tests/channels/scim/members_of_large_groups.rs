@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use crate::scim::fixture::{SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
 use crate::scim::server::TOKEN;
-use crate::scim::world::{SOON, World};
 use support::program::{Serve, key};
 use support::{TempDirExt, temp_dir};
 
@@ -14,7 +14,7 @@ const MIB: u64 = 1024 * 1024;
 
 /// The highest resident memory of a process that sends a group with so many members.
 async fn peak_memory(members: i32, patches: bool) -> u64 {
-    let (world, scratch) = (World::new().await, temp_dir());
+    let (world, scratch) = (ScimFixture::new().await, temp_dir());
     let value = |id: usize| json!({ "value": format!("{id:036}"), "display": "Somebody", "type": "User" });
     // Half of them do not belong.
     let there = (members as usize / 2..members as usize * 3 / 2).map(value).collect::<Value>();

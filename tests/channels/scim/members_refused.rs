@@ -7,10 +7,10 @@ use postrider::channels::scim::{destination, pause_destination};
 use postrider::identity::AccountId;
 use serde_json::{Value, json};
 
+use crate::scim::fixture::Imitated;
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
 use crate::scim::profiles::ENTRA_ID;
-use crate::scim::world::Imitated;
 
 const NOT_FOUND: &str = "404 Not Found";
 /// Members can only be added and removed, and the removal of a user who is no member is not found.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::scim::fixture::{SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
-use crate::scim::world::{SOON, World};
 use support::eventually;
 
 const UNIQUE: Profile = Profile {
@@ -27,7 +27,7 @@ fn address_of(mock: &Mock, name: &str) -> String {
 #[tokio::test]
 async fn an_account_waits_until_the_previous_holder_has_given_its_address_up() {
     for is_known in [false, true] {
-        let (world, mock, conflicts) = (World::new().await, Mock::new(UNIQUE), AtomicUsize::new(0));
+        let (world, mock, conflicts) = (ScimFixture::new().await, Mock::new(UNIQUE), AtomicUsize::new(0));
         let Behind::Script(script) = mock.behind() else { panic!("a script") };
         let slow = move |request: &Request| {
             if request.body.to_string().contains("left@") && conflicts.load(Ordering::Relaxed) < 3 {
@@ -63,7 +63,7 @@ async fn two_accounts_swap_their_addresses_with_or_without_their_names() {
                       select postrider.put_account('2', 'old', 'ida@rcpt.example');
                       select postrider.put_account('1', 'new', 'other@rcpt.example')";
     for swap in [addresses, with_names] {
-        let (world, mock) = (World::new().await, Mock::new(UNIQUE));
+        let (world, mock) = (ScimFixture::new().await, Mock::new(UNIQUE));
         let front = world.front(mock.behind()).await;
         world.destination("app", &front.url()).await;
         world.database.execute(OLD).await;
@@ -86,7 +86,7 @@ async fn two_accounts_swap_their_addresses_with_or_without_their_names() {
 #[tokio::test]
 async fn an_address_that_stays_taken_fails_at_once_or_after_three_retries_if_its_holder_cannot_be_found() {
     for (profile, attempts) in [(UNIQUE, 1), (WITHOUT_SEARCH, 4)] {
-        let (world, mock) = (World::new().await, Mock::new(profile));
+        let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
         mock.add_user_with("stranger", "ida@rcpt.example");
         let front = world.front(mock.behind()).await;
         world.destination("app", &front.url()).await;

@@ -15,9 +15,9 @@ use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder};
 use postrider_actors::{AuditPolicy, DeliveryId, Transport};
 use sqlx::PgConnection;
 
+use crate::scim::fixture::{SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
-use crate::scim::world::{SOON, World};
 use support::eventually;
 
 const SHORT_NAMES: Profile = Profile { longest_user_name: 8, ..PLAIN };
@@ -25,7 +25,7 @@ const TOO_LONG: &str = "ada-lovelace";
 
 #[tokio::test]
 async fn a_refused_account_holds_up_only_itself_and_joins_its_group_once_it_is_there() {
-    let (world, mock) = (World::new().await, Mock::new(SHORT_NAMES));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(SHORT_NAMES));
     let front = world.front(mock.behind()).await;
     world.destination("app", &front.url()).await;
     let staff = world.group("Staff").await;
@@ -55,7 +55,7 @@ async fn a_refused_account_holds_up_only_itself_and_joins_its_group_once_it_is_t
 /// The destination takes no users until it is let go.
 #[tokio::test]
 async fn a_group_waits_for_its_members_without_attempts() {
-    let (world, mock, open) = (World::new().await, Mock::new(PLAIN), Arc::new(AtomicBool::new(false)));
+    let (world, mock, open) = (ScimFixture::new().await, Mock::new(PLAIN), Arc::new(AtomicBool::new(false)));
     let Behind::Script(script) = mock.behind() else { panic!("a script") };
     let is_open = Arc::clone(&open);
     let front = world
@@ -117,7 +117,7 @@ impl Channel for EarlierRelease {
 
 #[tokio::test]
 async fn what_an_earlier_release_recorded_keeps_its_place_among_the_others() {
-    let (world, mock) = (World::new().await, Mock::new(PLAIN));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(PLAIN));
     let front = world.front(mock.behind()).await;
     let (ada, ben) = (world.account("ada").await, world.account("ben").await);
     let id: DestinationId = world.destination("app", &front.url()).await;
@@ -163,7 +163,7 @@ async fn what_an_earlier_release_recorded_keeps_its_place_among_the_others() {
 
 #[tokio::test]
 async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
-    let (world, mock) = (World::new().await, Mock::new(PLAIN));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(PLAIN));
     let front = world.front(mock.behind()).await;
     let id = world.destination("app", &front.url()).await;
     mock.accept("Bearer the next one");

@@ -10,8 +10,8 @@ use postrider::identity::{AccountId, DestinationId};
 use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Outcome};
 use serde_json::{Value, json};
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::front::{Behind, Front, Request};
-use crate::scim::world::World;
 
 /// The beginning of a request line, and its answer: a status line with header lines, and a body.
 pub type Answer = (&'static str, &'static str, String);
@@ -23,7 +23,7 @@ fn owned(answers: &[(&'static str, &'static str, &str)]) -> Vec<Answer> {
 }
 
 pub struct Played {
-    pub world: World,
+    pub world: ScimFixture,
     pub front: Front,
     pub destination: DestinationId,
     pub ada: AccountId,
@@ -34,7 +34,7 @@ impl Played {
     /// Answers a request with the first answer that fits it, or else with an empty search result. Creates the account
     /// ada and records a change of it.
     pub async fn new(answers: &[(&'static str, &'static str, &str)]) -> Self {
-        let world = World::new().await;
+        let world = ScimFixture::new().await;
         let ada = world.account("ada").await;
         let played = Self::over(world, ada, answers).await;
         played.world.change(ada, "select $1::uuid").await;
@@ -42,7 +42,7 @@ impl Played {
     }
 
     /// Does the same for an existing account, and records nothing.
-    pub async fn over(world: World, ada: AccountId, answers: &[(&'static str, &'static str, &str)]) -> Self {
+    pub async fn over(world: ScimFixture, ada: AccountId, answers: &[(&'static str, &'static str, &str)]) -> Self {
         let answers = Arc::new(Mutex::new(owned(answers)));
         let current = Arc::clone(&answers);
         let script = move |request: &Request| {
@@ -104,7 +104,7 @@ impl Played {
 }
 
 /// Makes one attempt and records nothing of it.
-pub async fn attempt(world: &World, channel: &Scim, destination: DestinationId, subject: Subject) -> Outcome {
+pub async fn attempt(world: &ScimFixture, channel: &Scim, destination: DestinationId, subject: Subject) -> Outcome {
     let delivery = Delivery {
         id: DeliveryId::generate(),
         channel: Scim::channel_name(),

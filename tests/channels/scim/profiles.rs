@@ -10,10 +10,10 @@ use postrider::identity::{
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::front::Lost;
 use crate::scim::mock::{Mock, PLAIN, Profile};
 use crate::scim::quirks::ids_as_numbers;
-use crate::scim::world::World;
 
 /// <https://docs.aws.amazon.com/singlesignon/latest/developerguide/>: createuser, listusers, listgroups, patchgroup and
 /// limitations.
@@ -180,7 +180,7 @@ impl ProvisioningDirectory for WithMailNickname {
 
 /// Accounts are created, changed, disabled and deleted, and so is a group with members.
 async fn does_the_main_job(profile: Profile) {
-    let (world, mock) = (World::new().await, Mock::new(profile));
+    let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
     let front = world.front(mock.behind()).await;
     world.destination("app", &front.url()).await;
     let subsystem = world.start_over(Arc::new(WithMailNickname)).await;
@@ -257,7 +257,7 @@ async fn a_careless_server_gets_accounts_and_groups_and_drops_what_is_emptied() 
 #[ignore = "slow: make test-long"]
 async fn a_large_group_is_sent_in_parts_that_can_be_repeated() {
     for (profile, size, most) in [(AWS_IAM_IDENTITY_CENTER, 230, 100), (ENTRA_ID, 45, 20)] {
-        let (world, mock) = (World::new().await, Mock::new(profile));
+        let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
         let front = world.front(mock.behind()).await;
         let destination = world.destination("app", &front.url()).await;
         let accounts: Vec<AccountId> = sqlx::query_scalar(

@@ -3,8 +3,8 @@
 use postrider::identity::{delete_group, disable_account, rename_group};
 use serde_json::{Value, json};
 
+use crate::scim::fixture::ScimServerFixture;
 use crate::scim::server::ScimServer;
-use crate::scim::world::Site;
 
 const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
 
@@ -12,7 +12,7 @@ const RENAME: &str = "update postrider_identity.accounts set handle = handle || 
 #[ignore = "needs third-party programs: make test-peers"]
 async fn accounts_and_groups_arrive_change_and_go() {
     for server in [ScimServer::start(None), ScimServer::without_patch()] {
-        let site = Site::with(server).await;
+        let site = ScimServerFixture::with(server).await;
         let (world, server) = (&site.world, &site.server);
         let subsystem = world.start().await;
         let (ada, bob) = (world.account("ada").await, world.account("bob").await);
@@ -48,7 +48,7 @@ async fn accounts_and_groups_arrive_change_and_go() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_has_not_changed_is_settled_without_a_request() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let ada = site.world.account("ada").await;
     let subsystem = site.world.start().await;
     site.arrives().await;
@@ -65,7 +65,7 @@ async fn what_has_not_changed_is_settled_without_a_request() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn an_older_change_that_waits_is_superseded_by_a_newer_one_of_the_same_account() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let (world, front) = (&site.world, &site.front);
     let (ada, bob) = (world.account("ada").await, world.account("bob").await);
     let subsystem = world.start().await;
@@ -88,7 +88,7 @@ async fn an_older_change_that_waits_is_superseded_by_a_newer_one_of_the_same_acc
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_first_delivery_of_an_account_is_never_superseded() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let ada = site.world.account("ada").await;
     let staff = site.world.group("Staff").await;
     site.world.join(staff, ada).await;
@@ -102,7 +102,7 @@ async fn the_first_delivery_of_an_account_is_never_superseded() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_user_that_the_destination_has_already_is_linked_if_a_verified_address_matches() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
     let there =
         json!({ "schemas": schemas, "userName": "Ada", "title": "Countess", "emails": [{ "value": "Ada@a.example" }] });
@@ -119,12 +119,12 @@ async fn a_user_that_the_destination_has_already_is_linked_if_a_verified_address
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_name_alone_takes_over_no_account_unless_the_operator_allows_it() {
-    let mut site = Site::new().await;
+    let mut site = ScimServerFixture::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
     let there = json!({ "schemas": schemas, "userName": "alice", "emails": [{ "value": "alice@first.example" }] });
     let (_, there) = site.server.ask("POST", "/Users", &there).await;
     site.world.account("alice").await;
-    let retry = async |site: &Site| {
+    let retry = async |site: &ScimServerFixture| {
         let id = postrider::actors::DeliveryId::from_uuid(site.world.rows().await[0].id);
         let by = postrider::queue::Operator::new("test").unwrap();
         postrider::queue::retry(&mut site.world.database.connect().await, id, &by).await.unwrap();
@@ -153,7 +153,7 @@ async fn a_name_alone_takes_over_no_account_unless_the_operator_allows_it() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_user_that_is_somebody_elses_is_left_alone() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
     let there = json!({ "schemas": schemas, "userName": "ada", "externalId": "another ada" });
     assert_eq!(site.server.ask("POST", "/Users", &there).await.0, 201);
@@ -168,7 +168,7 @@ async fn a_user_that_is_somebody_elses_is_left_alone() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_put_right() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let (world, server) = (&site.world, &site.server);
     let (ada, bob) = (world.account("ada").await, world.account("bob").await);
     let subsystem = world.start().await;
@@ -198,7 +198,7 @@ async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_p
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_name_that_passed_from_one_account_to_another_arrives() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let world = &site.world;
     let (ada, bob, eve) = (world.account("ada").await, world.account("bob").await, world.account("eve").await);
     let subsystem = world.start().await;

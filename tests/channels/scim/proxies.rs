@@ -7,10 +7,10 @@ use std::time::Duration;
 use postrider_actors::Outcome;
 use serde_json::Value;
 
+use crate::scim::fixture::Imitated;
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
 use crate::scim::played::Played;
-use crate::scim::world::Imitated;
 
 const NOT_FOUND: &str = "404 Not Found";
 

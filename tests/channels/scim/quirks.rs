@@ -10,10 +10,10 @@ use postrider_actors::{DeliveryId, Outcome};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
+use crate::scim::fixture::{SOON, ScimFixture};
 use crate::scim::front::{Lost, Request};
 use crate::scim::mock::{Answer, Mock, PLAIN, Profile};
 use crate::scim::played::{Played, attempt};
-use crate::scim::world::{SOON, World};
 use support::eventually;
 
 /// With this habit, a resource cannot be found again if its id is not known.
@@ -63,7 +63,7 @@ pub const HABITS: &[(&str, Profile)] = &[
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn accounts_and_groups_arrive_change_and_go_whatever_a_server_is_used_to() {
-    let world = World::new().await;
+    let world = ScimFixture::new().await;
     let (ada, ben, eve) = (world.account("ada").await, world.account("ben").await, world.account("eve").await);
     let (staff, temps) = (world.group("Staff").await, world.group("Temps").await);
     for (group, account) in [(staff, ada), (staff, ben), (staff, eve), (temps, eve)] {
@@ -135,7 +135,7 @@ async fn an_account_whose_creation_got_no_answer_is_linked_without_an_external_i
     let new = Profile { rewrites: |_, answer| created(answer, &chrono::Utc::now().to_rfc3339()), ..PLAIN };
     let old = Profile { rewrites: |_, answer| created(answer, "2020-01-01T00:00:00Z"), ..PLAIN };
     for (profile, end) in [(new, "succeeded"), (old, "failed 409")] {
-        let (world, mock) = (World::new().await, Mock::new(profile));
+        let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
         let front = world.front(mock.behind()).await;
         let destination = world.destination("app", &front.url()).await;
         postrider::identity::create_account(&mut world.database.connect().await, "ada").await.unwrap();

@@ -8,10 +8,10 @@ use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
+use crate::scim::fixture::Imitated;
 use crate::scim::mock::PLAIN;
-use crate::scim::world::Imitated;
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 #[tokio::test]
 async fn a_hidden_account_is_not_deleted_at_the_destination() {
@@ -26,7 +26,7 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     let channels = Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap();
     let subsystem = Subsystem::spawn(options, channels, SubsystemConfig::default()).await.unwrap();
     let waits = "select exists (select from postrider.deliveries where status = 'pending' and last_error = 'database')";
-    eventually(PATIENCE, "the change waits", async || {
+    eventually(TIMEOUT, "the change waits", async || {
         sqlx::query_scalar(waits).fetch_one(site.world.pool()).await.unwrap()
     })
     .await;

@@ -6,13 +6,13 @@ use postrider::outbound::header::{AUTHORIZATION, HeaderValue};
 use postrider::outbound::{Bytes, HeaderMap, MAX_BODY_BYTES, Method};
 use serde_json::{Value, json};
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::server::{Everything, TOKEN};
-use crate::scim::world::World;
 use support::node::Application;
 use support::outbound::{client, destination};
 
 /// All users or groups that the application holds.
-async fn resources(application: &Application, world: &World, endpoint: &str) -> Vec<Value> {
+async fn resources(application: &Application, world: &ScimFixture, endpoint: &str) -> Vec<Value> {
     let url = destination(&application.url(&format!("/scim/{endpoint}")));
     let bearer = HeaderValue::from_str(&format!("Bearer {TOKEN}")).unwrap();
     let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
@@ -22,7 +22,7 @@ async fn resources(application: &Application, world: &World, endpoint: &str) -> 
 }
 
 /// Waits until no delivery is pending. The application must then have exactly the users and groups of the tables.
-async fn arrives(application: &Application, world: &World) {
+async fn arrives(application: &Application, world: &ScimFixture) {
     world.settled().await;
     let users = resources(application, world, "Users").await;
     let groups = resources(application, world, "Groups").await;
@@ -32,7 +32,7 @@ async fn arrives(application: &Application, world: &World) {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn scimmy_takes_a_full_sync_then_changes_and_removals() {
-    let world = World::new().await;
+    let world = ScimFixture::new().await;
     let application = Application::start("scim_application.cjs", &world.ca, json!({ "token": TOKEN }));
     let (ada, bob) = (world.account("ada").await, world.account("bob").await);
     let staff = world.group("Staff").await;

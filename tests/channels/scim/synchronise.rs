@@ -3,14 +3,14 @@
 use postrider::channels::scim::Synchronised;
 use serde_json::json;
 
-use crate::scim::world::{Site, World};
+use crate::scim::fixture::{ScimFixture, ScimServerFixture};
 
-async fn sync(site: &Site) -> Synchronised {
+async fn sync(site: &ScimServerFixture) -> Synchronised {
     site.world.sync(site.destination).await
 }
 
 /// Creates a group with three accounts.
-async fn populated(world: &World) {
+async fn populated(world: &ScimFixture) {
     let staff = world.group("Staff").await;
     for handle in ["ada", "bob", "eve"] {
         world.join(staff, world.account(handle).await).await;
@@ -20,7 +20,7 @@ async fn populated(world: &World) {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
-    let site = Site::before(populated).await;
+    let site = ScimServerFixture::before(populated).await;
     assert_eq!(sync(&site).await, Synchronised { compared: 4, recorded: 4, superseded: 0 });
     let subsystem = site.world.start().await;
     site.arrives().await;
@@ -32,7 +32,7 @@ async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_failed_is_superseded() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
     let taken = json!({ "schemas": schemas, "userName": "ada", "externalId": "somebody else" });
     let (_, taken) = site.server.ask("POST", "/Users", &taken).await;
@@ -51,7 +51,7 @@ async fn what_failed_is_superseded() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn what_is_gone_here_is_deleted_there() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     populated(&site.world).await;
     let subsystem = site.world.start().await;
     site.arrives().await;
@@ -67,7 +67,7 @@ async fn what_is_gone_here_is_deleted_there() {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_deletion_of_a_resource_whose_id_was_never_noted_is_not_superseded() {
-    let site = Site::new().await;
+    let site = ScimServerFixture::new().await;
     let ada = site.world.account("ada").await;
     site.world.account("bob").await;
     site.world.purge(ada).await;

@@ -4,7 +4,7 @@ use postrider::channels::ssf::StreamStatus;
 use postrider::identity::{StreamId, remove_stream};
 use postrider::queue;
 
-use crate::ssf::world::{World, bodies, push};
+use crate::ssf::fixture::{SsfFixture, bodies, push};
 use support::outbound::{Captured, Step, http, without_refusals};
 
 /// C47, C56, C59, checks 35 to 39: each answer has its outcome; neither description nor authorization is kept. Only the log of
@@ -15,7 +15,7 @@ async fn c56_each_answer_has_its_outcome_and_only_a_registered_code_is_kept_of_i
     const SECRET: &str = "s3cret-authorization";
     let log = Captured::default();
     let _logging = log.everything_of_ours();
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     world.keep_secret("rp", &format!("Bearer {SECRET}"));
     let error = |code: &str| format!(r#"{{"err":"{code}","description":"{MARKER}"}}"#);
     let table = [
@@ -80,7 +80,7 @@ async fn c56_each_answer_has_its_outcome_and_only_a_registered_code_is_kept_of_i
 /// An unknown key is retried until any rotation must have ended, and then fails.
 #[tokio::test(flavor = "multi_thread")]
 async fn c56_an_unknown_key_is_tried_again_for_an_hour_and_eight_attempts_and_then_the_next_token_is_tried() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let body = r#"{"err":"invalid_key"}"#;
     let answer = http("400 Bad Request", &["Content-Length: 21"], body);
     let receiver = world.receiver(vec![vec![Step::Send(answer)]]).await;
@@ -100,7 +100,7 @@ async fn c56_an_unknown_key_is_tried_again_for_an_hour_and_eight_attempts_and_th
 /// The removal or disabling of a stream is a normal end, also for the deliveries that wait behind others.
 #[tokio::test(flavor = "multi_thread")]
 async fn c47_what_waits_for_a_stream_that_is_gone_ends_cancelled_and_unsent() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let (gone, disabled) = (world.pushing("gone", &receiver).await, world.pushing("disabled", &receiver).await);
     world.sign_out().await;
@@ -118,7 +118,7 @@ async fn c47_what_waits_for_a_stream_that_is_gone_ends_cancelled_and_unsent() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delivery_waits_for_its_secret_and_one_with_a_line_end_in_it_is_never_sent() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.stream("rp", push(&receiver, "/"), Some("late")).await;
     let subsystem = world.start().await;
@@ -126,7 +126,7 @@ async fn a_delivery_waits_for_its_secret_and_one_with_a_line_end_in_it_is_never_
     world.come_to(stream, &[("pending", Some("secret"))]).await;
     world.keep_secret("late", "Bearer a\r\nX-Admin: 1");
     let tried = world.rows(stream).await[0].attempts;
-    support::eventually(crate::ssf::world::SOON, "it is tried again", async || {
+    support::eventually(crate::ssf::fixture::SOON, "it is tried again", async || {
         world.rows(stream).await[0].attempts > tried + 1
     })
     .await;
@@ -140,7 +140,7 @@ async fn a_delivery_waits_for_its_secret_and_one_with_a_line_end_in_it_is_never_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn check_41_a_streams_tokens_come_in_order_and_go_on_after_a_refusal() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let statuses = ["503 Later", "400 Bad Request", "202 Accepted"];
     let receiver = world.answering(&statuses).await;
     let stream = world.pushing("rp", &receiver).await;
@@ -152,7 +152,7 @@ async fn check_41_a_streams_tokens_come_in_order_and_go_on_after_a_refusal() {
     queue::retry(&mut world.database.connect().await, head, &by).await.unwrap();
     world.come_to(stream, &[("succeeded", None); 3]).await;
     subsystem.shut_down().await;
-    let mut peer = crate::ssf::world::joserfc();
+    let mut peer = crate::ssf::fixture::joserfc();
     let told: Vec<_> = bodies(&receiver)
         .iter()
         .map(|token| world.read(&mut peer, token, "rp")["sub_id"]["session"]["id"].as_str().unwrap().to_owned())

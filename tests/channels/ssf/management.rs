@@ -10,7 +10,7 @@ use postrider::identity::ReferenceDirectory;
 use sqlx::postgres::PgPoolOptions;
 use tokio::net::TcpListener;
 
-use crate::ssf::world::{ISSUER, World};
+use crate::ssf::fixture::{ISSUER, SsfFixture};
 use support::http::Request;
 use support::relay::Relay;
 
@@ -25,7 +25,7 @@ impl AccessTokens for OfShop {
 
 #[tokio::test]
 async fn a_stalled_change_is_ended_and_repeated_and_the_hosts_session_keeps_its_settings() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let relay = Relay::start(&world.database.options()).await;
     let pool = PgPoolOptions::new().max_connections(1).connect_lazy_with(relay.options());
     let poll =

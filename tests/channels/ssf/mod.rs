@@ -2,6 +2,7 @@
 //! receivers. joserfc reads every token. The numbers of the checks are those of tests/data/ssf_push.md.
 
 mod answer;
+mod fixture;
 mod management;
 mod okta;
 mod order;
@@ -9,4 +10,3 @@ mod other_tables;
 mod poll;
 mod push_channel;
 mod streams;
-mod world;

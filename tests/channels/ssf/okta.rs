@@ -14,7 +14,7 @@ use postrider::identity::directory::StreamDelivery;
 use postrider::identity::{disable_account, request_stream_verification};
 use serde_json::{Value, json};
 
-use crate::ssf::world::{ISSUER, World};
+use crate::ssf::fixture::{ISSUER, SsfFixture};
 use support::outbound::{Receiver, Step, http};
 
 const AUDIENCE: &str = "https://example.okta.com";
@@ -119,7 +119,7 @@ fn user(uri: &str, event: &Value) -> Result<Value, (&'static str, String)> {
 /// A stream that asks for everything, so that Okta refuses some of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn okta_accepts_session_revoked_and_a_token_that_it_refuses_stops_nothing_else() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let jwks = serde_json::from_value(world.keys.jwks()).unwrap();
     let okta = Arc::new(Okta { jwks, accepted: Mutex::default() });
     let answering = Arc::clone(&okta);

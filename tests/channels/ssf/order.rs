@@ -10,7 +10,7 @@ use postrider_actors::{AuditPolicy, DeliveryId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
-use crate::ssf::world::{SOON, World, bodies, claims};
+use crate::ssf::fixture::{SOON, SsfFixture, bodies, claims};
 use support::eventually;
 use support::outbound::{Receiver, Step, http};
 
@@ -18,7 +18,7 @@ use support::outbound::{Receiver, Step, http};
 const OLDER_RELEASE: &str = include_str!("../../data/releases/0.1.0-schema10.statements.sql");
 
 /// A receiver that answers each token by its claims.
-async fn answering_by(world: &World, status: impl Fn(&Value) -> &'static str + Send + Sync + 'static) -> Receiver {
+async fn answering_by(world: &SsfFixture, status: impl Fn(&Value) -> &'static str + Send + Sync + 'static) -> Receiver {
     let answer = move |request: &str| {
         let token = request.split_once("\r\n\r\n").unwrap().1;
         Some(http(status(&claims(token)), &["Content-Length: 0"], ""))
@@ -49,7 +49,7 @@ fn accepted(told: &[String], what: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_token_holds_back_nothing_and_can_be_retried() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let (ada, ben, cleo) = (world.account, world.person("ben").await, world.person("cleo").await);
     let has_refused = AtomicBool::new(false);
     let receiver = answering_by(&world, move |claims| match claims {
@@ -78,7 +78,7 @@ async fn a_refused_token_holds_back_nothing_and_can_be_retried() {
 /// The receiver does not take the first token at once, so all others have time to overtake it.
 #[tokio::test(flavor = "multi_thread")]
 async fn stream_events_follow_what_was_recorded_before_them_and_precede_the_rest() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let ben = world.person("ben").await;
     let requests = AtomicUsize::new(0);
     let late = move |_: &Value| if requests.fetch_add(1, Ordering::Relaxed) < 3 { "503 Later" } else { "202 Accepted" };
@@ -101,7 +101,7 @@ async fn stream_events_follow_what_was_recorded_before_them_and_precede_the_rest
 /// A pause holds back what waits, so the news of it does not wait for that.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_stream_keeps_what_waits_and_sends_it_soon_after_it_is_resumed_or_ends_it_when_removed() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let ben = world.person("ben").await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let (stream, removed) = (world.pushing("rp", &receiver).await, world.pushing("removed", &receiver).await);
@@ -145,7 +145,7 @@ async fn record_as_before(connection: &mut PgConnection, stream: StreamId, accou
 /// The first release has left an event. The receiver refuses the first token of each account at first.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accounts_events_stay_in_order_whichever_release_recorded_them() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let (ada, ben) = (world.account, world.person("ben").await);
     let requests = AtomicUsize::new(0);
     let late = move |_: &Value| if requests.fetch_add(1, Ordering::Relaxed) < 6 { "503 Later" } else { "202 Accepted" };
@@ -187,7 +187,7 @@ async fn an_accounts_events_stay_in_order_whichever_release_recorded_them() {
 /// An earlier release has left a refused token at the head of its key, for longer than the next one may wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_that_is_retried_and_refused_again_gives_the_later_ones_a_new_maximum_age() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["400 Bad Request", "202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
     world.sign_out().await;

@@ -10,7 +10,7 @@ use postrider::identity::{AccountId, ReferenceDirectory, StreamId, StreamVerific
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::ssf::world::World;
+use crate::ssf::fixture::SsfFixture;
 
 struct OneStream(EventStream);
 
@@ -32,7 +32,7 @@ impl StreamDirectory for OneStream {
 
 #[tokio::test]
 async fn a_host_and_serve_leave_each_others_streams_alone() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let connection = &mut world.database.connect().await;
     let of_serve = world.pushing("shop", &receiver).await;

@@ -10,23 +10,23 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use crate::ssf::world::{ISSUER, SOON, World, joserfc};
+use crate::ssf::fixture::{ISSUER, SOON, SsfFixture, joserfc};
 use support::eventually;
 use support::http::Request;
 use support::outbound::{Captured, capture_with};
 
 /// An identity provider that serves the polling endpoint to two receivers.
-struct Site {
-    world: World,
+struct PollServer {
+    world: SsfFixture,
     address: std::net::SocketAddr,
     serving: tokio::task::JoinHandle<()>,
     one: StreamId,
     other: StreamId,
 }
 
-impl Site {
+impl PollServer {
     async fn open() -> Self {
-        let world = World::new().await;
+        let world = SsfFixture::new().await;
         world.keep_secret("one", "Bearer of-one");
         world.keep_secret("other", "Bearer of-other");
         let one = world.stream("one", StreamDelivery::Poll, Some("one")).await;
@@ -63,7 +63,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for PollServer {
     fn drop(&mut self) {
         self.serving.abort();
     }
@@ -80,7 +80,7 @@ fn at_once() -> Value {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn check_42_each_receiver_fetches_its_own_tokens_and_no_others() {
-    let site = Site::open().await;
+    let site = PollServer::open().await;
     let subsystem = site.world.start().await;
     site.world.sign_out().await;
     let mut peer = joserfc();
@@ -115,7 +115,7 @@ async fn check_42_each_receiver_fetches_its_own_tokens_and_no_others() {
     }
     // A stream whose tokens are pushed has none to fetch, not even for its own receiver.
     let receiver = site.world.answering(&["202 Accepted"]).await;
-    let pushed = site.world.stream("pushed", crate::ssf::world::push(&receiver, "/"), Some("one")).await;
+    let pushed = site.world.stream("pushed", crate::ssf::fixture::push(&receiver, "/"), Some("one")).await;
     assert_eq!(site.post(&pushed.to_string(), mine, "{}").await.0, 401);
     let rows = site.world.rows(site.one).await;
     assert_eq!((rows[0].attempts, rows[0].last_error.as_deref()), (0, None), "no sender has taken it");
@@ -124,7 +124,7 @@ async fn check_42_each_receiver_fetches_its_own_tokens_and_no_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn checks_43_and_44_a_token_is_there_until_it_is_acknowledged_or_refused() {
-    let site = Site::open().await;
+    let site = PollServer::open().await;
     for _ in 0..5 {
         site.world.sign_out().await;
     }
@@ -170,8 +170,8 @@ async fn checks_43_and_44_a_token_is_there_until_it_is_acknowledged_or_refused()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receiver_that_waits_is_answered_when_something_happens_and_holds_no_connection() {
-    let site = Arc::new(Site::open().await);
-    let fetch = |site: Arc<Site>| async move { site.fetch(site.one, json!({})).await };
+    let site = Arc::new(PollServer::open().await);
+    let fetch = |site: Arc<PollServer>| async move { site.fetch(site.one, json!({})).await };
     let mut waiting: JoinSet<Value> = (0..5).map(|_| fetch(Arc::clone(&site))).collect();
     // Four requests may wait. So the answer to the fifth shows that the others are waiting.
     let fifth = waiting.join_next().await.unwrap().unwrap();
@@ -186,7 +186,7 @@ async fn a_receiver_that_waits_is_answered_when_something_happens_and_holds_no_c
 
 #[tokio::test(flavor = "multi_thread")]
 async fn check_27_a_receiver_that_fetches_is_told_of_its_streams_status_and_of_nothing_else() {
-    let site = Site::open().await;
+    let site = PollServer::open().await;
     site.world.sign_out().await;
     site.world.set(site.one, StreamStatus::Paused).await;
     site.world.sign_out().await;
@@ -207,7 +207,7 @@ async fn check_27_a_receiver_that_fetches_is_told_of_its_streams_status_and_of_n
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_handed_out_while_the_stream_or_the_channel_is_held() {
-    let site = Site::open().await;
+    let site = PollServer::open().await;
     site.world.sign_out().await;
     let subsystem = site.world.start().await;
     let mut connection = site.world.database.connect().await;
@@ -230,7 +230,7 @@ async fn nothing_is_handed_out_while_the_stream_or_the_channel_is_held() {
 async fn refused_tokens_are_counted_in_the_log_without_the_receivers_words() {
     let log = Captured::default();
     let _logging = capture_with(tracing_subscriber::fmt().with_ansi(false).with_writer(log.clone()).finish());
-    let site = Site::open().await;
+    let site = PollServer::open().await;
     for _ in 0..4 {
         site.world.sign_out().await;
     }

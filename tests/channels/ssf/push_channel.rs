@@ -8,7 +8,7 @@ use postrider::identity::{
 };
 use serde_json::json;
 
-use crate::ssf::world::{ISSUER, World, bodies, claims, joserfc, link_keys, push};
+use crate::ssf::fixture::{ISSUER, SsfFixture, bodies, claims, joserfc, link_keys, push};
 
 const CAEP: &str = "https://schemas.openid.net/secevent/caep/event-type/";
 const RISC: &str = "https://schemas.openid.net/secevent/risc/event-type/";
@@ -17,7 +17,7 @@ const SSF: &str = "https://schemas.openid.net/secevent/ssf/event-type/";
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn checks_28_to_33_a_post_of_the_token_alone_with_the_streams_authorization_verbatim() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     world.keep_secret("okta", "Bearer  a.b-c==");
     let with = world.stream("with", push(&receiver, "/events?tenant=a%2Fb"), Some("okta")).await;
@@ -56,7 +56,7 @@ async fn checks_28_to_33_a_post_of_the_token_alone_with_the_streams_authorizatio
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
     let recorder = world.recorder();
@@ -101,7 +101,7 @@ async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn check_07_a_receiver_is_told_whom_it_is_about_as_it_asked_and_of_what_it_asked_for() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let endpoint = || push(&receiver, "/");
     let only = [EventType::AccountDisabled];
@@ -140,7 +140,7 @@ async fn check_07_a_receiver_is_told_whom_it_is_about_as_it_asked_and_of_what_it
 /// C56, checks 13 and 40.
 #[tokio::test(flavor = "multi_thread")]
 async fn c56_every_attempt_sends_the_same_bytes() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["503 Later", "500 Oops", "202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
     let subsystem = world.start().await;
@@ -156,7 +156,7 @@ async fn c56_every_attempt_sends_the_same_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn check_27_a_receiver_is_told_of_its_streams_status_while_everything_else_waits() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
     let subsystem = world.start().await;
@@ -179,7 +179,7 @@ async fn check_27_a_receiver_is_told_of_its_streams_status_while_everything_else
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accounts_return_recovery_and_end_are_told_under_the_address_that_it_had() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.telling_all("rp", push(&receiver, "/events"), SubjectClaim::Both).await;
     let (account, recorder) = (world.person("ada").await, world.recorder());
@@ -216,7 +216,7 @@ async fn an_accounts_return_recovery_and_end_are_told_under_the_address_that_it_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_risc_event_has_the_claims_of_the_specification_unless_its_stream_asks_for_others() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.telling_all("rp", push(&receiver, "/events"), SubjectClaim::SubId).await;
     let (recorder, account) = (world.recorder(), world.account);

@@ -9,11 +9,11 @@ use postrider::identity::{
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::outbound::{AddressPolicy, DestinationError};
 
-use crate::ssf::world::World;
+use crate::ssf::fixture::SsfFixture;
 
 #[tokio::test]
 async fn a_stream_that_could_never_be_delivered_to_or_that_anybody_could_read_is_not_registered() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let mut connection = world.database.connect().await;
     let push = |endpoint: &str| StreamDelivery::Push { endpoint: endpoint.into() };
     let stream = |delivery| NewStream {
@@ -45,7 +45,7 @@ async fn a_stream_that_could_never_be_delivered_to_or_that_anybody_could_read_is
 
 #[tokio::test]
 async fn what_is_asked_of_a_stream_that_is_not_there_changes_nothing() {
-    let world = World::new().await;
+    let world = SsfFixture::new().await;
     let mut connection = world.database.connect().await;
     let (recorder, nowhere) = (world.recorder(), StreamId(uuid::Uuid::new_v4()));
     let set = set_stream_status(&mut connection, &recorder, nowhere, StreamStatus::Paused, None).await.map(drop);

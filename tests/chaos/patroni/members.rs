@@ -16,13 +16,13 @@ use support::outbound::reserved;
 use support::program::Serve;
 
 /// Longer than anything takes that is not stuck, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Like `support::eventually`, but asks rarely, because each question costs Patroni or a replica some work.
 pub async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !condition().await {
-        assert!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {description}");
+        assert!(begun.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {description}");
         sleep(Duration::from_millis(200)).await;
     }
 }

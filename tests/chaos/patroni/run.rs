@@ -19,7 +19,7 @@ const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8
 /// Two sessions then cause about 30 messages a second.
 const LOGIN_TIME: Duration = Duration::from_millis(250);
 
-struct World {
+struct PatroniFixture {
     replicas: [Serve; 2],
     logins: Logins,
     receivers: Receivers,
@@ -29,7 +29,7 @@ struct World {
 
 pub async fn run(setup: Setup, faults: &[Fault], waits_for_leases: bool) -> Report {
     let (scratch, files) = (RunFolder::new(), temp_dir());
-    let mut world = World::start(setup, &scratch, &files, waits_for_leases).await;
+    let mut world = PatroniFixture::start(setup, &scratch, &files, waits_for_leases).await;
     let mut rows = Vec::new();
     for fault in faults {
         rows.push(world.suffer(*fault).await);
@@ -71,7 +71,7 @@ async fn claimed(replica: &Serve) -> u64 {
     sums.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
-impl World {
+impl PatroniFixture {
     async fn start(setup: Setup, scratch: &RunFolder, files: &TempDir, waits_for_leases: bool) -> Self {
         let (members, receivers) =
             (Members::start(&scratch.path().join("patroni"), setup.is_synchronous).await, Receivers::start().await);

@@ -10,11 +10,11 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use super::fixture::{Fallible, ProgressFixture};
 use super::history::Message;
 use super::plan::{Kind, TRAFFIC};
 use super::receivers::{BEFORE_MARK, address};
 use super::replicas::ISSUER;
-use super::world::{Fallible, World};
 use crate::logins::OTHER_HOST;
 use support::SeededRng;
 
@@ -34,7 +34,7 @@ struct Request {
 type Hint = Box<dyn FnOnce()>;
 
 /// Records for all receivers, with pauses.
-pub async fn record_for_all(world: &World, mut rng: SeededRng) {
+pub async fn record_for_all(world: &ProgressFixture, mut rng: SeededRng) {
     let receivers = [Kind::Endpoint, Kind::Client, Kind::Mailbox].map(|kind| world.plan.of_kind(kind)).concat();
     while world.log.planned() < TRAFFIC {
         let receiver = receivers[rng.index(receivers.len())];
@@ -46,14 +46,14 @@ pub async fn record_for_all(world: &World, mut rng: SeededRng) {
 }
 
 /// Records for one endpoint. With two such hosts, one always waits for the other's lock on the key.
-pub async fn keep_busy(world: &World, receiver: usize, mut rng: SeededRng) {
+pub async fn keep_busy(world: &ProgressFixture, receiver: usize, mut rng: SeededRng) {
     while world.log.planned() < TRAFFIC {
         Request::new(receiver, Duration::from_millis(80), &mut rng).make(world).await;
     }
 }
 
 /// Records more bulk mail at once than the relay takes.
-pub async fn send_newsletter(world: &World, receiver: usize) {
+pub async fn send_newsletter(world: &ProgressFixture, receiver: usize) {
     let marks: Vec<Uuid> = (0..support::sized(25, 80)).map(|_| Uuid::new_v4()).collect();
     let send = sqlx::query(
         "select postrider.send_mail(array[format('%s@%s.example', $1, mark)], 'News', $2 || mark, 'News', bulk => true)
@@ -77,7 +77,7 @@ impl Request {
         }
     }
 
-    async fn make(self, world: &World) {
+    async fn make(self, world: &ProgressFixture) {
         let Err(error) = self.transact(world).await else { return };
         sleep(self.lingers).await;
         // A host cannot log out of a client that is gone.
@@ -87,7 +87,7 @@ impl Request {
         }
     }
 
-    async fn transact(&self, world: &World) -> Fallible<()> {
+    async fn transact(&self, world: &ProgressFixture) -> Fallible<()> {
         let planned = &world.plan.receivers[self.receiver];
         let mut told = vec![(self.receiver, planned.is_ordered.then_some(0))];
         // The operator shares the pool, and logins must not wait for its locks.
@@ -114,7 +114,11 @@ impl Request {
         Ok(())
     }
 
-    async fn send_webhook(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+    async fn send_webhook(
+        &self,
+        world: &ProgressFixture,
+        connection: &mut PgConnection,
+    ) -> Fallible<(Uuid, Option<Hint>)> {
         let (mark, customer) = (Uuid::new_v4(), self.receiver.to_string());
         let data = json!({ "mark": mark, "generation": world.receivers[self.receiver].generation.get() });
         if self.in_sql {
@@ -126,7 +130,11 @@ impl Request {
         Ok((mark, None))
     }
 
-    async fn send_mail(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+    async fn send_mail(
+        &self,
+        world: &ProgressFixture,
+        connection: &mut PgConnection,
+    ) -> Fallible<(Uuid, Option<Hint>)> {
         let (mark, account) = (Uuid::new_v4(), &world.receivers[self.receiver].owner);
         let device = format!("{BEFORE_MARK}{mark}");
         if self.in_sql {
@@ -141,7 +149,7 @@ impl Request {
     }
 
     /// The session's id is the mark.
-    async fn log_out(&self, world: &World, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
+    async fn log_out(&self, world: &ProgressFixture, connection: &mut PgConnection) -> Fallible<(Uuid, Option<Hint>)> {
         let (account, client) = (world.people[self.person], &world.receivers[self.receiver].owner);
         if self.in_sql {
             let mark = Uuid::new_v4();

@@ -9,9 +9,9 @@ use serde_json::json;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::fixture::ProgressFixture;
 use super::history::Message;
 use super::plan::{Kind, TRAFFIC};
-use super::world::World;
 use crate::logins::OTHER_HOST;
 use support::logins::{Excuse, Failure, Logins, Records, Settings};
 
@@ -19,7 +19,7 @@ use support::logins::{Excuse, Failure, Logins, Records, Settings};
 const WORK: Duration = Duration::from_millis(250);
 
 /// Logs in for as long as the other hosts record, and adds the messages and the verdict to the history.
-pub async fn log_in(world: &World) {
+pub async fn log_in(world: &ProgressFixture) {
     let role = world.pool.connect_options().get_username().to_owned();
     let settings = Settings { work: WORK, ..Settings::new(world.superuser.clone(), &role) };
     let endpoints = Endpoints(world.plan.of_kind(Kind::Endpoint));

@@ -2,6 +2,7 @@
 //!
 //! Slots, limits and maximum ages are the defaults. Hosts, operators and replicas use a role with the grants of the manual.
 
+mod fixture;
 mod history;
 mod hosts;
 mod logins;
@@ -13,7 +14,6 @@ mod report;
 mod rules;
 mod rules_tests;
 mod stalls;
-mod world;
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -58,7 +58,7 @@ fn run_all(seeds: &[u64], timing: Timing) -> Report {
     let work = || {
         while let Some(seed) = next() {
             // A thread of its own, so that a panic costs only this seed.
-            let history = std::thread::spawn(move || world::run(Plan::new(seed), timing)).join();
+            let history = std::thread::spawn(move || fixture::run(Plan::new(seed), timing)).join();
             report.lock().unwrap().add(&Plan::new(seed), history.ok());
         }
     };

@@ -11,16 +11,16 @@ use postrider::receivers::{self, ReceiverKind};
 use postrider_actors::{ChannelName, ChildId, SenderIndex};
 use tokio::time::sleep;
 
+use super::fixture::{Fallible, ProgressFixture};
 use super::plan::{Act, Kind};
 use super::replicas::BACKOFF;
-use super::world::{Fallible, World};
 
 /// The manual promises that deliveries go out "within seconds" of a release.
 const UNTIL_RELEASE_IS_SEEN: Duration = Duration::from_secs(2);
 /// The longest wait for a send to interrupt.
 const UNTIL_A_SEND: Duration = Duration::from_secs(1);
 
-pub async fn perform(world: &World, at: Duration, act: Act) {
+pub async fn perform(world: &ProgressFixture, at: Duration, act: Act) {
     world.log.until(at).await;
     let done = match act {
         Act::Hold(receiver, time) => hold(world, receiver, time).await,
@@ -47,11 +47,11 @@ pub fn operator() -> Operator {
     Operator::new("progress").unwrap()
 }
 
-fn excuse(world: &World, receiver: usize, period: Range<Duration>) {
+fn excuse(world: &ProgressFixture, receiver: usize, period: Range<Duration>) {
     world.history.borrow_mut().receivers[receiver].excused.push(period);
 }
 
-async fn hold(world: &World, receiver: usize, time: Duration) -> Fallible<()> {
+async fn hold(world: &ProgressFixture, receiver: usize, time: Duration) -> Fallible<()> {
     let (channel, owner) = (channel(world.plan.receivers[receiver].kind), &world.receivers[receiver].owner);
     let start = world.log.now();
     queue::hold(&mut *world.pool.acquire().await?, &channel, owner, &operator()).await?;
@@ -65,7 +65,7 @@ async fn hold(world: &World, receiver: usize, time: Duration) -> Fallible<()> {
 
 /// Makes the waiting deliveries two days older, as if the hold had lasted that long. A maximum age of seconds would
 /// instead expire deliveries whenever the machine is busy. The removal of an endpoint may have ended the hold.
-async fn age(world: &World, channel: &ChannelName, owner: &str) -> Fallible<u64> {
+async fn age(world: &ProgressFixture, channel: &ChannelName, owner: &str) -> Fallible<u64> {
     let age = sqlx::query(
         "update postrider.deliveries
             set created_at = created_at - interval '2 days', status_since = status_since - interval '2 days'
@@ -77,12 +77,12 @@ async fn age(world: &World, channel: &ChannelName, owner: &str) -> Fallible<u64>
     Ok(age.bind(channel.as_str()).bind(owner).execute(&world.pool).await?.rows_affected())
 }
 
-fn endpoint(world: &World, receiver: usize) -> EndpointId {
+fn endpoint(world: &ProgressFixture, receiver: usize) -> EndpointId {
     EndpointId(world.receivers[receiver].owner.parse().unwrap())
 }
 
 /// The copies take their time. An ordered endpoint also waits for the lease of an attempt that the replay cancels.
-async fn replay(world: &World, receiver: usize) -> Fallible<()> {
+async fn replay(world: &ProgressFixture, receiver: usize) -> Fallible<()> {
     let start = world.log.now();
     let copies =
         replay_accepted(&mut *world.pool.acquire().await?, endpoint(world, receiver), Period::default()).await?;
@@ -94,14 +94,14 @@ async fn replay(world: &World, receiver: usize) -> Fallible<()> {
     Ok(())
 }
 
-async fn rotate(world: &World, receiver: usize) -> Fallible<()> {
+async fn rotate(world: &ProgressFixture, receiver: usize) -> Fallible<()> {
     if let Some(generation) = rotate_secret(&mut *world.pool.acquire().await?, endpoint(world, receiver)).await? {
         world.receivers[receiver].generation.set(generation);
     }
     Ok(())
 }
 
-async fn remove(world: &World, kind: &impl ReceiverKind, receiver: usize) -> Fallible<()> {
+async fn remove(world: &ProgressFixture, kind: &impl ReceiverKind, receiver: usize) -> Fallible<()> {
     let connection = &mut *world.pool.acquire().await?;
     let found = receivers::get(kind, connection, &world.receivers[receiver].owner).await?.ok_or("not found")?;
     world.history.borrow_mut().receivers[receiver].removed_at = Some(world.log.now());
@@ -110,7 +110,7 @@ async fn remove(world: &World, kind: &impl ReceiverKind, receiver: usize) -> Fal
 }
 
 /// Kills the actors in every replica, if possible while a slow receiver has a message and has not answered yet.
-async fn kill(world: &World, kind: Kind, actors: &[ChildId]) -> Fallible<()> {
+async fn kill(world: &ProgressFixture, kind: Kind, actors: &[ChildId]) -> Fallible<()> {
     let (start, receivers) = (world.log.now(), world.plan.of_kind(kind));
     let is_sending = || {
         let receipts = world.log.receipts.lock().unwrap();

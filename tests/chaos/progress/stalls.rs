@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlx::PgConnection;
 
-use super::world::World;
+use super::fixture::ProgressFixture;
 
 const BETWEEN_PROBES: Duration = Duration::from_millis(20);
 /// A timer's delay and a trivial statement may take this long together. A slower probe counts as a stall from its
@@ -15,7 +15,7 @@ const TOLERANCE: Duration = Duration::from_millis(10);
 ///
 /// The timer runs on the replicas' thread. The statement has its own connection and takes no lock, so that a wait for
 /// Postrider's locks or pools does not count as a stall.
-pub async fn watch(world: &World, mut connection: PgConnection) {
+pub async fn watch(world: &ProgressFixture, mut connection: PgConnection) {
     loop {
         let start = world.log.now();
         tokio::time::sleep(BETWEEN_PROBES).await;

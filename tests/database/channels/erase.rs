@@ -13,7 +13,7 @@ use crate::identity::messages_from_sql::refused;
 use support::sql::execute;
 use support::{TestDatabase, eventually};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The rows of both schemas, in lower case.
 fn dump(database: &TestDatabase) -> String {
@@ -35,7 +35,7 @@ async fn erase(connection: &mut PgConnection, arguments: &str) -> (i64, i64) {
 }
 
 fn actors(database: &TestDatabase) -> PgQueue {
-    PgQueue::new(queue::pool_options(PATIENCE).connect_lazy_with(queue::connect_options(database.options())))
+    PgQueue::new(queue::pool_options(TIMEOUT).connect_lazy_with(queue::connect_options(database.options())))
 }
 
 async fn claim(actors: &PgQueue, channel: &str) -> Vec<Lease> {
@@ -44,8 +44,8 @@ async fn claim(actors: &PgQueue, channel: &str) -> Vec<Lease> {
 }
 
 async fn audits_clean(connection: &mut PgConnection) {
-    let policy = AuditPolicy { channels: Vec::new(), older_than: PATIENCE * 10, rows: 1000.try_into().unwrap() };
-    assert_eq!(audit::audit(connection, &policy, PATIENCE).await.unwrap().findings, []);
+    let policy = AuditPolicy { channels: Vec::new(), older_than: TIMEOUT * 10, rows: 1000.try_into().unwrap() };
+    assert_eq!(audit::audit(connection, &policy, TIMEOUT).await.unwrap().findings, []);
 }
 
 #[tokio::test]
@@ -81,11 +81,11 @@ async fn nothing_of_a_person_is_left_once_the_messages_that_end_her_access_are_s
         assert_eq!(after.matches("lovelace").count(), 1, "in the event for the stream that knows only addresses");
 
         let waiting = "select count(*) from postrider.deliveries where status = 'pending' and channel <> 'email'";
-        eventually(PATIENCE, "no failure blocks the messages that remain", async || {
+        eventually(TIMEOUT, "no failure blocks the messages that remain", async || {
             for channel in ["backchannel_logout", "ssf_push", "scim"] {
                 let ended: Vec<_> =
                     claim(&actors, channel).await.iter().map(|one| one.ended(Verdict::Succeeded)).collect();
-                let policy = ChannelPolicy { name: channel.parse().unwrap(), max_age: PATIENCE * 60 };
+                let policy = ChannelPolicy { name: channel.parse().unwrap(), max_age: TIMEOUT * 60 };
                 if !ended.is_empty() {
                     actors.record(&policy, &ended).await.unwrap();
                 }
@@ -130,7 +130,7 @@ async fn a_key_goes_on_after_an_erasure_but_not_before_the_lease_of_an_erased_at
 
     let mut claimed = Vec::new();
     let postponed = "select count(*) from postrider.delivery_releases";
-    eventually(PATIENCE, "both keys are unblocked", async || {
+    eventually(TIMEOUT, "both keys are unblocked", async || {
         claimed.extend(claim(&actors, "crm").await.into_iter().map(|one| one.delivery.ordering_key.clone()));
         !claimed.is_empty() && sqlx::query_scalar::<_, i64>(postponed).fetch_one(database.pool()).await.unwrap() == 0
     })

@@ -18,7 +18,7 @@ use tokio::process::Command;
 
 use crate::service::{no_channel, secret};
 use support::outbound::{Ca, Dns};
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TestDatabase, eventually};
 
 const PHONE: &str = "+1 555 555 0123";
@@ -88,7 +88,7 @@ impl SimpleMessage for OlderSms {
     const CHANNEL: &str = "sms";
 }
 
-struct World {
+struct SimpleChannelFixture {
     database: TestDatabase,
     settings: Settings,
     provider: Receiver,
@@ -96,7 +96,7 @@ struct World {
     _servers: (Ca, Dns),
 }
 
-impl World {
+impl SimpleChannelFixture {
     /// Has a seal key, unless `change` removes it.
     async fn start(change: fn(&mut Settings)) -> Self {
         let database = support::granted_database().await;
@@ -129,7 +129,7 @@ impl World {
         change(&mut self.settings);
         let earlier = self.post.subsystem();
         self.post.reload(self.settings.clone()).await.unwrap();
-        tokio::time::timeout(PATIENCE, earlier.ended()).await.unwrap();
+        tokio::time::timeout(TIMEOUT, earlier.ended()).await.unwrap();
     }
 
     async fn send(&self, message: impl SimpleMessage) -> DeliveryId {
@@ -138,7 +138,7 @@ impl World {
 
     async fn until(&self, id: DeliveryId, condition: &str) {
         let query = format!("select ({condition}) is true from postrider.deliveries where id = '{id}'");
-        eventually(PATIENCE, condition, async || {
+        eventually(TIMEOUT, condition, async || {
             sqlx::query_scalar(AssertSqlSafe(query.clone())).fetch_one(self.database.pool()).await.unwrap()
         })
         .await;
@@ -160,7 +160,7 @@ impl World {
 
 #[tokio::test]
 async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
-    let mut world = World::start(|settings| settings.send = false).await;
+    let mut world = SimpleChannelFixture::start(|settings| settings.send = false).await;
     let mut transaction = world.database.pool().begin().await.unwrap();
     world.post.send(&mut transaction, sms()).await.unwrap();
     transaction.rollback().await.unwrap();
@@ -183,7 +183,7 @@ async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
 
 #[tokio::test]
 async fn without_a_key_a_message_is_stored_in_clear_but_not_shown_to_operators() {
-    let world = World::start(|settings| settings.seal_keys.clear()).await;
+    let world = SimpleChannelFixture::start(|settings| settings.seal_keys.clear()).await;
     let id = world.send(Sms { text: "a\0ü".into(), ..sms() }).await;
     world.until(id, "status = 'succeeded'").await;
     assert_eq!(world.texts(), ["a\0ü"]);
@@ -195,7 +195,7 @@ async fn without_a_key_a_message_is_stored_in_clear_but_not_shown_to_operators()
 
 #[tokio::test]
 async fn a_message_waits_for_a_key_that_was_removed_too_early_and_doctor_finds_it() {
-    let mut world = World::start(|settings| settings.send = false).await;
+    let mut world = SimpleChannelFixture::start(|settings| settings.send = false).await;
     let old_key = world.settings.seal_keys.remove(0);
     let old = world.send(sms()).await;
     let mut connection = world.database.connect().await;
@@ -211,7 +211,7 @@ async fn a_message_waits_for_a_key_that_was_removed_too_early_and_doctor_finds_i
     let summary = run(&["deliveries", "summary", "--database-url", &world.database.url()]).await.stdout;
     assert!(summary.contains("lacks the key"), "{summary}");
     world.until(world.send(sms()).await, "status = 'succeeded'").await;
-    eventually(PATIENCE, "no replica has the key", async || at_hand().await == [Some(false)]).await;
+    eventually(TIMEOUT, "no replica has the key", async || at_hand().await == [Some(false)]).await;
 
     world.reload(|settings| settings.seal_keys.push(old_key)).await;
     world.until(old, "status = 'succeeded'").await;
@@ -220,7 +220,7 @@ async fn a_message_waits_for_a_key_that_was_removed_too_early_and_doctor_finds_i
 
 #[tokio::test]
 async fn a_message_that_does_not_fit_its_type_is_explained_and_sent_by_a_type_that_fits() {
-    let world = World::start(|_| ()).await;
+    let world = SimpleChannelFixture::start(|_| ()).await;
     let id = world.send(OlderSms { text: CODE.into() }).await;
     world.until(id, "status = 'pending' and last_error = 'unreadable_message'").await;
     let told = run(&["deliveries", "explain", &id.to_string(), "--database-url", &world.database.url()]).await.ok();
@@ -247,7 +247,7 @@ async fn a_message_that_was_sealed_for_another_channel_is_not_opened() {
     impl SimpleMessage for Push {
         const CHANNEL: &str = "push";
     }
-    let world = World::start(|_| ()).await;
+    let world = SimpleChannelFixture::start(|_| ()).await;
     let statement = world.post.statement(Push(sms())).unwrap();
     let moved = statement.parameter().replace(r#""push""#, r#""sms""#);
     let result = sqlx::query_scalar::<_, String>(statement.sql()).bind(moved);
@@ -258,7 +258,7 @@ async fn a_message_that_was_sealed_for_another_channel_is_not_opened() {
 
 #[tokio::test]
 async fn answers_ages_and_keys_decide_the_outcome() {
-    let world = World::start(|_| ()).await;
+    let world = SimpleChannelFixture::start(|_| ()).await;
     for (message, expected) in [
         (Sms { status: 503, ..sms() }, "status = 'pending' and last_error = '503'"),
         (Sms { token: "t\n".into(), ..sms() }, "status = 'failed' and last_error = 'unsendable_request'"),
@@ -278,7 +278,7 @@ async fn answers_ages_and_keys_decide_the_outcome() {
 
 #[tokio::test]
 async fn a_channel_is_registered_again_after_a_failed_write_and_after_a_restore() {
-    let mut world = World::start(|_| ()).await;
+    let mut world = SimpleChannelFixture::start(|_| ()).await;
     let mut owner = PgConnection::connect(&world.database.superuser_url()).await.unwrap();
     let refuse = "delete from postrider.channels; alter table postrider.channels add constraint fails check (false)";
     sqlx::raw_sql(refuse).execute(&mut owner).await.unwrap();
@@ -288,14 +288,15 @@ async fn a_channel_is_registered_again_after_a_failed_write_and_after_a_restore(
     let restore = "delete from postrider.channels; delete from postrider.replicas";
     for change in [accept, restore] {
         sqlx::raw_sql(change).execute(&mut owner).await.unwrap();
-        eventually(PATIENCE, change, async || world.post.send(&mut owner, sms()).await.is_ok()).await;
+        eventually(TIMEOUT, change, async || world.post.send(&mut owner, sms()).await.is_ok()).await;
     }
     world.post.shut_down().await;
 }
 
 #[tokio::test]
 async fn the_client_is_guarded_and_follows_a_reload() {
-    let mut world = World::start(|settings| settings.networks.allow_network_for_tests_and_demos.clear()).await;
+    let mut world =
+        SimpleChannelFixture::start(|settings| settings.networks.allow_network_for_tests_and_demos.clear()).await;
     let id = world.send(sms()).await;
     world.until(id, "status = 'failed' and last_error = 'refused_destination'").await;
     world
@@ -309,7 +310,7 @@ async fn the_client_is_guarded_and_follows_a_reload() {
 
 #[tokio::test]
 async fn erase_removes_the_messages_of_an_account_without_being_told_the_channel() {
-    let mut world = World::start(|settings| settings.send = false).await;
+    let mut world = SimpleChannelFixture::start(|settings| settings.send = false).await;
     world.send(sms()).await;
     world.send(Sms { key: Some("7".into()), ..sms() }).await;
     let other = world.send(Sms { user: "8".into(), text: "for another".into(), ..sms() }).await;
@@ -322,7 +323,7 @@ async fn erase_removes_the_messages_of_an_account_without_being_told_the_channel
 
     world.reload(|settings| settings.send = true).await;
     world.until(other, "status = 'succeeded'").await;
-    eventually(PATIENCE, "a later call removes the ordered row too", async || {
+    eventually(TIMEOUT, "a later call removes the ordered row too", async || {
         world.database.scalar::<i64>(erase).await;
         world.database.scalar::<i64>("select count(*) from postrider.deliveries").await == 1
     })
@@ -338,7 +339,7 @@ async fn a_message_that_could_not_be_sent_is_refused_and_the_transaction_goes_on
     impl<const NTH: usize> SimpleMessage for Named<NTH> {
         const CHANNEL: &str = ["email", "Text Messages", "unregistered"][NTH];
     }
-    let world = World::start(|_| ()).await;
+    let world = SimpleChannelFixture::start(|_| ()).await;
     let post = &world.post;
     let mut transaction = world.database.pool().begin().await.unwrap();
     for (result, words) in [
@@ -365,7 +366,7 @@ async fn a_message_that_could_not_be_sent_is_refused_and_the_transaction_goes_on
 
 #[tokio::test]
 async fn a_message_replaces_only_the_waiting_one_with_its_account_and_key() {
-    let world = World::start(|_| {}).await;
+    let world = SimpleChannelFixture::start(|_| {}).await;
     let waiting = |user: &str, key: &str| Sms { user: user.into(), replaces: Some(key.into()), status: 503, ..sms() };
     let old = world.send(waiting("7", "code")).await;
     world.send(waiting("8", "code")).await;

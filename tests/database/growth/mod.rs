@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{ConnectOptions, PgConnection};
 
-use self::work::Site;
+use self::work::Workload;
 use support::sql::execute;
 use support::{TempDirExt, temp_dir};
 
@@ -68,7 +68,8 @@ async fn costs_beside(server: &PrivatePostgres, rows: u32) -> Costs {
     execute(&mut other, "checkpoint").await;
     execute(&mut other, "vacuum analyze").await;
 
-    let (mut site, mut meter) = (Site::start(options).await, Meter { connection, costs: Costs::new(), condition: "" });
+    let (mut site, mut meter) =
+        (Workload::start(options).await, Meter { connection, costs: Costs::new(), condition: "" });
     site.work(&mut meter, 0).await;
     execute(&mut other, "begin isolation level repeatable read; select from postrider.channels").await;
     site.delete_the_older_half().await;

@@ -59,7 +59,7 @@ const PAGES: [&str; 20] = [
     "/replicas",
 ];
 
-pub(super) struct Site {
+pub(super) struct Workload {
     host: PgConnection,
     queue: PgQueue,
     channels: Vec<ChannelPolicy>,
@@ -68,7 +68,7 @@ pub(super) struct Site {
     admin: String,
 }
 
-impl Site {
+impl Workload {
     pub(super) async fn start(options: PgConnectOptions) -> Self {
         let channels: Vec<_> = CHANNELS.map(channel_named).into();
         // With a limit, claims go by owner, as in the channels that adapt to their receivers.

@@ -16,9 +16,9 @@ use postrider::{Channels, Recorder};
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
+use crate::identity::fixture::IdentityFixture;
 use crate::identity::messages_from_sql::refused;
 use crate::identity::same_messages::logout_streams_and_scim;
-use crate::identity::world::World;
 use support::sql::execute;
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -46,7 +46,7 @@ async fn rows(connection: &mut PgConnection) -> Vec<Value> {
 
 #[tokio::test]
 async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
-    let (world, recorder) = (World::new().await, &logout_streams_and_scim());
+    let (world, recorder) = (IdentityFixture::new().await, &logout_streams_and_scim());
     let connection = &mut world.connect().await;
     // The second destination has a key that an earlier release shared, with a delivery about the account.
     let set_up = format!(
@@ -108,7 +108,7 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
 }
 
 /// Sends the announcements with a German template beside the built-in one, until so many have arrived.
-async fn deliver_announcements(world: &World, count: usize) -> Mailbox {
+async fn deliver_announcements(world: &IdentityFixture, count: usize) -> Mailbox {
     let folder = temp_dir();
     std::fs::create_dir_all(folder.join("de")).unwrap();
     std::fs::write(folder.join("de/announcement.txt.hbs"), "Subject: Mitteilung\n\n{{text}}\n").unwrap();
@@ -129,7 +129,7 @@ async fn deliver_announcements(world: &World, count: usize) -> Mailbox {
 
 #[tokio::test]
 async fn announcements_reach_the_hosts_accounts_at_their_present_addresses_and_in_their_languages() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let connection = &mut world.connect().await;
     for (call, is_change) in [
         ("put_account('1', 'ada', 'old@rcpt.example')", true),

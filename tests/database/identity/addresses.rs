@@ -6,11 +6,11 @@ use postrider::identity::{
     replace_address, request_verification, set_state, verify_address,
 };
 
-use crate::identity::world::{World, texts};
+use crate::identity::fixture::{IdentityFixture, texts};
 
 #[tokio::test]
 async fn the_first_address_that_is_verified_becomes_the_primary_one() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let (one, two) =
         (world.unverified(account, "one@a.example").await, world.unverified(account, "two@a.example").await);
@@ -32,7 +32,7 @@ async fn the_first_address_that_is_verified_becomes_the_primary_one() {
 
 #[tokio::test]
 async fn a_request_is_one_event_and_its_row_holds_the_digest_and_no_token() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let address = world.unverified(account, "alice@a.example").await;
     world.request(address).await.unwrap();
@@ -50,7 +50,7 @@ async fn a_request_is_one_event_and_its_row_holds_the_digest_and_no_token() {
 
 #[tokio::test]
 async fn no_link_verifies_an_address_that_is_gone_or_an_account_that_is_not_active() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     let mut connection = world.connect().await;
     let removed = world.unverified(account, "removed@a.example").await;
@@ -88,7 +88,7 @@ async fn no_link_verifies_an_address_that_is_gone_or_an_account_that_is_not_acti
 
 #[tokio::test]
 async fn an_address_is_added_once_in_whatever_case_and_again_when_it_was_removed() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     let first = world.unverified(account, "alice@a.example").await;
     let mut transaction = world.pool().begin().await.unwrap();
@@ -108,7 +108,7 @@ async fn an_address_is_added_once_in_whatever_case_and_again_when_it_was_removed
 
 #[tokio::test]
 async fn an_address_belongs_to_the_account_that_verified_it() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (_, of_one) = world.account_at("shared@a.example").await;
     let other = world.account("other").await;
     let of_other = world.unverified(other, "Shared@A.example").await;
@@ -127,7 +127,7 @@ async fn an_address_belongs_to_the_account_that_verified_it() {
 #[tokio::test]
 async fn of_two_accounts_that_verify_one_address_at_once_one_gets_it() {
     for commits in [true, false] {
-        let world = World::new().await;
+        let world = IdentityFixture::new().await;
         let mut ids = Vec::new();
         for handle in ["one", "two"] {
             let account = world.account(handle).await;
@@ -160,7 +160,7 @@ async fn of_two_accounts_that_verify_one_address_at_once_one_gets_it() {
 /// The link waits for the removal to commit, then finds no address to verify.
 #[tokio::test]
 async fn a_link_that_is_followed_while_its_address_is_removed_verifies_nothing() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     let address = world.unverified(account, "alice@a.example").await;
     world.request(address).await.unwrap();
@@ -181,7 +181,7 @@ async fn a_link_that_is_followed_while_its_address_is_removed_verifies_nothing()
 
 #[tokio::test]
 async fn the_primary_address_is_replaced_but_not_removed() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, one) = world.account_at("one@a.example").await;
     let two = world.verified(account, "two@a.example").await;
     let three = world.unverified(account, "three@a.example").await;
@@ -213,7 +213,7 @@ async fn the_primary_address_is_replaced_but_not_removed() {
 
 #[tokio::test]
 async fn an_address_that_was_never_verified_is_not_written_to_when_it_goes() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     let stranger = world.unverified(account, "stranger@b.example").await;
     let typo = world.unverified(account, "typo@b.example").await;
@@ -229,7 +229,7 @@ async fn an_address_that_was_never_verified_is_not_written_to_when_it_goes() {
 
 #[tokio::test]
 async fn an_account_with_an_address_is_told_there_of_one_that_is_added() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     world.unverified(account, "one@a.example").await;
     assert!(world.mails().is_empty(), "no address to notify");
@@ -242,7 +242,7 @@ async fn an_account_with_an_address_is_told_there_of_one_that_is_added() {
 
 #[tokio::test]
 async fn an_act_that_is_rolled_back_leaves_nothing() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, primary) = world.account_at("one@a.example").await;
     let before = world.count("postrider.events").await;
     let mut transaction = world.pool().begin().await.unwrap();
@@ -256,7 +256,7 @@ async fn an_act_that_is_rolled_back_leaves_nothing() {
 /// The directory is read at send time, so later changes to the address count.
 #[tokio::test]
 async fn a_verification_link_has_a_recipient_only_while_there_is_something_to_verify() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let other = world.account("other").await;
     let address = world.unverified(account, "alice@a.example").await;

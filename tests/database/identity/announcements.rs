@@ -7,9 +7,9 @@ use postrider::identity::{
     wants_announcements,
 };
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 
-impl World {
+impl IdentityFixture {
     async fn send(&self, announcement: AnnouncementId) -> Result<Reach, ActError> {
         let mut transaction = self.pool().begin().await.unwrap();
         let sent = send_announcement(&mut transaction, &self.recorder, announcement, &mut |_| ()).await?;
@@ -43,7 +43,7 @@ impl World {
 #[tokio::test]
 async fn an_announcement_is_in_every_active_accounts_inbox_and_mailed_to_those_who_have_an_address_and_want_it() {
     for essential in [false, true] {
-        let world = World::new().await;
+        let world = IdentityFixture::new().await;
         let (one, _) = world.account_at("one@a.example").await;
         let (two, _) = world.account_at("two@a.example").await;
         let (opted_out, _) = world.account_at("opted-out@a.example").await;
@@ -82,7 +82,7 @@ async fn an_announcement_is_in_every_active_accounts_inbox_and_mailed_to_those_w
 
 #[tokio::test]
 async fn a_sent_announcement_never_changes_and_is_never_sent_again() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     world.account_at("one@a.example").await;
     let announcement = world.draft(false).await;
     let correct = "update postrider_identity.announcements set subject = 'Good news', essential = false";
@@ -112,7 +112,7 @@ async fn a_sent_announcement_never_changes_and_is_never_sent_again() {
 
 #[tokio::test]
 async fn an_announcement_that_two_send_at_once_goes_out_once() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     world.account_at("one@a.example").await;
     let announcement = world.draft(false).await;
     let mut first = world.pool().begin().await.unwrap();
@@ -131,7 +131,7 @@ async fn an_announcement_that_two_send_at_once_goes_out_once() {
 /// An announcement to many accounts takes long, and a recovery locks its account as disabling does.
 #[tokio::test]
 async fn an_account_that_is_disabled_while_an_announcement_is_sent_does_not_wait_and_gets_no_mail() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (before, _) = world.account_at("one@a.example").await;
     let (during, _) = world.account_at("two@a.example").await;
     let announcement = world.draft(false).await;
@@ -152,7 +152,7 @@ async fn an_account_that_is_disabled_while_an_announcement_is_sent_does_not_wait
 #[tokio::test]
 async fn an_announcement_has_a_mail_only_while_its_recipient_can_and_wants_to_have_it() {
     for essential in [false, true] {
-        let world = World::new().await;
+        let world = IdentityFixture::new().await;
         let (account, address) = world.account_at("one@a.example").await;
         let (late, _) = (world.account("late").await, ());
         let announcement = world.draft(essential).await;
@@ -192,7 +192,7 @@ async fn an_announcement_has_a_mail_only_while_its_recipient_can_and_wants_to_ha
 
 #[tokio::test]
 async fn opting_out_is_one_change_however_often_it_is_done() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let mut connection = world.connect().await;
     assert!(wants_announcements(&mut connection, account).await.unwrap());
@@ -213,7 +213,7 @@ async fn opting_out_is_one_change_however_often_it_is_done() {
 
 #[tokio::test]
 async fn an_announcement_that_nobody_could_read_is_not_written() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let mut connection = world.connect().await;
     let fit = AnnouncementDraft { subject: "S", text: "One.\r\n\n\tTwo.", essential: false, created_by: "root" };
     draft_announcement(&mut connection, &fit).await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Instant;
 use postrider::identity::{Reach, preview_announcement, send_announcement};
 use postrider::{Channels, Recorder};
 
-use crate::identity::world::{Announcements, World};
+use crate::identity::fixture::{Announcements, IdentityFixture};
 use support::sized;
 
 /// A tenth of the accounts.
@@ -15,7 +15,7 @@ fn tenth() -> u32 {
 }
 
 /// Of every ten accounts, one has no address, one opted out and one is closed.
-async fn fill(world: &World) {
+async fn fill(world: &IdentityFixture) {
     for statement in [
         "insert into postrider_identity.accounts (id, handle, state)
          select postrider_identity.uuid_v7(), 'a' || n, case when n % 10 = 2 then 'closed' else 'active' end
@@ -34,7 +34,7 @@ async fn fill(world: &World) {
 #[tokio::test]
 async fn an_announcement_to_many_is_written_a_page_at_a_time() {
     let (page, tenth) = (tenth() / 10, u64::from(tenth()));
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     fill(&world).await;
     let announcement = world.draft(false).await;
     let recorder = Recorder::new(Channels::new(vec![Arc::new(Announcements { page })]).unwrap());

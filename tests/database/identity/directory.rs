@@ -6,11 +6,11 @@ use postrider::identity::{
 };
 use uuid::Uuid;
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 
 #[tokio::test]
 async fn what_does_not_exist_has_nobody_to_go_to() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let mut connection = world.connect().await;
     let id = Uuid::now_v7();
     let directory = ReferenceDirectory;
@@ -27,7 +27,7 @@ async fn what_does_not_exist_has_nobody_to_go_to() {
 /// message is sent.
 #[tokio::test]
 async fn a_notification_of_a_kind_that_nobody_knows_is_an_error_and_shows_nothing_of_it() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let mut connection = world.connect().await;
     let notice = Notice::Alert { title: "secret".into(), text: "secret".into() };

@@ -6,7 +6,7 @@ use postrider::identity::{
     send_announcement,
 };
 
-use crate::identity::world::{World, texts};
+use crate::identity::fixture::{IdentityFixture, texts};
 
 fn passkey() -> Notice {
     Notice::PasskeyAdded { name: "Key \"1\"".into() }
@@ -14,7 +14,7 @@ fn passkey() -> Notice {
 
 #[tokio::test]
 async fn each_notification_goes_to_the_addresses_that_its_kind_names_each_once() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     world.verified(account, "second@a.example").await;
     world.unverified(account, "unverified@a.example").await;
@@ -52,7 +52,7 @@ async fn each_notification_goes_to_the_addresses_that_its_kind_names_each_once()
 
 #[tokio::test]
 async fn without_a_verified_address_it_stays_in_the_inbox() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     world.unverified(account, "alice@a.example").await;
     let mut connection = world.connect().await;
@@ -69,7 +69,7 @@ async fn without_a_verified_address_it_stays_in_the_inbox() {
 /// The delivery copies the address in the event's transaction. The domain still names that address after its removal.
 #[tokio::test]
 async fn a_notification_names_an_address_that_is_removed_before_it_is_sent() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("primary@a.example").await;
     let second = world.verified(account, "second@a.example").await;
     let mut connection = world.connect().await;
@@ -82,7 +82,7 @@ async fn a_notification_names_an_address_that_is_removed_before_it_is_sent() {
 
 #[tokio::test]
 async fn an_inbox_is_read_newest_first_page_by_page_and_by_its_owner_alone() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let (other, _) = world.account_at("other@a.example").await;
     let mut connection = world.connect().await;
@@ -109,7 +109,7 @@ async fn an_inbox_is_read_newest_first_page_by_page_and_by_its_owner_alone() {
 
 #[tokio::test]
 async fn an_inbox_holds_announcements_and_what_a_newer_release_wrote() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let mut connection = world.connect().await;
     let announcement = world.draft(false).await;

@@ -9,7 +9,7 @@ use postrider::identity::{
 };
 use sqlx::{PgConnection, Postgres, Transaction};
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 
 /// Gives each account two addresses, a session with a client, a recovery, two notifications (one is an announcement),
 /// preferences and a delivery.
@@ -85,7 +85,7 @@ async fn scanned(transaction: &mut Transaction<'_, Postgres>) -> Vec<(String, i6
 
 #[tokio::test]
 async fn every_look_up_goes_through_an_index() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     sqlx::raw_sql(FILL).execute(world.pool()).await.unwrap();
     let one = somebody(&mut world.connect().await).await;
     let directory = ReferenceDirectory;

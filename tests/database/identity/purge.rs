@@ -9,11 +9,11 @@ use postrider::queue;
 use postrider_actors::laws::channel_named;
 use sqlx::AssertSqlSafe;
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 use support::sized;
 
 /// The tables of both schemas that have `needle` in any column of any row.
-async fn holding(world: &World, needle: &str) -> Vec<String> {
+async fn holding(world: &IdentityFixture, needle: &str) -> Vec<String> {
     let tables: Vec<String> = sqlx::query_scalar(
         "select format('%I.%I', schemaname, tablename) from pg_tables where schemaname like 'postrider%' order by 1",
     )
@@ -34,7 +34,7 @@ async fn holding(world: &World, needle: &str) -> Vec<String> {
 }
 
 /// Creates an account with addresses, a session, a recovery, a notification and preferences.
-async fn busy(world: &World, name: &str) -> AccountId {
+async fn busy(world: &IdentityFixture, name: &str) -> AccountId {
     let (account, primary) = world.account_at(&format!("{name}@a.example")).await;
     world.unverified(account, &format!("{name}@b.example")).await;
     let old = world.verified(account, &format!("{name}@c.example")).await;
@@ -54,7 +54,7 @@ async fn busy(world: &World, name: &str) -> AccountId {
 
 #[tokio::test]
 async fn a_purge_leaves_no_row_that_holds_the_accounts_id_or_addresses_but_the_events() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (alice, bob) = (busy(&world, "alice").await, busy(&world, "bob").await);
     let announcement = world.draft(false).await;
     let mut connection = world.connect().await;
@@ -105,7 +105,7 @@ async fn a_purge_leaves_no_row_that_holds_the_accounts_id_or_addresses_but_the_e
 
 #[tokio::test]
 async fn a_last_large_mail_outlasts_the_purge_of_its_account() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (alice, bob) = (busy(&world, "alice").await, busy(&world, "bob").await);
     for account in [alice, bob] {
         let export = "'{a@a.example}', 'Your data', 'Goodbye.', bulk => true";
@@ -119,7 +119,7 @@ async fn a_last_large_mail_outlasts_the_purge_of_its_account() {
 /// The purge waits for the announcement to commit, then deletes its delivery too.
 #[tokio::test]
 async fn an_account_that_is_purged_while_an_announcement_is_sent_leaves_no_delivery_behind() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     world.account_at("bob@a.example").await;
     let announcement = world.draft(false).await;
@@ -139,7 +139,7 @@ async fn an_account_that_is_purged_while_an_announcement_is_sent_leaves_no_deliv
 /// The other way round, the announcement waits for the purge and leaves the account out.
 #[tokio::test]
 async fn an_announcement_that_is_sent_while_an_account_is_purged_leaves_it_out() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let announcement = world.draft(false).await;
     let mut purging = world.pool().begin().await.unwrap();
@@ -168,7 +168,7 @@ async fn purge(pool: sqlx::PgPool, recorder: Recorder, account: AccountId) {
 /// block the purge.
 #[tokio::test]
 async fn a_session_that_begins_as_its_account_is_purged_is_revoked_with_it() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let mut beginning = world.pool().begin().await.unwrap();
     let session = create_session(&mut beginning, account).await.unwrap();
@@ -182,7 +182,7 @@ async fn a_session_that_begins_as_its_account_is_purged_is_revoked_with_it() {
 
 #[tokio::test]
 async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other_channels_and_other_owners() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     for (channel, owner, key) in
         [("one", "a", ""), ("one", "a", ""), ("one", "b", ""), ("two", "a", ""), ("one", "a", "key")]
     {
@@ -203,7 +203,7 @@ async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other
 /// The query reads only the owner's entries of an index, however many other deliveries the channel has.
 #[tokio::test]
 async fn the_announcements_of_an_account_are_found_without_walking_those_of_others() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     world
         .database
         .execute(&format!(

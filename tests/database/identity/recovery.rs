@@ -11,11 +11,11 @@ use postrider::identity::{
 
 use tokio::task::JoinHandle;
 
-use crate::identity::world::{World, texts};
+use crate::identity::fixture::{IdentityFixture, texts};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-impl World {
+impl IdentityFixture {
     async fn recovery(&self, account: AccountId) -> RecoveryId {
         let mut connection = self.connect().await;
         request_recovery(&mut connection, &self.recorder, &self.keys, account).await.unwrap().committed()
@@ -47,7 +47,7 @@ impl World {
 
 #[tokio::test]
 async fn a_recovery_goes_to_the_primary_address_and_works_for_an_hour() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, address) = world.account_at("alice@a.example").await;
     world.verified(account, "other@a.example").await;
     let recovery = world.recovery(account).await;
@@ -68,7 +68,7 @@ async fn a_recovery_goes_to_the_primary_address_and_works_for_an_hour() {
 
 #[tokio::test]
 async fn there_is_no_recovery_without_an_active_account_and_a_primary_address() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     let mut connection = world.connect().await;
     let mut request =
@@ -85,7 +85,7 @@ async fn there_is_no_recovery_without_an_active_account_and_a_primary_address() 
 /// The directory is read at send time, so later changes to the recovery count.
 #[tokio::test]
 async fn a_recovery_link_has_a_recipient_only_while_the_recovery_is_open() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, address) = world.account_at("alice@a.example").await;
     let other = world.verified(account, "other@a.example").await;
     let mut connection = world.connect().await;
@@ -118,7 +118,7 @@ async fn a_recovery_link_has_a_recipient_only_while_the_recovery_is_open() {
 
 #[tokio::test]
 async fn a_recovery_is_used_once_ends_every_session_and_tells_every_verified_address() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("one@a.example").await;
     world.verified(account, "two@a.example").await;
     world.unverified(account, "three@a.example").await;
@@ -147,7 +147,7 @@ async fn a_recovery_is_used_once_ends_every_session_and_tells_every_verified_add
     assert_eq!(world.notification(id).await.unwrap().notice, Notice::AccountRecovered { undoable: None });
 }
 
-async fn mail_id(world: &World) -> postrider::identity::NotificationId {
+async fn mail_id(world: &IdentityFixture) -> postrider::identity::NotificationId {
     sqlx::query_scalar("select id from postrider_identity.notifications where kind = 'account_recovered'")
         .fetch_one(world.pool())
         .await
@@ -156,7 +156,7 @@ async fn mail_id(world: &World) -> postrider::identity::NotificationId {
 
 #[tokio::test]
 async fn no_token_recovers_what_was_cancelled_expired_or_is_not_active() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, address) = world.account_at("alice@a.example").await;
     let mut connection = world.connect().await;
     let cancelled = world.recovery(account).await;
@@ -181,7 +181,7 @@ async fn no_token_recovers_what_was_cancelled_expired_or_is_not_active() {
 
 #[tokio::test]
 async fn two_who_use_one_recovery_at_once_are_one_who_uses_it() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let recovery = world.recovery(account).await;
     let mut first = world.pool().begin().await.unwrap();
@@ -194,7 +194,7 @@ async fn two_who_use_one_recovery_at_once_are_one_who_uses_it() {
 
 #[tokio::test]
 async fn securing_an_account_says_what_was_done_to_every_verified_address() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, address) = world.account_at("one@a.example").await;
     world.verified(account, "two@a.example").await;
     let mut connection = world.connect().await;
@@ -213,7 +213,7 @@ async fn securing_an_account_says_what_was_done_to_every_verified_address() {
 
 #[tokio::test]
 async fn a_recovery_is_undone_once_and_only_while_that_is_possible() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let mut connection = world.connect().await;
     let open = world.recovery(account).await;
@@ -240,7 +240,7 @@ async fn a_recovery_is_undone_once_and_only_while_that_is_possible() {
 #[tokio::test]
 async fn a_recovery_link_dies_with_the_primary_address_that_it_was_sent_to() {
     for replaced in [true, false] {
-        let world = World::new().await;
+        let world = IdentityFixture::new().await;
         let (account, old) = world.account_at("old@a.example").await;
         let other = world.verified(account, "other@a.example").await;
         let recovery = world.recovery(account).await;
@@ -268,7 +268,7 @@ async fn a_recovery_link_dies_with_the_primary_address_that_it_was_sent_to() {
 /// The request waits for the change to commit, then goes to the new address.
 #[tokio::test]
 async fn a_recovery_that_is_requested_while_the_primary_address_changes_goes_to_the_new_one() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("old@a.example").await;
     let new = world.verified(account, "new@a.example").await;
     let mut changing = world.pool().begin().await.unwrap();
@@ -291,7 +291,7 @@ async fn a_recovery_that_is_requested_while_the_primary_address_changes_goes_to_
 /// names the old address, and its link is refused.
 #[tokio::test]
 async fn a_recovery_that_was_requested_on_an_older_snapshot_than_the_change_opens_nothing() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, old) = world.account_at("old@a.example").await;
     let new = world.verified(account, "new@a.example").await;
     let mut requesting = world.pool().begin_with("begin isolation level repeatable read").await.unwrap();
@@ -310,7 +310,7 @@ async fn a_recovery_that_was_requested_on_an_older_snapshot_than_the_change_open
 /// redemption.
 #[tokio::test]
 async fn a_recovery_that_is_redeemed_while_the_primary_address_changes_is_refused_once_that_commits() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (account, old) = world.account_at("old@a.example").await;
     let recovery = world.recovery(account).await;
     let mut changing = world.pool().begin().await.unwrap();

@@ -21,7 +21,7 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 use support::sql::execute;
 use support::{Cases, sized};
 
@@ -90,7 +90,7 @@ fn stream() -> impl Strategy<Value = String> {
 
 #[tokio::test]
 async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql() {
-    let (world, recorder, mut cases) = (World::new().await, logout_streams_and_scim(), Cases::new());
+    let (world, recorder, mut cases) = (IdentityFixture::new().await, logout_streams_and_scim(), Cases::new());
     let connection = &mut world.connect().await;
     let accounts = vec![world.account_at("ada@rcpt.example").await.0, world.account("without an address").await];
     let mut compared = 0;
@@ -156,7 +156,7 @@ async fn logouts_and_security_events_have_the_same_rows_from_rust_and_from_sql()
 /// SQL knows no id of the address and has no inbox, so its destination and subject name only the account.
 #[tokio::test]
 async fn a_notice_has_the_same_row_from_rust_and_from_sql() {
-    let (world, mut cases) = (World::new().await, Cases::new());
+    let (world, mut cases) = (IdentityFixture::new().await, Cases::new());
     let connection = &mut world.connect().await;
     let (account, _) = world.account_at("ada@rcpt.example").await;
     let links = Links { pages: Pages::new("https://id.example").unwrap(), keys: world.keys.clone() };
@@ -191,7 +191,7 @@ async fn a_notice_has_the_same_row_from_rust_and_from_sql() {
 
 #[tokio::test]
 async fn rust_and_sql_find_the_same_address_in_what_people_type() {
-    let (world, mut cases) = (World::new().await, Cases::new());
+    let (world, mut cases) = (IdentityFixture::new().await, Cases::new());
     let local = r#"([a.+]{1,4}|[a.+]{1,4}|é|a{64}|a{65}|"[a @.\\"]{0,3}"|[a ,@<(\\\]\n]{0,3})"#;
     let domain = r"(b\.example|b\.example|bücher\.example|\[127\.0\.0\.1\]|[bC1._ -]{0,5})";
     let name = r#"(|Ada |Lovelace, Ada|"[a ,@<>\\"]{0,4}" |[a @<>"\r]{0,4})"#;
@@ -237,7 +237,7 @@ impl StreamDirectory for OwnSubjects {
 
 #[tokio::test]
 async fn events_about_one_person_from_rust_and_from_sql_share_one_order() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let connection = &mut world.connect().await;
     let (account, stream) = (world.account("ada").await, StreamId(uuid::Uuid::now_v7()));
     let recorder = recorder(vec![Arc::new(SsfPush::recording(Arc::new(OwnSubjects)))]);

@@ -11,7 +11,7 @@ use postrider::queue::{self, Waiting};
 use postrider_actors::DeliveryId;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::identity::world::World;
+use crate::identity::fixture::IdentityFixture;
 use crate::queue::by_hand::name;
 use crate::queue::harness::operator;
 use support::eventually;
@@ -67,14 +67,14 @@ const ACTS: [(&str, &[&str]); 8] = [
     ("announce", &["ada's name", "bob's name", "cy's name"]),
 ];
 
-async fn until_somebody_waits(world: &World) {
+async fn until_somebody_waits(world: &IdentityFixture) {
     let waits =
         "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
     let waits = async || sqlx::query_scalar(waits).fetch_one(world.pool()).await.unwrap();
     eventually(Duration::from_secs(60), "a session waits", waits).await;
 }
 
-async fn act(world: &World, transaction: &mut PgConnection, act: &str) {
+async fn act(world: &IdentityFixture, transaction: &mut PgConnection, act: &str) {
     let (webhook, endpoint, by) = (&name("webhook"), "00000000-0000-0000-0000-000000000002", &operator());
     let waiting = async |channel| {
         let id = sqlx::query_scalar("select id from postrider.deliveries where channel = $1").bind(channel);
@@ -102,7 +102,7 @@ async fn act(world: &World, transaction: &mut PgConnection, act: &str) {
 
 #[tokio::test]
 async fn a_call_waits_only_for_a_transaction_that_has_locked_the_same_thing() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (first, second) = (&mut world.connect().await, &mut world.connect().await);
     try_execute(first, SITE).await.unwrap();
     try_execute(second, "set lock_timeout = '50ms'").await.unwrap();
@@ -140,7 +140,7 @@ async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_
     let others = ["remove_member('bakers', 'cy')", "put_group('bakers', 'Bakers')", "remove_group('bakers')"];
     let others = others.map(|call| [format!("{unchanged}{call}"), "put_member('cooks', 'cy')".to_owned()]);
     let ends_a_group = ["put_member('bakers', 'bob')", "remove_group('cooks')"].map(str::to_owned);
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (login, removal) = (&mut world.connect().await, &mut world.connect().await);
     try_execute(login, SITE).await.unwrap();
     try_execute(login, "select postrider.put_member(external_id, 'ada') from postrider_identity.groups").await.unwrap();
@@ -163,7 +163,7 @@ async fn a_login_that_changes_its_groups_in_sorted_order_does_not_deadlock_with_
 
 #[tokio::test]
 async fn a_call_that_would_change_nothing_undoes_a_change_that_commits_meanwhile() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let (first, second) = (&mut world.connect().await, &mut world.connect().await);
     try_execute(first, SITE).await.unwrap();
     for (change, call) in [
@@ -187,7 +187,7 @@ async fn a_call_that_would_change_nothing_undoes_a_change_that_commits_meanwhile
 /// copies all accounts, so such a job cannot be spared the locks.
 #[tokio::test]
 async fn a_transaction_locks_its_second_account_too_even_if_that_is_unchanged() {
-    let world = World::new().await;
+    let world = IdentityFixture::new().await;
     let host = &mut world.connect().await;
     let other = &mut world.connect().await;
     try_execute(host, SITE).await.unwrap();

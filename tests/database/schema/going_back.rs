@@ -4,7 +4,7 @@ use postrider::Subsystem;
 use postrider_actors::laws::channel;
 
 use crate::queue::harness::Wishing;
-use crate::schema::site::{Site, WAYS};
+use crate::schema::fixture::{SchemaFixture, WAYS};
 
 /// The next release is still building an index.
 const NEXT_RELEASE: &str = "
@@ -15,7 +15,7 @@ async fn a_newer_schema_is_accepted_until_it_lacks_something_that_this_release_n
     for loss in
         ["update postrider.compatibility set oldest_migration = 999", "drop table postrider.identity_migrations"]
     {
-        let mut site = Site::of(support::database().await).await;
+        let mut site = SchemaFixture::of(support::database().await).await;
         site.run("none", NEXT_RELEASE).await;
         site.run("none", &support::role::grants_of_the_manual(":app")).await;
         for way in WAYS {

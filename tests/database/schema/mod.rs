@@ -1,6 +1,7 @@
 //! The schema, its functions, and the code that migrates them.
 
 mod arguments;
+mod fixture;
 mod functions;
 mod going_back;
 mod migrations;
@@ -11,4 +12,3 @@ mod released;
 mod retired;
 mod rules;
 mod script;
-mod site;

@@ -3,7 +3,7 @@
 use postrider::queue::{check_function_privileges, check_rights};
 use support::role::grants_of_the_manual;
 
-use crate::schema::site::{Site, WAYS};
+use crate::schema::fixture::{SchemaFixture, WAYS};
 
 const OF_OTHER_ROLES: &str = "
     select o.name::text
@@ -13,13 +13,13 @@ const OF_OTHER_ROLES: &str = "
      where o.schema::regnamespace::text like 'postrider%' and o.role <> ':owner'::regrole
      order by 1";
 
-async fn site_of(release: &str) -> Site {
-    let mut site = Site::restored(release).await;
+async fn site_of(release: &str) -> SchemaFixture {
+    let mut site = SchemaFixture::restored(release).await;
     site.run(":owner", &grants_of_the_manual(":app")).await;
     site
 }
 
-async fn assert_usable(mut site: Site) {
+async fn assert_usable(mut site: SchemaFixture) {
     assert_eq!(site.texts(OF_OTHER_ROLES).await, [""; 0]);
     let calls = "select postrider.send_mail('{ida@rcpt.example}', 'Hello', 'Hello'), postrider.put_account('1', 'ida');
                  select postrider.erase('1', 'ida@rcpt.example')";
@@ -90,7 +90,7 @@ async fn objects_of_the_host_and_owners_that_were_chosen_stay() {
 #[tokio::test]
 async fn a_role_without_create_on_the_database_migrates_into_prepared_schemas() {
     for way in WAYS {
-        let mut site = Site::of(support::empty_database().await).await;
+        let mut site = SchemaFixture::of(support::empty_database().await).await;
         let schemas = "create schema postrider authorization :owner;
                        create schema postrider_identity; grant all on schema postrider_identity to :owner with grant option";
         site.run("none", schemas).await;
@@ -103,7 +103,7 @@ async fn a_role_without_create_on_the_database_migrates_into_prepared_schemas() 
 #[tokio::test]
 async fn an_administrator_adds_the_identity_schema_for_the_owner() {
     for (way, administrator) in WAYS.into_iter().zip([":member", "none"]) {
-        let mut site = Site::of(support::empty_database().await).await;
+        let mut site = SchemaFixture::of(support::empty_database().await).await;
         site.run("none", "create schema postrider authorization :owner; grant create on database :database to :member")
             .await;
         site.run(":owner", &postrider::queue::migration_sql(false)).await;

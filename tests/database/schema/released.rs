@@ -2,7 +2,7 @@
 
 use support::releases;
 
-use crate::schema::site::{Site, Way};
+use crate::schema::fixture::{SchemaFixture, Way};
 
 /// `doctor` prints a grant with the types of any function that a role may not call, so all but triggers are released.
 const FUNCTIONS: &str = "
@@ -28,12 +28,12 @@ fn part<'a>(text: &'a str, heading: &str) -> &'a str {
     text.split("\n-- # ").find_map(|part| part.strip_prefix(heading)).unwrap_or_default()
 }
 
-async fn functions(site: &mut Site) -> Vec<(String, String)> {
+async fn functions(site: &mut SchemaFixture) -> Vec<(String, String)> {
     sqlx::query_as(FUNCTIONS).fetch_all(&mut site.connection).await.unwrap()
 }
 
 /// Compares the functions, and grants each as `doctor` prints it and as the manual does.
-async fn grant_each(site: &mut Site, release: &str, promised: &[(String, String)]) {
+async fn grant_each(site: &mut SchemaFixture, release: &str, promised: &[(String, String)]) {
     let now = functions(site).await;
     let kept = promised.iter().filter(|(_, types)| !LOST_IN_0_3.contains(&types.as_str()));
     let changed: Vec<_> = kept.clone().filter(|function| !now.contains(function)).collect();
@@ -52,7 +52,7 @@ async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgra
     for (release, _) in releases::dumps() {
         let text = std::fs::read_to_string(releases::file(&release, ".hosts.sql")).expect(&release);
         let [grants, objects, calls] = ["Grants", "Objects", "Calls"].map(|heading| part(&text, heading));
-        let mut upgraded = Site::restored(&release).await;
+        let mut upgraded = SchemaFixture::restored(&release).await;
         let promised = functions(&mut upgraded).await;
         // A dump has no privileges, so close the functions as the release did.
         let close = "select format('revoke execute on function %s from public;', oid::regprocedure) from pg_proc
@@ -65,7 +65,7 @@ async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgra
         upgraded.migrate(":owner", Way::Migrate).await.unwrap();
         assert_eq!(upgraded.texts(IN_ANOTHER_LANGUAGE).await, [""; 0], "{release}: give the new form a new name");
 
-        let mut new = Site::of(support::database().await).await;
+        let mut new = SchemaFixture::of(support::database().await).await;
         new.run("none", objects).await;
         let dumped = "select format('create or replace view %I as %s', viewname, definition) from pg_views where schemaname = 'public'
                        union all select pg_get_functiondef(oid) || ';' from pg_proc where pronamespace = 'public'::regnamespace";
@@ -101,7 +101,7 @@ async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions
 /// A grant finds a function by its exact types, or by a name that no other function has.
 #[tokio::test]
 async fn no_overload_can_serve_the_grants_of_both_0_2_and_0_3() {
-    let mut site = Site::of(support::database().await).await;
+    let mut site = SchemaFixture::of(support::database().await).await;
     let earlier = LOST_IN_0_3[1];
     for (kind, result, statement, refusal) in [
         ("function", "returns int", "grant execute on function postrider.send_webhook to :app", "is not unique"),

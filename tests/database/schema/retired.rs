@@ -1,6 +1,6 @@
 //! The indexes that only 0.3.0 uses stay while one of its replicas runs.
 
-use crate::schema::site::{Site, WAYS, Way};
+use crate::schema::fixture::{SchemaFixture, WAYS, Way};
 
 const OLD_REPLICA: &str = "
     delete from postrider.replicas;
@@ -13,8 +13,8 @@ const ONLY_A_NEW_REPLICA: &str = "
 const INDEXES: &str =
     "select indexname::text from pg_indexes where schemaname = 'postrider' and tablename = 'deliveries'";
 
-async fn migrated_beside_an_old_replica(way: Way) -> Site {
-    let mut site = Site::restored("0.3.0").await;
+async fn migrated_beside_an_old_replica(way: Way) -> SchemaFixture {
+    let mut site = SchemaFixture::restored("0.3.0").await;
     site.run(":owner", OLD_REPLICA).await;
     let before = site.texts(INDEXES).await;
     site.migrate(":owner", way).await.unwrap();

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::{no_channel, secret, with_own_channel};
 use support::eventually;
-use support::program::{PATIENCE, Serve, run_command};
+use support::program::{Serve, TIMEOUT, run_command};
 use support::relay::{Line, Relay};
 
 /// Runs the calling test again in a process of its own, with `variables`. Returns true in that process.
@@ -136,7 +136,7 @@ async fn a_shutdown_ends_a_reload_that_waits_for_the_database() {
         let _unanswered = silent.accept().await.unwrap();
         post.shut_down().await;
     };
-    let both = tokio::time::timeout(PATIENCE, async { tokio::join!(post.reload(settings), ending) });
+    let both = tokio::time::timeout(TIMEOUT, async { tokio::join!(post.reload(settings), ending) });
     assert!(both.await.unwrap().0.unwrap_err().to_string().contains("has been shut down"));
 }
 
@@ -152,10 +152,10 @@ async fn only_the_end_of_the_current_actors_is_a_failure() {
     tokio::select! {
         biased;
         failure = &mut failed => panic!("{failure}"),
-        replaced = tokio::time::timeout(PATIENCE, replacing) => replaced.unwrap(),
+        replaced = tokio::time::timeout(TIMEOUT, replacing) => replaced.unwrap(),
     }
     post.subsystem().kill(&ChildId::Supervisor);
-    assert!(tokio::time::timeout(PATIENCE, failed).await.unwrap().to_string().contains("the actors stopped"));
+    assert!(tokio::time::timeout(TIMEOUT, failed).await.unwrap().to_string().contains("the actors stopped"));
     post.shut_down().await;
 }
 
@@ -171,7 +171,7 @@ async fn a_start_fails_if_its_migration_loses_its_session_in_silence() {
         let waiting = "select pid from pg_stat_activity
                         where datname = current_database() and query ~ '^select pg_catalog.pg_try_advisory_lock'";
         let mut backend: Option<i32> = None;
-        eventually(PATIENCE, "the migration waits", async || {
+        eventually(TIMEOUT, "the migration waits", async || {
             backend = sqlx::query_scalar(waiting).fetch_optional(database.pool()).await.unwrap();
             backend.is_some()
         })
@@ -180,7 +180,7 @@ async fn a_start_fails_if_its_migration_loses_its_session_in_silence() {
         sqlx::query("select pg_terminate_backend($1, 60000)").bind(backend).execute(&mut other).await.unwrap();
         relay.set(Line::Passes);
     };
-    let both = tokio::time::timeout(PATIENCE, async { tokio::join!(Postrider::builder(settings).start(), losing) });
+    let both = tokio::time::timeout(TIMEOUT, async { tokio::join!(Postrider::builder(settings).start(), losing) });
     let failure = both.await.expect("the start still waits").0.unwrap_err();
     assert!(failure.is_unreachable(), "{failure}");
 }

@@ -9,7 +9,7 @@ use tracing::Level;
 
 use super::{connections_close, with_relay};
 use support::outbound::{Captured, capture_with};
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 use support::{TestDatabase, eventually};
 
 /// Starts Postrider, and has it open the connections of a channel, the listener and the API.
@@ -22,7 +22,7 @@ async fn in_use(mut settings: Settings) -> Postrider {
     post.send(&mut pool.acquire().await.unwrap(), Mail::new("Hello", "Hello.").to("ada@rcpt.example")).await.unwrap();
     all_mail_sent(&post.subsystem()).await.unwrap();
     Serve::get_from(&post.address().unwrap().to_string(), "/api/v1/deliveries").await.unwrap();
-    eventually(PATIENCE, "it listens", async || post.health().hears_other_processes).await;
+    eventually(TIMEOUT, "it listens", async || post.health().hears_other_processes).await;
     post
 }
 
@@ -53,7 +53,7 @@ async fn actors_that_end_without_a_shutdown_close_their_connections() {
 /// The log at `level` of a start, a mail and a shutdown, beside a pool that logs its own statements at INFO.
 async fn log_at(level: Level, database: &TestDatabase) -> String {
     let (settings, _relay, _dns) = with_relay(database).await;
-    let options = database.options().log_slow_statements(LevelFilter::Off, PATIENCE);
+    let options = database.options().log_slow_statements(LevelFilter::Off, TIMEOUT);
     let pool = PgPool::connect_lazy_with(options.log_statements(LevelFilter::Info));
     let log = Captured::default();
     let _capturing = capture_with(tracing_subscriber::fmt().with_max_level(level).with_writer(log.clone()).finish());

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use super::{no_channel, secret, sign, with_own_channel};
 use crate::queue::harness::Wished;
 use support::http::Request;
-use support::program::{PATIENCE, Serve, run};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 const PREFIXES: [&str; 3] = ["", "/post", "/tenants/7"];
@@ -89,7 +89,7 @@ async fn mounted_routes_follow_a_reload_and_a_failed_one_changes_nothing() {
     let kid = sign(&mut settings);
     settings.link_keys = vec![Key::text(secret())];
     post.reload(settings.clone()).await.unwrap();
-    tokio::time::timeout(PATIENCE, first_actors.ended()).await.unwrap();
+    tokio::time::timeout(TIMEOUT, first_actors.ended()).await.unwrap();
 
     sign(&mut settings);
     settings.webhook_key = vec![Key::text("short")];
@@ -99,7 +99,7 @@ async fn mounted_routes_follow_a_reload_and_a_failed_one_changes_nothing() {
     for prefix in PREFIXES {
         assert!(get(&host, &format!("{prefix}/jwks.json")).await.2.contains(&kid));
         assert_eq!(get(&host, &format!("{prefix}/unsubscribe/token")).await.0, 200, "{prefix}");
-        eventually(PATIENCE, "ready", async || get(&host, &format!("{prefix}/health/ready")).await.0 == 200).await;
+        eventually(TIMEOUT, "ready", async || get(&host, &format!("{prefix}/health/ready")).await.0 == 200).await;
     }
     post.shut_down().await;
     assert_eq!(get(&host, "/health/ready").await.0, 503);

@@ -7,10 +7,10 @@ use postrider_actors::ChildId;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent as Event};
 
 use super::{connections_close, with_relay};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
-const ANSWER_TIMEOUT: std::time::Duration = PATIENCE;
+const ANSWER_TIMEOUT: std::time::Duration = TIMEOUT;
 
 type Done = Result<(), ActorProcessingErr>;
 
@@ -66,7 +66,7 @@ async fn a_mail_arrives(database: &TestDatabase, post: &Postrider, relay: &Mailb
 async fn the_parent_restarts_a_dead_supervisor_behind_the_same_handle_and_drains_at_its_end() -> Done {
     let database = support::database().await;
     let (mut settings, relay, _dns) = with_relay(&database).await;
-    (settings.send_timeout, settings.shutdown_deadline, settings.lease) = (PATIENCE, PATIENCE, PATIENCE * 10);
+    (settings.send_timeout, settings.shutdown_deadline, settings.lease) = (TIMEOUT, TIMEOUT, TIMEOUT * 10);
     let (root, post) = start(settings).await?;
     let fails = tokio::spawn({
         let post = post.clone();
@@ -75,7 +75,7 @@ async fn the_parent_restarts_a_dead_supervisor_behind_the_same_handle_and_drains
     let first = post.subsystem();
     // Without a parent, this kill would be healed and succeed.
     assert!(Chaos::new(first.clone()).kill("supervisor").await.is_err());
-    eventually(PATIENCE, "new actors run", async || post.subsystem().replica() != first.replica()).await;
+    eventually(TIMEOUT, "new actors run", async || post.subsystem().replica() != first.replica()).await;
     assert!(post.health_answer("live", "").status == 200 && !fails.is_finished());
     a_mail_arrives(&database, &post, &relay).await?;
 
@@ -83,9 +83,9 @@ async fn the_parent_restarts_a_dead_supervisor_behind_the_same_handle_and_drains
     post.send(&mut database.connect().await, Mail::new("Bye", "Bye.").to("ada@rcpt.example")).await?;
     let attempt = pause.reached().await?;
     root.stop(None);
-    eventually(PATIENCE, "it drains", async || post.health_answer("ready", "").body.starts_with("draining")).await;
+    eventually(TIMEOUT, "it drains", async || post.health_answer("ready", "").body.starts_with("draining")).await;
     drop(attempt);
-    root.wait(Some(PATIENCE)).await?;
+    root.wait(Some(TIMEOUT)).await?;
     assert_eq!(relay.take().len(), 1);
     connections_close(&database).await;
     Ok(())
@@ -119,12 +119,12 @@ async fn the_parent_hears_of_a_death_but_of_no_reload_and_no_shutdown() -> Done 
     a_mail_arrives(&database, &post, &relay).await?;
     post.shut_down().await;
     // An actor takes events before messages.
-    assert!(parent.call(|reply| reply, Some(PATIENCE)).await?.is_success());
+    assert!(parent.call(|reply| reply, Some(TIMEOUT)).await?.is_success());
 
     let (dies, ends_with_parent) = (linked().await?, linked().await?);
     dies.subsystem().kill(&ChildId::Supervisor);
-    tokio::time::timeout(PATIENCE, parent_ends).await??;
-    tokio::time::timeout(PATIENCE, ends_with_parent.failed()).await?;
+    tokio::time::timeout(TIMEOUT, parent_ends).await??;
+    tokio::time::timeout(TIMEOUT, ends_with_parent.failed()).await?;
     assert_eq!(ends_with_parent.health_answer("live", "").status, 503);
     connections_close(&database).await;
     Ok(())

@@ -17,7 +17,7 @@ use postrider_actors::laws::channel;
 
 use crate::queue::harness::Wishing;
 use support::outbound::{Dns, Found};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
 /// Settings that switch no channel on, and their name server.
@@ -57,7 +57,7 @@ async fn connections_close(database: &TestDatabase) {
                                     where datname = current_database() and application_name = 'postrider'
                                       and pid <> pg_backend_pid())";
     let mut connection = database.connect().await;
-    eventually(PATIENCE, "Postrider has no connection", async || {
+    eventually(TIMEOUT, "Postrider has no connection", async || {
         sqlx::query_scalar(none).fetch_one(&mut connection).await.unwrap()
     })
     .await;

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::{no_channel, secret, sign, with_own_channel};
 use crate::queue::harness::Wished;
 use support::outbound::{Ca, loopback};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
 async fn receiver(ca: &Ca, settings: &mut Settings) -> Receiver {
@@ -28,7 +28,7 @@ async fn receiver(ca: &Ca, settings: &mut Settings) -> Receiver {
 
 /// The paths that were called, once three deliveries have succeeded.
 async fn paths_after_three(database: &TestDatabase, receiver: &Receiver) -> Vec<String> {
-    eventually(PATIENCE, "all have succeeded", async || {
+    eventually(TIMEOUT, "all have succeeded", async || {
         let all = sqlx::query_scalar("select count(*) = 3 from postrider.deliveries where status = 'succeeded'");
         all.fetch_one(database.pool()).await.unwrap()
     })
@@ -115,10 +115,10 @@ async fn a_reload_waits_for_a_relay_that_answers_after_the_shutdown_deadline() {
     relay.answer_after(deadline + deadline / 2);
     let post = Postrider::builder(settings.clone()).start().await.unwrap();
     post.send(&mut database.connect().await, Mail::new("Code", "493 817").to("ada@rcpt.example")).await.unwrap();
-    eventually(PATIENCE, "the relay has the message", async || !relay.received().is_empty()).await;
+    eventually(TIMEOUT, "the relay has the message", async || !relay.received().is_empty()).await;
     post.reload(settings).await.unwrap();
     let is_sent = "select status = 'succeeded' from postrider.deliveries";
-    eventually(PATIENCE, is_sent, async || sqlx::query_scalar(is_sent).fetch_one(database.pool()).await.unwrap()).await;
+    eventually(TIMEOUT, is_sent, async || sqlx::query_scalar(is_sent).fetch_one(database.pool()).await.unwrap()).await;
     assert_eq!(relay.received().len(), 1);
     post.shut_down().await;
 }

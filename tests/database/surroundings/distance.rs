@@ -8,7 +8,7 @@ use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{AuditPolicy, Queue};
 use sqlx::PgPool;
 
-use crate::surroundings::job::{Letters, PATIENCE};
+use crate::surroundings::job::{Letters, TIMEOUT};
 use support::eventually;
 use support::program::run;
 use support::relay::Relay;
@@ -49,14 +49,14 @@ async fn an_audit_of_the_actors_outlasts_a_stall_of_their_process() {
 
     // The lock keeps the audit inside its transaction until the test has stopped polling it.
     let lock = database.pool().begin_with("begin; lock table postrider.deliveries").await.unwrap();
-    let policy = AuditPolicy { channels: Vec::new(), older_than: PATIENCE, rows: NonZeroU32::MIN };
+    let policy = AuditPolicy { channels: Vec::new(), older_than: TIMEOUT, rows: NonZeroU32::MIN };
     let mut auditing = pin!(queue.audit(&policy));
     tokio::select! {
         early = &mut auditing => panic!("{early:?}"),
-        () = eventually(PATIENCE, "the audit waits", async || has_session("wait_event_type = 'Lock'").await) => {}
+        () = eventually(TIMEOUT, "the audit waits", async || has_session("wait_event_type = 'Lock'").await) => {}
     }
     lock.rollback().await.unwrap();
     let is_recent = "(state = 'active' or clock_timestamp() - state_change < interval '1 s')";
-    eventually(PATIENCE, "it has stalled for a second, or was ended", async || !has_session(is_recent).await).await;
+    eventually(TIMEOUT, "it has stalled for a second, or was ended", async || !has_session(is_recent).await).await;
     auditing.await.unwrap();
 }

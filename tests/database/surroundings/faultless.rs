@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::surroundings::job::PATIENCE;
+use crate::surroundings::job::TIMEOUT;
 use support::eventually;
 
 async fn mail(connection: &mut PgConnection, recipients: &[&str]) -> Result<Vec<Uuid>, sqlx::Error> {
@@ -22,7 +22,7 @@ async fn two_mails_with_one_dedup_key_do_not_deadlock_whatever_the_order_of_thei
     let unblock = async {
         let waiting =
             "select count(*) = 2 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-        eventually(PATIENCE, "both wait", async || {
+        eventually(TIMEOUT, "both wait", async || {
             sqlx::query_scalar(waiting).fetch_one(database.pool()).await.unwrap()
         })
         .await;

@@ -3,7 +3,7 @@
 use postrider::{Recorded, Recorder, Subsystem, SubsystemConfig};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
-use crate::surroundings::job::{Letter, Letters, PATIENCE, Written, greetings, status};
+use crate::surroundings::job::{Letter, Letters, TIMEOUT, Written, greetings, status};
 use support::eventually;
 
 /// Records an event with the retry that docs/sql.md describes.
@@ -47,7 +47,7 @@ async fn a_key_that_is_delivered_meanwhile(level: &str) {
     sqlx::query("select 1 from greetings").execute(&mut *transaction).await.unwrap();
     let subsystem = Subsystem::spawn(database.options(), letters.channels(), SubsystemConfig::default()).await.unwrap();
     let recorder = subsystem.recorder();
-    eventually(PATIENCE, "it is delivered", async || status(&mut other, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it is delivered", async || status(&mut other, id).await == "succeeded").await;
     let conflict = recorder.record(&mut transaction, &Written(vec![Letter::ordered("lost", "key")])).await.unwrap_err();
     assert!(must_be_tried_again(&conflict), "{conflict:?}");
     transaction.rollback().await.unwrap();
@@ -58,7 +58,7 @@ async fn a_key_that_is_delivered_meanwhile(level: &str) {
         record(&mut host, &begin, &recorder, &letter).await.unwrap().committed();
         expected.push(format!("dear {number}"));
     }
-    eventually(PATIENCE, "all arrive", async || letters.arrived().len() == expected.len()).await;
+    eventually(TIMEOUT, "all arrive", async || letters.arrived().len() == expected.len()).await;
     assert_eq!(letters.arrived(), expected);
     subsystem.shut_down().await;
 }

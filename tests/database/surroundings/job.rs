@@ -18,7 +18,7 @@ use sqlx::{ConnectOptions, Connection, PgConnection};
 use support::{TestDatabase, eventually};
 
 /// Longer than anything takes, unless it is stuck.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 pub fn channel_name() -> ChannelName {
@@ -164,14 +164,14 @@ pub async fn work(options: PgConnectOptions) {
     let ids = recorded.deliveries.clone();
     recorded.committed();
 
-    eventually(PATIENCE, "all but two arrive", async || letters.arrived().len() == 4).await;
-    eventually(PATIENCE, "one is refused", async || status(&mut host, ids[1]).await == "failed").await;
+    eventually(TIMEOUT, "all but two arrive", async || letters.arrived().len() == 4).await;
+    eventually(TIMEOUT, "one is refused", async || status(&mut host, ids[1]).await == "failed").await;
     let by = Operator::new("a test").unwrap();
     queue::retry(&mut host, ids[1], &by).await.unwrap();
     queue::cancel(&mut host, ids[5], &by).await.unwrap();
-    eventually(PATIENCE, "it arrives after a retry", async || letters.arrived().len() == 5).await;
+    eventually(TIMEOUT, "it arrives after a retry", async || letters.arrived().len() == 5).await;
     for id in &ids[..5] {
-        eventually(PATIENCE, "its success is recorded", async || status(&mut host, *id).await == "succeeded").await;
+        eventually(TIMEOUT, "its success is recorded", async || status(&mut host, *id).await == "succeeded").await;
     }
     assert_eq!(status(&mut host, ids[5]).await, "cancelled");
 
@@ -187,6 +187,6 @@ pub async fn assert_audited(host: &mut PgConnection) {
     let channels = vec![ChannelPolicy { name: channel_name(), max_age: 24 * HOUR }];
     let rows = NonZeroU32::new(1000).unwrap();
     let policy = AuditPolicy { channels, older_than: Duration::from_secs(60), rows };
-    let audit = queue::audit::audit(host, &policy, PATIENCE).await.unwrap();
+    let audit = queue::audit::audit(host, &policy, TIMEOUT).await.unwrap();
     assert!(audit.findings.is_empty(), "{:?}", audit.findings);
 }

@@ -8,7 +8,7 @@ use postrider_actors::laws::channel;
 use postrider_actors::{AuditPolicy, Queue, Search, Verdict};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
-use crate::surroundings::job::PATIENCE;
+use crate::surroundings::job::TIMEOUT;
 use support::sql::execute;
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -43,7 +43,7 @@ async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
     execute(new, &format!("create subscription moving connection '{url}' publication moving")).await;
     let mut holds = async |condition: &str| {
         let select = format!("select {condition}");
-        eventually(PATIENCE, condition, async || {
+        eventually(TIMEOUT, condition, async || {
             sqlx::query_scalar(AssertSqlSafe(select.as_str())).fetch_one(&mut *new).await.unwrap()
         })
         .await;
@@ -54,9 +54,9 @@ async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
     execute(new, "drop subscription moving").await;
     old_server.stop().await.unwrap();
 
-    let policy = AuditPolicy { channels: vec![channel()], older_than: PATIENCE, rows: 1000.try_into().unwrap() };
-    assert_eq!(audit::audit(new, &policy, PATIENCE).await.unwrap().findings, []);
-    let pool = queue::pool_options(PATIENCE).connect_lazy_with(queue::connect_options(database.options()));
+    let policy = AuditPolicy { channels: vec![channel()], older_than: TIMEOUT, rows: 1000.try_into().unwrap() };
+    assert_eq!(audit::audit(new, &policy, TIMEOUT).await.unwrap().findings, []);
+    let pool = queue::pool_options(TIMEOUT).connect_lazy_with(queue::connect_options(database.options()));
     let queue = PgQueue::new(pool);
     for number in 0..=BULK {
         if number == BULK {

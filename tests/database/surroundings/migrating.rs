@@ -5,7 +5,7 @@ use sqlx::migrate::Migrate;
 use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 
-use crate::surroundings::job::PATIENCE;
+use crate::surroundings::job::TIMEOUT;
 use crate::surroundings::older::migrate_as_older_release;
 use crate::surroundings::settings::set;
 use support::{TestDatabase, eventually, sized};
@@ -23,7 +23,7 @@ async fn a_host_that_migrates_with_sqlx_may_migrate_postrider_inside() {
     let mut host = database.connect().await;
     host.lock().await.unwrap();
     let mut connection = database.connect().await;
-    timeout(PATIENCE, postrider::migrate(&mut connection)).await.expect("it does not wait for its host").unwrap();
+    timeout(TIMEOUT, postrider::migrate(&mut connection)).await.expect("it does not wait for its host").unwrap();
     host.unlock().await.unwrap();
     assert_eq!(locks(&database, true).await, 0);
 }
@@ -43,13 +43,13 @@ async fn while_another_process_migrates_no_statement_waits() {
     let backend: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.unwrap();
     let waiting = tokio::spawn(async move { postrider::migrate(&mut connection).await });
     let tries = "select query like '%pg_try_advisory_lock%' from pg_stat_activity where pid = $1";
-    eventually(PATIENCE, "it tries to take the lock", async || {
+    eventually(TIMEOUT, "it tries to take the lock", async || {
         sqlx::query_scalar(tries).bind(backend).fetch_one(database.pool()).await.unwrap()
     })
     .await;
     assert_eq!(locks(&database, false).await, 0);
     somebody.close().await.unwrap();
-    timeout(PATIENCE, waiting).await.expect("it goes on").unwrap().unwrap();
+    timeout(TIMEOUT, waiting).await.expect("it goes on").unwrap().unwrap();
     assert_eq!(locks(&database, true).await, 0);
 }
 
@@ -86,7 +86,7 @@ async fn a_migration_that_fails_leaves_no_lock_and_the_settings_as_they_were() {
 
     sqlx::query("drop table postrider.events").execute(database.pool()).await.unwrap();
     let mut another = database.connect().await;
-    timeout(PATIENCE, postrider::migrate(&mut another)).await.expect("the lock is free").unwrap();
+    timeout(TIMEOUT, postrider::migrate(&mut another)).await.expect("the lock is free").unwrap();
     postrider::migrate(&mut connection).await.unwrap();
     assert_eq!(sqlx::query_scalar::<_, Vec<String>>(settings).fetch_one(&mut connection).await.unwrap(), expected);
 }

@@ -8,7 +8,7 @@ use postrider::{SetupError, Subsystem, SubsystemConfig};
 use sqlx::ConnectOptions;
 use std::time::Duration;
 
-use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
+use crate::surroundings::job::{Letters, TIMEOUT, greetings, work};
 use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn a_replica_is_refused_at_start_and_used_as_soon_as_it_is_the_primary() {
     pool.acquire().await.unwrap_err();
     let mut operator = options.connect().await.unwrap();
     sqlx::query("select pg_promote()").execute(&mut operator).await.unwrap();
-    eventually(PATIENCE, "the pool finds the primary", async || pool.acquire().await.is_ok()).await;
+    eventually(TIMEOUT, "the pool finds the primary", async || pool.acquire().await.is_ok()).await;
     work(options).await;
     server.stop().await.unwrap();
 }

@@ -2,20 +2,20 @@
 
 use serde_json::json;
 
-use crate::web::api::{Client, Site};
+use crate::web::api::{ApiServer, Client};
 
 const OLD: &str = "https://old.example.com/in";
 const NEW: &str = "https://new.example.com/in";
 const FAIL: &str = "update postrider.deliveries set status = 'failed', last_error = '404' where id =";
 const AWAIT_RETRY: &str = "update postrider.deliveries set last_error = '404', due_at = now() + '1 hour' where id =";
 
-async fn destination(site: &Site, id: &str) -> String {
+async fn destination(site: &ApiServer, id: &str) -> String {
     site.sql(&format!("select destination from postrider.deliveries where id = '{id}'")).await
 }
 
 #[tokio::test]
 async fn a_replay_a_retry_and_send_now_reach_the_new_url_and_answers_count_the_rest() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["acme", "--customer", "acme"]).await;
     let acme = Client { serve: &serve, token: &token };
@@ -42,7 +42,7 @@ async fn a_replay_a_retry_and_send_now_reach_the_new_url_and_answers_count_the_r
 
 #[tokio::test]
 async fn a_message_does_not_follow_its_endpoint_to_another_customer() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -72,7 +72,7 @@ async fn a_message_does_not_follow_its_endpoint_to_another_customer() {
 
 #[tokio::test]
 async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_nor_replay_the_former_ones_messages() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let (backend, globex) = (site.token(&["backend"]).await, site.token(&["globex", "--customer", "globex"]).await);
     let (backend, globex) = (Client { serve: &serve, token: &backend }, Client { serve: &serve, token: &globex });

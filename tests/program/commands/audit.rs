@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
-use crate::world::{status, waiting};
+use crate::fixtures::{status, waiting};
 use support::eventually;
-use support::program::{PATIENCE, command, run};
+use support::program::{TIMEOUT, command, run};
 
 const LATE: &str =
     "update postrider.deliveries set due_at = now() - interval '90 seconds', ready_at = now() - interval '90 seconds'";
@@ -122,7 +122,7 @@ async fn who_retries_or_cancels_a_failure_that_is_being_abandoned_finds_it_gone(
         sqlx::query("delete from postrider.deliveries").execute(&mut *cleanup).await.unwrap();
         let mut late = command(&["deliveries", wish, &id.to_string(), "--database-url", &database.url()]);
         let late = late.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        eventually(PATIENCE, "the operator waits", async || {
+        eventually(TIMEOUT, "the operator waits", async || {
             let waits = "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
             sqlx::query_scalar(waits).fetch_one(database.pool()).await.unwrap()
         })

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::world::name_server;
+use crate::fixtures::name_server;
 use support::program::{key, run};
 use support::temp_dir;
 
@@ -26,7 +26,7 @@ async fn a_clients_options_are_set_and_shown() {
     let url = database.url();
     let clients = async |arguments: &[&str]| run(&[&["clients"], arguments, &["--database-url", &url]].concat()).await;
     assert_eq!(clients(&["list", "--json"]).await.json(), json!([]));
-    crate::world::waiting(&database).await;
+    crate::fixtures::waiting(&database).await;
     let listed = clients(&["list", "--json"]).await.json();
     let fields: Vec<&str> = listed[0].as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(fields, FIELDS);

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use crate::web::api::Site;
+use crate::web::api::ApiServer;
 use crate::web::api::plans::answer;
 
 const ADA: &str = "select postrider.put_account('42', 'ada', 'ada@rcpt.example'),
                           postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Hello')";
 const FOUND: &str = "found the account 42: handle ada, address ada@rcpt.example";
 
-impl Site {
+impl ApiServer {
     async fn handles(&self) -> String {
         self.sql("select string_agg(handle, ' ' order by handle) from postrider_identity.accounts").await
     }
@@ -21,7 +21,7 @@ impl Site {
 
 #[tokio::test]
 async fn every_name_that_a_list_shows_finds_her_and_a_second_call_records_nothing() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let owner = site.sql("select postrider.account_id('42')::text").await;
     let by_address = site.sql("select postrider.mail_owner(null, 'ada@rcpt.example')::text").await;
     for (name, erasures) in ["ada", "42", "Ada@rcpt.example", &owner, &by_address].into_iter().zip(1..) {
@@ -40,7 +40,7 @@ async fn every_name_that_a_list_shows_finds_her_and_a_second_call_records_nothin
 
 #[tokio::test]
 async fn a_person_without_an_account_is_found_by_her_deliveries_or_by_the_history() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     site.sql(
         "select postrider.send_mail('{ida@rcpt.example}', 'Hello', 'Hello', account => '7'),
                 postrider.log_out_client('shop', 'https://shop.example/logout', '7')",
@@ -61,7 +61,7 @@ async fn a_person_without_an_account_is_found_by_her_deliveries_or_by_the_histor
 
 #[tokio::test]
 async fn an_id_that_is_another_persons_handle_never_erases_that_person() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     site.sql(&format!("{ADA}, postrider.put_account('43', '42', 'bob@rcpt.example')")).await;
     let several =
         site.run(&["erase", "42", "--yes"]).await.failed(2, &["several people", "--account 42", "--account 43"]);
@@ -85,7 +85,7 @@ async fn an_id_that_is_another_persons_handle_never_erases_that_person() {
 
 #[tokio::test]
 async fn the_question_names_her_and_the_answer_counts_for_no_other_account() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     site.sql(ADA).await;
     let (question, terminal) = site.prompt("erase --address ada@rcpt.example").await;
     assert!(question.contains(FOUND) && question.contains("cannot be undone"), "{question}");
@@ -102,7 +102,7 @@ async fn the_question_names_her_and_the_answer_counts_for_no_other_account() {
 
 #[tokio::test]
 async fn a_script_gets_no_name_that_it_has_not_passed_and_an_announcement_counts() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     for name in ["--account=42", "42"] {
         site.sql(&format!("{ADA}, postrider.log_out_client('shop', 'https://shop.example/logout', '42')")).await;
         crate::channels::mail::email::announce(&site.database).await;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use tokio::net::TcpListener;
 
-use crate::world;
+use crate::fixtures;
 use support::program::{command, key, run, run_command, signal};
 use support::{TempDirExt, sized, temp_dir};
 
@@ -54,7 +54,7 @@ async fn exit_3_is_a_delivery_that_is_not_there() {
 #[tokio::test]
 async fn exit_5_is_a_status_that_does_not_allow_it() {
     let database = support::granted_database().await;
-    let delivery = world::waiting(&database).await;
+    let delivery = fixtures::waiting(&database).await;
     let id = delivery.to_string();
     let retried = run(&["deliveries", "retry", &id, "--database-url", &database.url()]).await;
     retried.failed(5, &["is pending", "cannot be retried"]);
@@ -62,7 +62,7 @@ async fn exit_5_is_a_status_that_does_not_allow_it() {
     sqlx::query(done).execute(database.pool()).await.unwrap();
     let cancelled = run(&["deliveries", "cancel", &id, "--database-url", &database.url()]).await;
     cancelled.failed(5, &["has succeeded", "cannot be cancelled"]);
-    assert_eq!(world::status(&database, delivery).await, "succeeded");
+    assert_eq!(fixtures::status(&database, delivery).await, "succeeded");
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn exit_7_is_a_database_out_of_reach_within_a_bounded_time_and_no_password
             let shown = format!("database somewhere on 127.0.0.1:{} as someone", address.port());
             let done = done.failed(7, &["cannot connect to the", &shown, "because", "next"]);
             assert!(!done.stderr.contains("hunter2"), "{}", done.stderr);
-            world::in_full_size_within(10, started);
+            fixtures::in_full_size_within(10, started);
         }
     }
 }

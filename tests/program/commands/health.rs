@@ -2,8 +2,8 @@
 
 use tokio::net::TcpListener;
 
-use crate::world::Receiving;
-use support::program::{PATIENCE, Serve, command, key, run};
+use crate::fixtures::Receiving;
+use support::program::{Serve, TIMEOUT, command, key, run};
 use support::{eventually, temp_dir};
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn while_it_starts_it_is_alive_and_not_ready() {
     let arguments = ["serve", "--issuer", "https://id.example", "--signing-key", &key, "--listen", &listen];
     let mut serve = command(&[&arguments[..], &["--database-url", &url, "--database-timeout", "1h"]].concat());
     let _serve = serve.spawn().unwrap();
-    eventually(PATIENCE, "it answers", async || run(&["health", "--listen", &listen]).await.code == Some(8)).await;
+    eventually(TIMEOUT, "it answers", async || run(&["health", "--listen", &listen]).await.code == Some(8)).await;
     let starting = run(&["health", "--listen", &listen]).await;
     assert_eq!((starting.code, starting.stdout.as_str()), (Some(8), "starting\n"));
     let (code, _, body) = Serve::get_from(&listen, "/health/live").await.unwrap();

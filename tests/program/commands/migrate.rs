@@ -1,6 +1,6 @@
 //! `postrider migrate`.
 
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::rewriting::Rewriting;
 use support::{sized, temp_dir};
 
@@ -27,7 +27,7 @@ async fn several_migrate_an_empty_database_at_once() {
     postrider::check_schema(&mut database.connect().await).await.unwrap();
     let left = "select count(*) from pg_stat_activity where datname = $1 and application_name = 'postrider'";
     // A session that has been told goodbye is listed for a moment longer.
-    support::eventually(PATIENCE, "programs that have ended leave no connection", async || {
+    support::eventually(TIMEOUT, "programs that have ended leave no connection", async || {
         let left: i64 = sqlx::query_scalar(left).bind(database.name()).fetch_one(database.pool()).await.unwrap();
         left == 0
     })

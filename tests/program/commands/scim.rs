@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::world::Receiving;
+use crate::fixtures::Receiving;
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 /// Every field of a destination, as documented in docs/cli.md. Fields may be added; none goes and none changes.
@@ -66,7 +66,7 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     std::fs::write(scratch.join("app"), "Bearer of-the-app\n").unwrap();
     let folder = scratch.arg("");
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--scim", "--secrets", &folder]).await;
-    eventually(PATIENCE, "ada is there", async || of(&listed().await) == (json!(0), json!(null))).await;
+    eventually(TIMEOUT, "ada is there", async || of(&listed().await) == (json!(0), json!(null))).await;
     assert!(serve.terminate().await.contains("announcement, scim"));
     let requests = receiving.receiver.seen();
     assert!(requests[1].request.contains("authorization: Bearer of-the-app\r\n"), "{requests:?}");

@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use support::program::{Done, PATIENCE, command, run, signal};
+use support::program::{ProgramOutput, TIMEOUT, command, run, signal};
 use support::relay::Relay;
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
@@ -24,7 +24,7 @@ async fn sessions(database: &TestDatabase, condition: &str) -> String {
     value(database, &format!("select count(*) from pg_stat_activity where {own} and {condition}")).await
 }
 
-async fn run_losing(commits: usize, database: &TestDatabase, line: &str) -> Done {
+async fn run_losing(commits: usize, database: &TestDatabase, line: &str) -> ProgramOutput {
     let relay = Relay::start(&database.options()).await;
     relay.lose_commits(commits);
     run(&format!("{line} --by ida --database-url {}", relay.url()).split(' ').collect::<Vec<_>>()).await
@@ -82,12 +82,12 @@ async fn a_suspended_command_loses_its_locks_and_succeeds_when_it_continues() {
     let id: String = lock.fetch_one(&mut *host).await.unwrap();
     let mut cancel = command(&["deliveries", "cancel", &id, "--by", "ida", "--database-url", &database.url()]);
     let child = cancel.stderr(Stdio::piped()).spawn().unwrap();
-    eventually(PATIENCE, "it waits", async || sessions(&database, "wait_event_type = 'Lock'").await == "1").await;
+    eventually(TIMEOUT, "it waits", async || sessions(&database, "wait_event_type = 'Lock'").await == "1").await;
     signal(child.id().unwrap(), "STOP");
     host.commit().await.unwrap();
-    eventually(PATIENCE, "the server ends its session", async || sessions(&database, "true").await == "0").await;
+    eventually(TIMEOUT, "the server ends its session", async || sessions(&database, "true").await == "0").await;
     signal(child.id().unwrap(), "CONT");
-    Done::of(timeout(PATIENCE, child.wait_with_output()).await.unwrap().unwrap()).ok();
+    ProgramOutput::of(timeout(TIMEOUT, child.wait_with_output()).await.unwrap().unwrap()).ok();
     assert_eq!(value(&database, STATUS).await, "cancelled");
 }
 
@@ -106,11 +106,11 @@ async fn no_transaction_is_open_while_a_command_asks() {
         let mut child = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
         let (mut keyboard, mut screen) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
         let mut shown = Vec::new();
-        timeout(PATIENCE, screen.read_until(b']', &mut shown)).await.unwrap().unwrap();
+        timeout(TIMEOUT, screen.read_until(b']', &mut shown)).await.unwrap().unwrap();
         assert!(shown.ends_with(b"[y/N]"), "{}", String::from_utf8_lossy(&shown));
         let is_idle = async || sessions(&database, "state = 'idle'").await == "1";
-        eventually(PATIENCE, "its session has no transaction", is_idle).await;
+        eventually(TIMEOUT, "its session has no transaction", is_idle).await;
         keyboard.write_all(b"y\n").await.unwrap();
-        assert!(timeout(PATIENCE, child.wait()).await.unwrap().unwrap().success(), "{line}");
+        assert!(timeout(TIMEOUT, child.wait()).await.unwrap().unwrap().success(), "{line}");
     }
 }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::world::Receiving;
-use support::program::{PATIENCE, run};
+use crate::fixtures::Receiving;
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 /// Every field of a stream, as documented in docs/cli.md. Fields may be added; none goes and none changes.
@@ -69,7 +69,7 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     std::fs::write(scratch.join("okta"), "Bearer of-okta\n").unwrap();
     let folder = scratch.arg("");
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--ssf", "--secrets", &folder]).await;
-    eventually(PATIENCE, "the verification came", async || receiving.receiver.seen().len() == 1).await;
+    eventually(TIMEOUT, "the verification came", async || receiving.receiver.seen().len() == 1).await;
     let request = &receiving.receiver.seen()[0].request;
     assert!(request.contains("authorization: Bearer of-okta\r\n") && request.contains("secevent+jwt"), "{request}");
     assert_eq!(serve.get(&format!("/ssf/poll/{}", other.trim())).await.0, 405, "it is there, for POST");

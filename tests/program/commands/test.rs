@@ -2,7 +2,7 @@
 
 use postrider::local::mailbox::Mailbox;
 
-use crate::world::{Receiving, sign_out};
+use crate::fixtures::{Receiving, sign_out};
 use support::program::run;
 use support::{TempDirExt, temp_dir};
 

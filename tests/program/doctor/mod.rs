@@ -10,14 +10,14 @@ use postrider::local::mailbox::Mailbox;
 use postrider::queue::{Operator, hold};
 use serde_json::Value;
 
+use crate::fixtures::{Receiving, name_server};
 use crate::issuer::Issuer;
-use crate::world::{Receiving, name_server};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, command, key, run, run_command};
+use support::program::{ProgramOutput, command, key, run, run_command};
 use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
-fn results(done: &Done) -> BTreeMap<String, String> {
+fn results(done: &ProgramOutput) -> BTreeMap<String, String> {
     let json: Value = serde_json::from_str(&done.stdout).unwrap_or_else(|_| panic!("{done:?}"));
     let checks = json["checks"].as_array().unwrap();
     for check in checks {
@@ -65,7 +65,7 @@ async fn a_sound_set_up_passes_every_check() {
 #[tokio::test]
 async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
-    crate::world::waiting(&database).await;
+    crate::fixtures::waiting(&database).await;
     database
         .execute(
             "update postrider.deliveries set due_at = now() - interval '1 hour', ready_at = now() - interval '1 hour';

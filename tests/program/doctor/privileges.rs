@@ -6,7 +6,7 @@ use sqlx::{ConnectOptions, Connection};
 use tokio::process::Command;
 
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Serve, run};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TempDirExt, eventually, role, temp_dir};
 
 /// A check of `doctor`, as `result: found mend`.
@@ -46,13 +46,13 @@ async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() 
     receiver.args(["--synchronous", "--directory", &scratch.arg("wal"), "--dbname", &superuser]);
     let mut receiver = receiver.kill_on_drop(true).spawn().unwrap();
     let standbys = "select count(*) from pg_stat_replication where sync_state = 'sync' and state = 'streaming'";
-    eventually(PATIENCE, "the standby is synchronous", async || {
+    eventually(TIMEOUT, "the standby is synchronous", async || {
         sqlx::query_scalar::<_, i64>(standbys).fetch_one(&mut *connection).await.unwrap() == 1
     })
     .await;
     assert!(checked(&superuser, "replication").await.starts_with("pass: 1 of 1"));
     let serve = Serve::start(&scratch, &["--database-url", &plain, "--name-server", "127.0.0.1:9", "--scim"]).await;
-    eventually(PATIENCE, "serve has checked the server", async || serve.stderr().contains("replication")).await;
+    eventually(TIMEOUT, "serve has checked the server", async || serve.stderr().contains("replication")).await;
     for told in [checked(&plain, "replication").await, serve.terminate().await] {
         assert!(
             told.contains("may not see")
@@ -63,7 +63,7 @@ async fn a_synchronous_standby_that_the_role_may_not_see_is_not_called_absent() 
     }
 
     receiver.kill().await.unwrap();
-    eventually(PATIENCE, "the standby is gone", async || {
+    eventually(TIMEOUT, "the standby is gone", async || {
         sqlx::query("select from pg_stat_replication").fetch_optional(&mut *connection).await.unwrap().is_none()
     })
     .await;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sqlx::PgPool;
 
 use support::TestDatabase;
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -22,7 +22,7 @@ async fn host() -> Anything<(TestDatabase, PgPool, Postrider, Mailbox)> {
     settings.listen = Some("127.0.0.1:0".parse()?);
     settings.mail_from = Some("no-reply@example.com".into());
     // No pause ends by itself, and no lease runs out.
-    (settings.send_timeout, settings.shutdown_deadline, settings.lease) = (PATIENCE, PATIENCE, PATIENCE * 10);
+    (settings.send_timeout, settings.shutdown_deadline, settings.lease) = (TIMEOUT, TIMEOUT, TIMEOUT * 10);
     let relay = Mailbox::start(None).await?;
     settings.smtp_urls = vec![format!("smtp+plain://{}", relay.address())];
     let post = Postrider::builder(settings).database_of(&pool).start().await?;
@@ -83,7 +83,7 @@ async fn a_mail_survives_its_sender_and_health_answers_as_the_guide_shows() -> A
 #[tokio::test]
 async fn each_kill_costs_the_attempts_and_copies_in_the_guides_table() -> Anything<()> {
     let (_database, pool, post, relay) = host().await?;
-    let chaos = Chaos::new(post.subsystem()).within(PATIENCE);
+    let chaos = Chaos::new(post.subsystem()).within(TIMEOUT);
     for (actor, moment, expected) in [
         ("supervisor", Moment::BeforeSend, (2, 1)),
         ("email", Moment::AfterSend, (2, 2)),
@@ -107,7 +107,7 @@ async fn each_kill_costs_the_attempts_and_copies_in_the_guides_table() -> Anythi
 #[tokio::test]
 async fn a_wrong_name_a_missing_message_and_a_refused_one_are_explained() -> Anything<()> {
     let (_database, pool, post, relay) = host().await?;
-    let chaos = Chaos::new(post.subsystem()).within(PATIENCE);
+    let chaos = Chaos::new(post.subsystem()).within(TIMEOUT);
     for name in ["", "email/send", "email/sender 2"] {
         assert!(chaos.kill(name).await.unwrap_err().to_string().contains("email/sender 1, "));
     }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use support::program::{Done, PATIENCE, run_command};
+use support::program::{ProgramOutput, TIMEOUT, run_command};
 use support::{TempDirExt, temp_dir};
 
 /// Returns the program of an example. `make` has built them all, and Cargo may be busy with other work there. Otherwise this
@@ -15,7 +15,7 @@ pub async fn built(example: &str) -> PathBuf {
     if std::env::var_os("POSTRIDER_TEST_EXAMPLES_BUILT").is_none() {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["build", "--quiet", "--workspace", "--example", example]);
-        Done::of(cargo.kill_on_drop(true).output().await.unwrap()).ok();
+        ProgramOutput::of(cargo.kill_on_drop(true).output().await.unwrap()).ok();
     }
     Path::new(env!("CARGO_BIN_EXE_postrider")).with_file_name("examples").join(example)
 }
@@ -26,7 +26,7 @@ async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_or
     let scratch = temp_dir();
     let mut command = Command::new(built("audit_witness").await);
     command.arg(scratch.join("witness.jsonl")).env("DATABASE_URL", database.url()).kill_on_drop(true);
-    let output = timeout(PATIENCE, command.output()).await.unwrap().unwrap();
+    let output = timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let lines = String::from_utf8(output.stdout).unwrap();
     let sizes: Vec<u64> = lines

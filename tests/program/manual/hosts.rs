@@ -8,10 +8,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::world::Receiving;
+use crate::fixtures::Receiving;
 use support::http::Request;
 use support::peer::{installed, python};
-use support::program::{PATIENCE, Serve, run, run_command};
+use support::program::{Serve, TIMEOUT, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
@@ -53,7 +53,7 @@ impl Login {
 
     /// Waits until a logout, an e-mail and a webhook have come, each once.
     async fn all_are_told(self) {
-        eventually(PATIENCE, "all are told", async || {
+        eventually(TIMEOUT, "all are told", async || {
             self.receiving.receiver.seen().len() == 2 && self.mailbox.received().len() == 1
         })
         .await;
@@ -90,7 +90,7 @@ async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
     service.env("DATABASE_URL", login.database.url()).stdout(std::process::Stdio::piped()).kill_on_drop(true);
     let mut service = service.spawn().unwrap();
     let mut lines = BufReader::new(service.stdout.take().unwrap()).lines();
-    let url = timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().expect("its address");
+    let url = timeout(TIMEOUT, lines.next_line()).await.unwrap().unwrap().expect("its address");
     for status in [204, 404] {
         let response =
             Request::new(url.strip_prefix("http://").unwrap(), "DELETE /sessions/s1").http_1_1().send().await;

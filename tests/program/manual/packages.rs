@@ -6,8 +6,8 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world::{Receiving, sign_out, status};
-use support::program::{PATIENCE, Serve, run, run_command};
+use crate::fixtures::{Receiving, sign_out, status};
+use support::program::{Serve, TIMEOUT, run, run_command};
 use support::relay::Relay;
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
@@ -27,7 +27,7 @@ fn did(command: &mut Command) -> String {
 
 async fn delivers(database: &TestDatabase, receiving: &Receiving) {
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "it is delivered", async || status(database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it is delivered", async || status(database, id).await == "succeeded").await;
 }
 
 #[tokio::test]

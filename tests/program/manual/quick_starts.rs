@@ -53,7 +53,7 @@ async fn follow(page: &str) {
         if line.starts_with("postrider serve") {
             let started = Serve::of(&scratch, shell(&format!("exec {line}"))).await;
             let is_ready = async || started.try_get("/health/ready").await.is_some_and(|(status, ..)| status == 200);
-            support::eventually(support::program::PATIENCE, &line, is_ready).await;
+            support::eventually(support::program::TIMEOUT, &line, is_ready).await;
             serve = Some(started);
             continue;
         }

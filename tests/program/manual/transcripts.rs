@@ -31,7 +31,7 @@ use self::scene::Scene;
 use self::shown::{Ids, matching};
 use super::examples::built;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Serve, command, run_command};
+use support::program::{Serve, TIMEOUT, command, run_command};
 use support::{TempDirExt, eventually, sized, temp_dir};
 
 /// The guides' receivers. One local server plays all of them.
@@ -78,7 +78,7 @@ impl Outside {
 
     /// The receiver's last message: the claims of a logout token, or else the body.
     async fn received(&self) -> Value {
-        eventually(PATIENCE, "a message", async || !self.receiver.requests().is_empty()).await;
+        eventually(TIMEOUT, "a message", async || !self.receiver.requests().is_empty()).await;
         let body = String::from_utf8(self.receiver.requests().pop().unwrap().body.to_vec()).unwrap();
         let claims = body.strip_prefix("logout_token=").and_then(|token| token.split('.').nth(1));
         serde_json::from_slice(&claims.map_or(body.clone().into(), |part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap()))
@@ -171,7 +171,7 @@ impl Reader {
                 self.ids = ids;
                 return;
             }
-            let may_change = LOOKS.iter().any(|look| line.contains(look)) && began.elapsed() < PATIENCE;
+            let may_change = LOOKS.iter().any(|look| line.contains(look)) && began.elapsed() < TIMEOUT;
             assert!(may_change, "$ {line}\n{}\nand not\n{}", printed.join("\n"), shown.join("\n"));
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -179,7 +179,7 @@ impl Reader {
 
     async fn find_in_the_log(&self, end: &str) {
         let (serve, shown) = (self.serve.as_ref().unwrap(), format!("… {end}"));
-        eventually(PATIENCE, end, async || {
+        eventually(TIMEOUT, end, async || {
             let log = self.as_in_the_guide(&serve.stderr());
             log.lines().any(|line| matching(&[&shown], &[line], Ids::new()).is_some())
         })
@@ -196,7 +196,7 @@ impl Reader {
     /// The inbox of `dev`, once it has a message and no delivery waits.
     async fn inbox(&self) -> Value {
         let inbox = async || self.serve.as_ref().unwrap().get("/inbox/messages").await.2;
-        eventually(PATIENCE, "all mail is sent", async || {
+        eventually(TIMEOUT, "all mail is sent", async || {
             let pending = run_command(self.shell("postrider deliveries list --status pending --json")).await;
             pending.stderr.trim() == "[]" && inbox().await != "[]"
         })

@@ -11,9 +11,9 @@ use postrider::{Postrider, Settings};
 use sqlx::AssertSqlSafe;
 
 use super::examples::auth_service::sms::{Sms, Twilio, send_sms};
-use crate::world::name_server;
+use crate::fixtures::name_server;
 use support::outbound::Ca;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
 const PHONE: &str = "+15555550123";
@@ -85,17 +85,17 @@ async fn codes_outlast_a_refused_key_and_follow_the_first_success() {
     for account in 1..=40 {
         service.send_code(account, PHONE).await;
     }
-    service.wait_for(PATIENCE, "every(status = 'pending' and last_error is not distinct from '401')").await;
+    service.wait_for(TIMEOUT, "every(status = 'pending' and last_error is not distinct from '401')").await;
     let headline = service.status().await.headline;
     assert_eq!(headline.severity, Severity::Warning);
     assert!(headline.text.contains("in the channel sms are not being delivered"), "{}", headline.text);
     if support::is_full() {
-        service.wait_for(PATIENCE * 5, "now() - min(created_at) > '4 min'").await;
+        service.wait_for(TIMEOUT * 5, "now() - min(created_at) > '4 min'").await;
     }
 
     service.is_key_valid.store(true, Ordering::SeqCst);
     service.send_code(41, PHONE).await;
-    service.wait_for(support::sized(PATIENCE, Duration::from_secs(30)), "every(status = 'succeeded')").await;
+    service.wait_for(support::sized(TIMEOUT, Duration::from_secs(30)), "every(status = 'succeeded')").await;
     service.post.shut_down().await;
 }
 
@@ -104,7 +104,7 @@ async fn five_tries_at_a_wrong_number_are_bounces() {
     let service = SmsService::start(|_| {}).await;
     for _ in 0..5 {
         service.send_code(7, "+1555").await;
-        service.wait_for(PATIENCE, "every(status = 'failed')").await;
+        service.wait_for(TIMEOUT, "every(status = 'failed')").await;
     }
     let status = service.status().await;
     assert_eq!(status.headline.severity, Severity::Notice);
@@ -119,7 +119,7 @@ async fn a_payload_from_enqueue_is_shown_as_a_problem() {
         .execute(service.database.pool())
         .await
         .unwrap();
-    service.wait_for(PATIENCE, "every(last_error = 'unreadable_payload')").await;
+    service.wait_for(TIMEOUT, "every(last_error = 'unreadable_payload')").await;
     let status = service.status().await;
     assert_eq!(status.incidents[0].reasons[0].diagnosis.sentence, "This release cannot read the payload.");
     service.post.shut_down().await;

@@ -4,10 +4,10 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::ConnectOptions;
 use tempfile::TempDir;
 
+use crate::fixtures::{Receiving, sign_out};
 use crate::serve::either::Process;
-use crate::world::{Receiving, sign_out};
 use support::http::request;
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 use support::{TempDirExt, eventually, temp_dir};
 
 async fn server(scratch: &TempDir, name: &str) -> PrivatePostgres {
@@ -36,7 +36,7 @@ async fn primary_and_standby(scratch: &TempDir) -> (PrivatePostgres, PrivatePost
 }
 
 async fn readiness_becomes(process: &Serve, status: u16, words: &str) {
-    eventually(PATIENCE, words, async || {
+    eventually(TIMEOUT, words, async || {
         let (code, _, body) = process.get("/health/ready").await;
         code == status && body.contains(words)
     })
@@ -65,7 +65,7 @@ async fn serve_and_a_host_are_not_ready_without_a_primary_and_deliver_from_the_p
     for (process, database) in [(&serve, "serve"), (&host, "host")] {
         readiness_becomes(process, 200, "ready").await;
         let id = sign_out(&mut connect(database).await, &receiving.uri()).await.to_string();
-        eventually(PATIENCE, database, async || receiving.claims().iter().any(|claims| claims["jti"] == id)).await;
+        eventually(TIMEOUT, database, async || receiving.claims().iter().any(|claims| claims["jti"] == id)).await;
     }
     // The host's own pool has followed too.
     let ada = "insert into users (name, phone, address, address_id) values ('Ada', '1', 'ada@example.com', gen_random_uuid())";

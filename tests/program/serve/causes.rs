@@ -6,21 +6,21 @@ use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 use tokio::net::{TcpListener, UnixStream};
 use tokio::task::JoinSet;
 
-use crate::world::{Receiving, name_server, sign_out, waiting};
+use crate::fixtures::{Receiving, name_server, sign_out, waiting};
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Serve, run};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TestDatabase, eventually, temp_dir};
 
 /// How often each outage is looked at: the default would make the tests slow.
 const QUICK: [&str; 4] = ["--poll-interval", "250ms", "--queue-timeout", "2s"];
 
 async fn ready(serve: &Serve) {
-    eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
+    eventually(TIMEOUT, "ready", async || serve.get("/health/ready").await.0 == 200).await;
 }
 
 /// Readiness, `postrider health` and `/health/actors` say `reason`, and the log has a warning with each of `words`.
 async fn says(serve: &Serve, reason: &str, words: &[&str]) {
-    eventually(PATIENCE, reason, async || {
+    eventually(TIMEOUT, reason, async || {
         let (code, _, body) = serve.get("/health/ready").await;
         code == 503 && body.lines().any(|line| line.starts_with(reason))
     })
@@ -28,7 +28,7 @@ async fn says(serve: &Serve, reason: &str, words: &[&str]) {
     let health = run(&["health", "--listen", serve.address()]).await;
     assert!(health.code == Some(8) && health.stdout.contains(&format!("[-] {reason}")), "{health:?}");
     // Each channel has a claimer, and they notice it one after the other.
-    eventually(PATIENCE, "every claimer names it", async || {
+    eventually(TIMEOUT, "every claimer names it", async || {
         let (_, _, report) = serve.get("/health/actors").await;
         let report: serde_json::Value = serde_json::from_str(&report).unwrap();
         let actors = report["actors"].as_array().unwrap();
@@ -40,7 +40,7 @@ async fn says(serve: &Serve, reason: &str, words: &[&str]) {
     .await;
     let top = run(&["top", "--once", "--listen", serve.address()]).await.ok();
     assert!(top.contains(&format!("\n  {reason}")), "{top}");
-    eventually(PATIENCE, "the log says it", async || {
+    eventually(TIMEOUT, "the log says it", async || {
         serve.stderr().lines().any(|line| line.contains(" WARN ") && words.iter().all(|word| line.contains(word)))
     })
     .await;
@@ -135,7 +135,7 @@ async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() 
         sign_out(&mut connection, &receiving.uri()).await;
     }
     let succeeded = "select count(*) from postrider.deliveries where status = 'succeeded' and history is null";
-    eventually(PATIENCE, "all succeed with their first attempt", async || {
+    eventually(TIMEOUT, "all succeed with their first attempt", async || {
         sqlx::query_scalar::<_, i64>(succeeded).fetch_one(&mut connection).await.unwrap() == 20
     })
     .await;
@@ -149,7 +149,7 @@ async fn a_role_with_few_connections_sends_everything_with_those_that_it_gets() 
 async fn operators_learn_of(database: &TestDatabase, fault: &str) {
     let (url, named) = (database.url(), format!("cannot send: database refuses: {fault}"));
     let summary = async || run(&["deliveries", "summary", "--database-url", &url]).await;
-    eventually(PATIENCE, "summary names it", async || summary().await.stderr.contains(&named)).await;
+    eventually(TIMEOUT, "summary names it", async || summary().await.stderr.contains(&named)).await;
     assert!(!summary().await.stderr.contains("nothing is wrong"));
     let doctor = run(&["doctor", "--name-server", name_server(), "--database-url", &url]).await.stdout;
     assert!(doctor.lines().any(|line| line.starts_with("fail  replicas") && line.contains(&named)), "{doctor}");
@@ -157,7 +157,7 @@ async fn operators_learn_of(database: &TestDatabase, fault: &str) {
     waiting(database).await;
     let late = "update postrider.deliveries set ready_at = now() - interval '1 min', due_at = now() - interval '1 min'";
     sqlx::query(late).execute(database.pool()).await.unwrap();
-    eventually(PATIENCE, "it is the cause of the delay", async || summary().await.stdout.contains(&named)).await;
+    eventually(TIMEOUT, "it is the cause of the delay", async || summary().await.stdout.contains(&named)).await;
     let problems = summary().await.ok();
     assert!(problems.contains("next: Fix this fault of the database") && !problems.contains("receiver"), "{problems}");
     sqlx::query("delete from postrider.deliveries").execute(database.pool()).await.unwrap();

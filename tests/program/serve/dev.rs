@@ -14,7 +14,7 @@ use tokio::process::Command;
 
 use support::http::request;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Serve, command, key, run, run_command};
+use support::program::{Serve, TIMEOUT, command, key, run, run_command};
 use support::{TempDirExt, eventually, temp_dir};
 
 const WITH_IMAGE: &str = "From: webmaster@localhost\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nMIME-Version: 1.0\r\n\
@@ -36,7 +36,7 @@ fn dev(scratch: &TempDir, arguments: &[&str]) -> Command {
 async fn caught(dev: &Serve, field: &str, value: &str) -> Value {
     let get = async |path: &str| request(dev.address(), &format!("GET /inbox/messages{path}"), "", "").await.is(200);
     let mut id = None;
-    eventually(PATIENCE, value, async || {
+    eventually(TIMEOUT, value, async || {
         let all = get("").await;
         id = all.as_array().unwrap().iter().find(|one| one[field] == value).map(|one| one["id"].clone());
         id.is_some()
@@ -213,18 +213,18 @@ async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives()
         let all = request(running.address(), "GET /inbox/messages", "", "").await.is(200);
         all.as_array().unwrap().iter().filter(|one| one["to"] == to).count()
     };
-    eventually(PATIENCE, "two retries", async || count("/hooks/shop?status=500").await >= 3).await;
+    eventually(TIMEOUT, "two retries", async || count("/hooks/shop?status=500").await >= 3).await;
     assert_eq!(count(endpoint).await, 1);
     postrider(&["webhooks", "set", endpoint, "--url", &hook, "--redirect-waiting"]).await;
     postrider(&["deliveries", "make-due", "--channel", "webhook"]).await;
-    eventually(PATIENCE, "the entry goes away", async || count(endpoint).await == 0).await;
+    eventually(TIMEOUT, "the entry goes away", async || count(endpoint).await == 0).await;
 
     let needless =
         "select postrider.enqueue('email', 'a', 'a', jsonb_build_object('account', gen_random_uuid(), 'message',
                         jsonb_build_object('kind', 'verification_link', 'address', gen_random_uuid())))";
     sqlx::query(needless).execute(&mut application).await.unwrap();
     let is_told = async || running.stderr().contains("was not sent: the link was no longer needed");
-    eventually(PATIENCE, "it says that the link was not sent", is_told).await;
+    eventually(TIMEOUT, "it says that the link was not sent", is_told).await;
     assert_eq!(running.terminate().await.matches("is tried again (500)").count(), 1);
 }
 

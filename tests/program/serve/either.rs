@@ -3,8 +3,8 @@
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use crate::fixtures::{ISSUER, Receiving, name_server};
 use crate::manual::examples::built;
-use crate::world::{ISSUER, Receiving, name_server};
 use support::program::{Serve, command, key};
 
 #[derive(Debug, Clone, Copy)]

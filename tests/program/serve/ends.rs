@@ -3,9 +3,11 @@
 use std::time::Instant;
 
 use super::either::{Process, in_serve_and_host};
-use crate::world::{NO_TIMEOUTS, Receiving, has_left_the_list, in_full_size_within, sign_out, status, withheld_answer};
+use crate::fixtures::{
+    NO_TIMEOUTS, Receiving, has_left_the_list, in_full_size_within, sign_out, status, withheld_answer,
+};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, command, key, signal};
+use support::program::{TIMEOUT, command, key, signal};
 use support::{TempDirExt, eventually, temp_dir};
 
 in_serve_and_host!(sigterm_lets_attempts_finish_and_records_them);
@@ -18,11 +20,11 @@ async fn sigterm_lets_attempts_finish_and_records_them(process: Process) {
         let mut serve =
             process.start(&scratch, &receiving, &[&["--database-url", &url][..], &NO_TIMEOUTS].concat()).await;
         let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-        eventually(PATIENCE, "the receiver has it", async || !receiving.claims().is_empty()).await;
+        eventually(TIMEOUT, "the receiver has it", async || !receiving.claims().is_empty()).await;
 
         let started = Instant::now();
         serve.signal(signal);
-        eventually(PATIENCE, "not ready", async || {
+        eventually(TIMEOUT, "not ready", async || {
             let (code, _, body) = serve.get("/health/ready").await;
             code == 503 && body.contains("draining")
         })
@@ -54,7 +56,7 @@ async fn attempts_that_outlast_the_shutdown_deadline_are_aborted_and_stay_pendin
     let mut serve = process.start(&scratch, &receiving, &quick).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
     let is_refused = || sqlx::query_scalar("select is_called from public.refusals").fetch_one(database.pool());
-    eventually(PATIENCE, "its outcome is refused", async || is_refused().await.unwrap()).await;
+    eventually(TIMEOUT, "its outcome is refused", async || is_refused().await.unwrap()).await;
     let started = Instant::now();
     serve.signal("TERM");
     assert_eq!(serve.ended().await.code(), Some(0), "{}", serve.stderr());
@@ -73,7 +75,7 @@ async fn sigterm_during_the_start_exits_with_0_and_leaves_no_replica_behind() {
     let said = || std::fs::read_to_string(&log).unwrap();
     for (lock, drains) in [("lock postrider.replicas in share mode", true), ("lock postrider.queue_migrations", false)]
     {
-        eventually(PATIENCE, "no replica is left behind", async || {
+        eventually(TIMEOUT, "no replica is left behind", async || {
             let mut locking = database.pool().begin().await.unwrap();
             sqlx::raw_sql(lock).execute(&mut *locking).await.unwrap();
             let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--name-server", "127.0.0.1:9"]);
@@ -81,14 +83,14 @@ async fn sigterm_during_the_start_exits_with_0_and_leaves_no_replica_behind() {
             let mut serve = serve.args(NO_TIMEOUTS).stderr(std::fs::File::create(&log).unwrap()).spawn().unwrap();
             let waiting = "select count(*) from pg_locks l join pg_database d on d.oid = l.database
                         where not l.granted and d.datname = current_database()";
-            eventually(PATIENCE, "the start waits", async || count(waiting).await > 0).await;
+            eventually(TIMEOUT, "the start waits", async || count(waiting).await > 0).await;
             let signalled = Instant::now();
             signal(serve.id().unwrap(), "TERM");
-            eventually(PATIENCE, "it has the signal", async || said().contains("stopping during the start")).await;
+            eventually(TIMEOUT, "it has the signal", async || said().contains("stopping during the start")).await;
             if drains {
                 locking.rollback().await.unwrap();
             }
-            let exit = tokio::time::timeout(PATIENCE, serve.wait()).await.unwrap().unwrap();
+            let exit = tokio::time::timeout(TIMEOUT, serve.wait()).await.unwrap().unwrap();
             assert_eq!((exit.code(), said().contains("stopping in order")), (Some(0), drains), "{}", said());
             has_left_the_list(&database, signalled).await
         })
@@ -103,9 +105,9 @@ async fn a_second_signal_ends_it_at_once() {
     let url = database.url();
     let mut serve = receiving.serve(&scratch, &[&["--database-url", &url][..], &NO_TIMEOUTS].concat()).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "the receiver has it", async || !receiving.claims().is_empty()).await;
+    eventually(TIMEOUT, "the receiver has it", async || !receiving.claims().is_empty()).await;
     serve.signal("TERM");
-    eventually(PATIENCE, "draining", async || serve.get("/health/ready").await.0 == 503).await;
+    eventually(TIMEOUT, "draining", async || serve.get("/health/ready").await.0 == 503).await;
     let started = Instant::now();
     serve.signal("TERM");
     assert_eq!(serve.ended().await.code(), Some(130), "{}", serve.stderr());

@@ -2,9 +2,9 @@
 
 use postrider::local::mailbox::Mailbox;
 
-use crate::world::Receiving;
+use crate::fixtures::Receiving;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, Serve, run};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
@@ -26,7 +26,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
     let serve =
         Serve::start(&scratch, &[&settings[..], &["--database-url", &url], &LOOPBACK, &ON_THIS_MACHINE].concat()).await;
     sqlx::query("select postrider.send_webhook('acme', 'invoice.paid', '1')").execute(database.pool()).await.unwrap();
-    eventually(PATIENCE, "the webhook arrives", async || receiving.receiver.seen().len() == 1).await;
+    eventually(TIMEOUT, "the webhook arrives", async || receiving.receiver.seen().len() == 1).await;
     let endpoint = endpoint.trim();
     let id = postrider(&["deliveries", "list", "--json"]).await.json()[0]["id"].as_str().unwrap().to_owned();
     for command in [
@@ -90,7 +90,7 @@ async fn mail_and_provisioning_need_no_issuer_and_no_signing_key() {
     sqlx::query(send).execute(database.pool()).await.unwrap();
     let own = ["--pages", "https://shop.example", "--mail-from", "Old Mill <post@shop.example>"];
     let serve = Serve::start(&scratch, &[&mail[..], &own].concat()).await;
-    eventually(PATIENCE, "the e-mail arrives", async || mailbox.received().len() == 1).await;
+    eventually(TIMEOUT, "the e-mail arrives", async || mailbox.received().len() == 1).await;
     let from = mailbox.received_by("ada@rcpt.example")[0].field("From").unwrap();
     assert!(from.contains("Old Mill") && from.contains("<post@shop.example>"), "{from}");
     let said = serve.terminate().await;

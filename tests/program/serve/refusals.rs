@@ -4,10 +4,10 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::json;
 
 use super::relay_faults::relay;
-use crate::channels::webhook::{LOOPBACK, Site};
-use crate::world::{NO_RETRIES, Receiving, name_server, sign_out};
+use crate::channels::webhook::{LOOPBACK, WebhookFixture};
+use crate::fixtures::{NO_RETRIES, Receiving, name_server, sign_out};
 use support::outbound::{Step, http};
-use support::program::{PATIENCE, Serve, command, run, run_command};
+use support::program::{Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const FILTER: &str = "info,postrider::refusals=debug";
@@ -20,7 +20,7 @@ async fn show(database: &TestDatabase, id: &str) -> String {
 
 async fn all_have_an_error(database: &TestDatabase) {
     let untried = "select count(*)::text from postrider.deliveries where last_error is null";
-    eventually(PATIENCE, "each delivery has an error", async || database.scalar::<String>(untried).await == "0").await;
+    eventually(TIMEOUT, "each delivery has an error", async || database.scalar::<String>(untried).await == "0").await;
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn a_named_status_is_retried_for_logouts_security_events_and_scim() {
     for (statuses, status) in [("404", "failed"), ("404, 403", "pending")] {
         let scratch = temp_dir();
         let database = support::granted_database().await;
-        let refusal = Step::Send(crate::world::empty_answer("403 Forbidden"));
+        let refusal = Step::Send(crate::fixtures::empty_answer("403 Forbidden"));
         let receiving = Receiving::answering(&scratch, vec![refusal]).await;
         let url = database.url();
         let uri = receiving.uri();
@@ -155,7 +155,7 @@ async fn a_named_status_is_retried_for_logouts_security_events_and_scim() {
 
 #[tokio::test]
 async fn a_failed_test_of_an_endpoint_keeps_its_error() {
-    let site = Site::new(vec![Step::Send(crate::world::empty_answer("401 Unauthorized"))]).await;
+    let site = WebhookFixture::new(vec![Step::Send(crate::fixtures::empty_answer("401 Unauthorized"))]).await;
     site.add("acme", &[]).await;
     let _serve = site.serve().await;
     site.webhooks(&["test", "acme"]).await.failed(1, &[FILTER]);
@@ -165,7 +165,7 @@ async fn a_failed_test_of_an_endpoint_keeps_its_error() {
 
 #[tokio::test]
 async fn the_advice_for_a_customers_private_address_is_a_replay() {
-    let site = Site::new(Vec::new()).await;
+    let site = WebhookFixture::new(Vec::new()).await;
     site.add("acme", &[]).await;
     site.send("acme", "invoice.paid", json!(1)).await;
     // This replica does not allow the endpoint's network.

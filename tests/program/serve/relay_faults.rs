@@ -3,8 +3,8 @@
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
-use crate::world::NO_RETRIES;
-use support::program::{PATIENCE, Serve, run};
+use crate::fixtures::NO_RETRIES;
+use support::program::{Serve, TIMEOUT, run};
 use support::{eventually, temp_dir};
 
 /// Starts a relay that gives these replies, the first as its greeting, and then falls silent. Returns its URL.
@@ -41,7 +41,7 @@ async fn says(replies: &'static [&'static str], advice: &str, doctor_sees_it: bo
         let record = "select postrider.send_mail('{ada@rcpt.example}', 'Code', '493 817')";
         sqlx::query(record).execute(database.pool()).await.unwrap();
         let is_tried = "select last_error is not null from postrider.deliveries";
-        eventually(PATIENCE, advice, async || sqlx::query_scalar(is_tried).fetch_one(database.pool()).await.unwrap())
+        eventually(TIMEOUT, advice, async || sqlx::query_scalar(is_tried).fetch_one(database.pool()).await.unwrap())
             .await;
         let summary = run(&["deliveries", "summary", "--json", "--database-url", &url]).await;
         assert!(summary.stdout.contains(advice), "{advice}: {}", summary.stdout);

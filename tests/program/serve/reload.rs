@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status, withheld_answer};
+use crate::fixtures::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status, withheld_answer};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Serve, command, key, run};
+use support::program::{Serve, TIMEOUT, command, key, run};
 use support::relay::Relay;
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -35,19 +35,19 @@ async fn after_a_hangup_new_keys_and_settings_count_and_nothing_is_dropped() {
 
     let mut connection = database.connect().await;
     let under_way = sign_out(&mut connection, &receiving.uri()).await;
-    eventually(PATIENCE, "the attempt has begun", async || receiving.receiver.seen().len() == 1).await;
+    eventually(TIMEOUT, "the attempt has begun", async || receiving.receiver.seen().len() == 1).await;
     write(&format!("{old},{new}"));
     serve.signal("HUP");
-    eventually(PATIENCE, "both keys are published", async || keys().await == Some(2)).await;
+    eventually(TIMEOUT, "both keys are published", async || keys().await == Some(2)).await;
     drop(withholding);
-    eventually(PATIENCE, "the attempt ended well", async || status(&database, under_way).await == "succeeded").await;
+    eventually(TIMEOUT, "the attempt ended well", async || status(&database, under_way).await == "succeeded").await;
     assert_eq!(receiving.receiver.seen().len(), 1, "it was sent once");
     let next = sign_out(&mut connection, &receiving.uri()).await;
-    eventually(PATIENCE, "the new actors deliver", async || status(&database, next).await == "succeeded").await;
+    eventually(TIMEOUT, "the new actors deliver", async || status(&database, next).await == "succeeded").await;
 
     write(&scratch.arg("absent.pem"));
     serve.signal("HUP");
-    eventually(PATIENCE, "the fault is logged", async || serve.stderr().contains("the old settings stay")).await;
+    eventually(TIMEOUT, "the fault is logged", async || serve.stderr().contains("the old settings stay")).await;
     assert_eq!(keys().await, Some(2));
     let log = serve.terminate().await;
     for line in log.lines() {
@@ -79,7 +79,7 @@ async fn under_systemd_a_hangup_applies_the_changed_file_with_its_new_database_u
     drop(relay);
     write(&database.url(), &format!("{old},{new}"), "warn");
     serve.signal("HUP");
-    eventually(PATIENCE, "both keys are published", async || {
+    eventually(TIMEOUT, "both keys are published", async || {
         serve.try_get("/jwks.json").await.is_some_and(|published| published.2.matches("\"kid\"").count() == 2)
     })
     .await;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::either::{Process, in_serve_and_host};
-use crate::world::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status};
+use crate::fixtures::{ISSUER, NO_TIMEOUTS, Receiving, empty_answer, sign_out, status};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, Serve, command, key, run};
+use support::program::{Serve, TIMEOUT, command, key, run};
 use support::{TempDirExt, eventually, is_full, sized, temp_dir};
 
 #[tokio::test]
@@ -24,11 +24,11 @@ async fn it_delivers_and_publishes_keys_metrics_and_health() {
     assert!(serve.stderr().contains(published["keys"][0]["kid"].as_str().unwrap()));
 
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "the delivery succeeded", async || status(&database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "the delivery succeeded", async || status(&database, id).await == "succeeded").await;
     let claims = &receiving.claims()[0];
     assert_eq!(claims["jti"], id.to_string());
     assert_eq!(claims["iss"], ISSUER, "byte for byte");
-    eventually(PATIENCE, "the attempt is counted", async || {
+    eventually(TIMEOUT, "the attempt is counted", async || {
         let (code, head, body) = serve.get("/metrics").await;
         assert!(code == 200 && head.contains("text/plain; version=0.0.4"), "{head}");
         assert!(!body.contains("NaN") && !body.contains("127.0.0.1"), "{body}");
@@ -54,7 +54,7 @@ async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
     for uri in [secret.as_str(), refused] {
         sign_out(&mut database.connect().await, uri).await;
     }
-    eventually(PATIENCE, "both are attempted", async || {
+    eventually(TIMEOUT, "both are attempted", async || {
         let attempted =
             "select count(*) from postrider.deliveries where status = 'succeeded' or last_error is not null";
         sqlx::query_scalar::<_, i64>(attempted).fetch_one(database.pool()).await.unwrap() == 2
@@ -74,7 +74,7 @@ async fn the_health_of_every_actor_is_told(process: Process) {
     let receiving = Receiving::content(&scratch).await;
     let serve = process.start(&scratch, &receiving, &["--database-url", &database.url()]).await;
     let report = async || -> Value { serde_json::from_str(&serve.get("/health/actors").await.2).unwrap() };
-    eventually(PATIENCE, "all is well", async || {
+    eventually(TIMEOUT, "all is well", async || {
         let report = report().await;
         let running = |one: &Value| one["state"] == "running";
         report["actors"].as_array().unwrap().iter().all(running)
@@ -108,12 +108,12 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
     let receiving = Receiving::content(&scratch).await;
     let serve =
         process.start(&scratch, &receiving, &["--database-url", &database.url(), "--poll-interval", "100ms"]).await;
-    eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
+    eventually(TIMEOUT, "ready", async || serve.get("/health/ready").await.0 == 200).await;
     database.set_reachable(false).await;
     let name = database.name();
     let reason =
         format!("database refuses: database \"{name}\" is not currently accepting connections (SQLSTATE 55000)");
-    eventually(PATIENCE, "not ready", async || {
+    eventually(TIMEOUT, "not ready", async || {
         let (code, _, body) = serve.get("/health/ready").await;
         code == 503 && body == format!("{reason}\n")
     })
@@ -124,9 +124,9 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
     assert_eq!((asked.code, asked.stdout), (Some(8), verbose));
     assert_eq!(serve.get("/health/live").await.0, 200, "a restart would not mend the database");
     database.set_reachable(true).await;
-    eventually(PATIENCE, "ready again", async || serve.get("/health/ready").await.0 == 200).await;
+    eventually(TIMEOUT, "ready again", async || serve.get("/health/ready").await.0 == 200).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "it delivers again", async || status(&database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it delivers again", async || status(&database, id).await == "succeeded").await;
     serve.terminate().await;
 }
 
@@ -140,7 +140,7 @@ async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
     let arguments = [&["--database-url", &url][..], sized(&NO_TIMEOUTS[..], &quick)].concat();
     let serve = receiving.serve(&scratch, &arguments).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "the receiver has it", async || receiving.claims().len() == 1).await;
+    eventually(TIMEOUT, "the receiver has it", async || receiving.claims().len() == 1).await;
     serve.kill().await;
     assert_eq!(status(&database, id).await, "pending");
     if !is_full() {
@@ -148,11 +148,11 @@ async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
             "update postrider.deliveries set due_at = now(), ready_at = now() where claim_token is not null";
         assert_eq!(sqlx::query(end_lease).execute(database.pool()).await.unwrap().rows_affected(), 1);
         let signed_at = receiving.claims()[0]["iat"].as_i64().unwrap() + 5;
-        eventually(PATIENCE, "the next second", async || chrono::Utc::now().timestamp() > signed_at).await;
+        eventually(TIMEOUT, "the next second", async || chrono::Utc::now().timestamp() > signed_at).await;
     }
 
     let serve = receiving.serve(&scratch, &arguments).await;
-    eventually(sized(PATIENCE, Duration::from_secs(15)), "it arrives again", async || receiving.claims().len() >= 2)
+    eventually(sized(TIMEOUT, Duration::from_secs(15)), "it arrives again", async || receiving.claims().len() >= 2)
         .await;
     let claims = receiving.claims();
     assert_eq!([&claims[0]["jti"], &claims[1]["jti"]], [&id.to_string(), &id.to_string()]);
@@ -189,7 +189,7 @@ async fn a_channel_waits_between_attempts_by_the_backoff_that_is_set_for_it() {
     }
     let waits =
         "select extract(epoch from due_at - now())::float8 from postrider.deliveries where last_error is not null";
-    eventually(PATIENCE, "all wait for their second attempt", async || {
+    eventually(TIMEOUT, "all wait for their second attempt", async || {
         let waits: Vec<f64> = sqlx::query_scalar(waits).fetch_all(database.pool()).await.unwrap();
         waits.len() == 6 && waits.iter().any(|wait| *wait > 10.0) && waits.iter().all(|wait| *wait <= 1800.0)
     })
@@ -205,7 +205,7 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
     let url = database.url();
     let usual = ["--database-url", &url, "--poll-interval", "50ms"];
     let serve = receiving.serve(&scratch, &[&usual[..], &["--send", "off"]].concat()).await;
-    eventually(PATIENCE, "ready", async || serve.get("/health/ready").await.0 == 200).await;
+    eventually(TIMEOUT, "ready", async || serve.get("/health/ready").await.0 == 200).await;
     // By the next heartbeat, or the next measurement of the queue, a claimer would have sent the delivery.
     let progress = async || {
         if !is_full() {
@@ -217,7 +217,7 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
         calls.map(str::to_owned).collect::<Vec<_>>()
     };
     let before = progress().await;
-    eventually(PATIENCE, "the process goes on", async || progress().await != before).await;
+    eventually(TIMEOUT, "the process goes on", async || progress().await != before).await;
     assert_eq!((status(&database, delivery).await.as_str(), receiving.receiver.seen().len()), ("pending", 0));
     let make_late =
         "update postrider.deliveries set due_at = due_at - interval '1 min', ready_at = ready_at - interval '1 min'";
@@ -228,7 +228,7 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
     assert!(said.contains("nothing is sent, because --send is off"), "{said}");
 
     let serve = receiving.serve(&scratch, &usual).await;
-    eventually(PATIENCE, "it is sent", async || status(&database, delivery).await == "succeeded").await;
+    eventually(TIMEOUT, "it is sent", async || status(&database, delivery).await == "succeeded").await;
     serve.terminate().await;
 }
 
@@ -251,7 +251,7 @@ async fn events_are_deleted_at_their_age_only_if_the_operator_asks() {
         let usual = ["--database-url", &url, "--webhook-key", &key, "--name-server", "127.0.0.1:9"];
         let serve = Serve::start(&scratch, &[&usual[..], flags].concat()).await;
         let count = async |rows: &'static str| sqlx::query_scalar::<_, i64>(rows).fetch_one(pool).await.unwrap();
-        eventually(PATIENCE, "cleanup is done", async || {
+        eventually(TIMEOUT, "cleanup is done", async || {
             count("select count(*) from postrider.delivery_lanes").await == 0
         })
         .await;

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use support::eventually;
-use support::program::{PATIENCE, command, run, signal};
+use support::program::{TIMEOUT, command, run, signal};
 
 const SENDER: [&str; 4] = ["--mail-from", "post@mill.example", "--name-server", "127.0.0.1:9"];
 
@@ -23,7 +23,7 @@ async fn a_log_that_cannot_be_written_ends_no_delivery() {
         let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--database-url", &url, "--smtp-url", &relay]);
         let mut serve = serve.args(SENDER).args(["--log-format", format]).stderr(log).spawn().unwrap();
         database.scalar::<String>("select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Hello')::text").await;
-        eventually(PATIENCE, "the mail arrives", async || {
+        eventually(TIMEOUT, "the mail arrives", async || {
             assert_eq!(serve.try_wait().unwrap(), None);
             mailbox.received().len() == sent
         })

@@ -7,11 +7,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use uuid::Uuid;
 
-use crate::channels::webhook::{LOOPBACK, Site, accepted};
-use crate::world::{ISSUER, NO_RETRIES};
+use crate::channels::webhook::{LOOPBACK, WebhookFixture, accepted};
+use crate::fixtures::{ISSUER, NO_RETRIES};
 use support::eventually;
 use support::outbound::receiver::Receiver;
-use support::program::{PATIENCE, Serve, key, run};
+use support::program::{Serve, TIMEOUT, key, run};
 
 /// Starts a relay that offers no STARTTLS, and returns its URL.
 async fn plain_relay() -> String {
@@ -30,10 +30,10 @@ async fn plain_relay() -> String {
 }
 
 /// Moves the first attempts of `count` webhooks back, because a receiver is logged only after ten seconds of failures.
-async fn age_the_failures(site: &Site, count: usize) {
+async fn age_the_failures(site: &WebhookFixture, count: usize) {
     let pool = site.database.pool();
     let failed = "select from postrider.deliveries where channel = 'webhook' and last_error is not null";
-    eventually(PATIENCE, "all have failed", async || sqlx::query(failed).fetch_all(pool).await.unwrap().len() == count)
+    eventually(TIMEOUT, "all have failed", async || sqlx::query(failed).fetch_all(pool).await.unwrap().len() == count)
         .await;
     let age = "update postrider.deliveries
                   set history[1] = regexp_replace(history[1], ' [0-9]+', ' ' || split_part(history[1], ' ', 2)::bigint - 10000)
@@ -44,7 +44,7 @@ async fn age_the_failures(site: &Site, count: usize) {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_tls() {
-    let (site, ca) = (Site::new(accepted()).await, Ca::new());
+    let (site, ca) = (WebhookFixture::new(accepted()).await, Ca::new());
     let (database, relay) = (site.database.url(), plain_relay().await);
     let program = async |words: &[&str]| run(&[words, &["--database-url", &database]].concat()).await;
     let mut cases = Vec::new();
@@ -75,7 +75,7 @@ async fn each_cause_of_a_tls_error_has_its_sentence_and_the_stored_error_stays_t
         let is_its = |line: &&str| line.contains(id) && line.contains("does not accept deliveries");
         serve.stderr().lines().filter(is_its).map(str::to_owned).collect()
     };
-    eventually(PATIENCE, "all are logged", async || cases.iter().all(|(id, ..)| !logged(id).is_empty())).await;
+    eventually(TIMEOUT, "all are logged", async || cases.iter().all(|(id, ..)| !logged(id).is_empty())).await;
     let summary = program(&["deliveries", "summary"]).await.ok();
     for (id, sentence, _) in &cases {
         let stored = sqlx::query_as("select id, last_error from postrider.deliveries where owner = $1").bind(id);

@@ -5,13 +5,13 @@ use std::process::Command;
 use postrider::local::postgres::Binaries;
 use serde_json::{Value, json};
 
-use crate::web::api::{Client, Site};
+use crate::web::api::{ApiServer, Client};
 use support::TempDirExt;
 use support::program::Serve;
 
 const ZOE: &str = "zoe.quill@rcpt.example";
 
-impl Site {
+impl ApiServer {
     async fn history(&self, flags: &[&str]) -> Vec<Value> {
         self.run(&[&["history", "--json"], flags].concat()).await.json().as_array().unwrap().clone()
     }
@@ -52,7 +52,7 @@ async fn pages(serve: &Serve, query: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn every_act_can_be_reached_once_and_a_portals_sign_ins_stand_apart() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let portal = site.token(&["portal", "--allow", "tokens", "--by", "nightshift"]).await;
     // Release 0.1.0 did not mark its acts. All of them have one time, so only the id can end a page.
@@ -95,7 +95,7 @@ async fn every_act_can_be_reached_once_and_a_portals_sign_ins_stand_apart() {
 
 #[tokio::test]
 async fn a_bulk_act_is_one_entry_with_its_filter_its_result_and_its_receivers() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -140,7 +140,7 @@ async fn a_bulk_act_is_one_entry_with_its_filter_its_result_and_its_receivers() 
 
 #[tokio::test]
 async fn an_entry_keeps_the_name_of_its_time_and_those_of_earlier_releases_read_as_before() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -160,7 +160,7 @@ async fn an_entry_keeps_the_name_of_its_time_and_those_of_earlier_releases_read_
 
 #[tokio::test]
 async fn after_erase_no_filter_names_the_person() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -181,7 +181,7 @@ async fn after_erase_no_filter_names_the_person() {
 
 #[tokio::test]
 async fn an_act_says_what_it_changed_and_stores_no_secret() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["acme-ci", "--customer", "acme"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -223,7 +223,7 @@ async fn an_act_says_what_it_changed_and_stores_no_secret() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_other_receivers_a_streams_pause_and_an_announcement_are_in_the_history() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let latest = async || site.history(&["--limit", "1"]).await.remove(0);
     for (kind, flags) in
         [("clients", &["shop"][..]), ("scim", &["--authorization", "file:crm"]), ("streams", &["--audience", "risk"])]
@@ -255,7 +255,7 @@ async fn the_other_receivers_a_streams_pause_and_an_announcement_are_in_the_hist
 
 #[tokio::test]
 async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_shows_it_unasked() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     site.sql(&format!(
         "select postrider.put_account('u1', 'zq', '{ZOE}'), postrider.send_mail('{{{ZOE}}}', 'Hello', 'Hello')"

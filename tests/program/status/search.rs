@@ -5,7 +5,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::json;
 use url::form_urlencoded::byte_serialize;
 
-use crate::web::api::{Client, Site};
+use crate::web::api::{ApiServer, Client};
 use support::program::Serve;
 
 /// Each delivery gets a name of its own in its metadata, which no filter reads.
@@ -30,14 +30,14 @@ const MESSAGES: &str = r#"
     update postrider.deliveries set status = 'failed', last_error = '503' where channel = 'webhook';
     update postrider.deliveries set status_since = now() - interval '19 days' where metadata ->> 'name' = 'acme 8'"#;
 
-async fn site() -> (Site, Serve) {
-    let site = Site::new().await;
+async fn site() -> (ApiServer, Serve) {
+    let site = ApiServer::new().await;
     site.sql(MESSAGES).await;
     let serve = site.serve_idle(&[]).await;
     (site, serve)
 }
 
-impl Site {
+impl ApiServer {
     async fn id_of(&self, name: &str) -> String {
         self.sql(&format!("select id from postrider.deliveries where metadata ->> 'name' = '{name}'")).await
     }
@@ -252,7 +252,7 @@ async fn operators_find_the_deliveries_of_a_removed_endpoint_and_its_customer_do
 
 #[tokio::test]
 async fn the_command_line_lists_mail_with_its_recipient() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let of_account = "select postrider.send_mail('{ada@rcpt.example}', 'Hi', 'Text', account => 'u_7')";
     site.sql(&format!("{MESSAGES}; {of_account}; select pg_temp.call('of account')")).await;
     let table = site.run(&["deliveries", "list"]).await.ok();

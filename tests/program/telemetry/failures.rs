@@ -3,7 +3,7 @@
 use postrider::local::mailbox::Mailbox;
 use tempfile::TempDir;
 
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 use support::{TestDatabase, eventually, temp_dir};
 
 const ALL_FAILED: &str = "select bool_and(status = 'failed') from postrider.deliveries";
@@ -37,7 +37,7 @@ async fn refused_mail_is_counted_in_the_log_without_the_relays_words_or_an_addre
     let line = "channel=email error=554 count=";
     for mails in [1, 5] {
         send_to_ada(&database, mails).await;
-        eventually(PATIENCE, "all have failed, and the log has a line", async || {
+        eventually(TIMEOUT, "all have failed, and the log has a line", async || {
             holds(&database, ALL_FAILED).await && serve.stderr().contains(line)
         })
         .await;
@@ -55,13 +55,13 @@ async fn deliveries_that_expire_during_an_automatic_hold_are_counted_in_the_log(
     let serve = serve_with(&scratch, &database, &relay, &["--hold-after=email=1"]).await;
     send_to_ada(&database, 1).await;
     let is_held = "select exists (select from postrider.delivery_holds)";
-    eventually(PATIENCE, "the recipient is held", async || holds(&database, is_held).await).await;
+    eventually(TIMEOUT, "the recipient is held", async || holds(&database, is_held).await).await;
     send_to_ada(&database, 4).await;
     let two_days_later = "
         update postrider.deliveries set status_since = now() - interval '2 days', due_at = now(), ready_at = now();
         update postrider.delivery_lanes set turn_at = now()";
     sqlx::raw_sql(two_days_later).execute(database.pool()).await.unwrap();
-    eventually(PATIENCE, "all have failed", async || holds(&database, ALL_FAILED).await).await;
+    eventually(TIMEOUT, "all have failed", async || holds(&database, ALL_FAILED).await).await;
     let log = serve.terminate().await;
     assert_eq!(counts(&log, "channel=email error=expired count="), ["5"], "{log}");
 }

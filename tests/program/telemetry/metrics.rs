@@ -8,8 +8,8 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::world::{Receiving, sign_out, status};
-use support::program::{PATIENCE, Serve, run};
+use crate::fixtures::{Receiving, sign_out, status};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 pub fn file(path: &str) -> PathBuf {
@@ -189,18 +189,18 @@ async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--smtp-url", &relay, "--link-key", &link]).await;
     let prometheus = Prometheus::start(&scratch, &serve);
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "it is delivered", async || status(&database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it is delivered", async || status(&database, id).await == "succeeded").await;
     let succeeded = "sum(postrider_deliveries_attempts_total{outcome=\"succeeded\"}) == 1";
     let is_there = async |expression: &str| {
         let result = prometheus.query(expression).await;
         result.is_some_and(|result| !result.as_array().unwrap().is_empty())
     };
-    eventually(PATIENCE, "the attempt is scraped", async || is_there(succeeded).await).await;
+    eventually(TIMEOUT, "the attempt is scraped", async || is_there(succeeded).await).await;
     // The first audit comes half a minute after the start.
     let audited = "postrider_audit_last_success_timestamp_seconds";
-    eventually(PATIENCE, "an audit is scraped", async || is_there(audited).await).await;
+    eventually(TIMEOUT, "an audit is scraped", async || is_there(audited).await).await;
     let rated = "channel:postrider_deliveries_pending:max";
-    eventually(PATIENCE, "rules are evaluated", async || is_there(rated).await).await;
+    eventually(TIMEOUT, "rules are evaluated", async || is_there(rated).await).await;
 
     let names = prometheus.ask("/api/v1/label/__name__/values").await.unwrap();
     let scraped: BTreeSet<&str> = names.as_array().unwrap().iter().map(|name| name.as_str().unwrap()).collect();
@@ -252,13 +252,12 @@ async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
             sign_out(&mut connection, &receiving.uri()).await;
         }
         sign_out(&mut connection, "https://127.0.0.1:1/").await;
-        eventually(PATIENCE, "all are attempted", async || {
+        eventually(TIMEOUT, "all are attempted", async || {
             let left = "select count(*) from postrider.deliveries where status = 'pending' and last_error is null";
             sqlx::query_scalar::<_, i64>(left).fetch_one(database.pool()).await.unwrap() == 0
         })
         .await;
-        eventually(PATIENCE, "the queue is counted", async || serve.get("/metrics").await.2.contains("_pending{"))
-            .await;
+        eventually(TIMEOUT, "the queue is counted", async || serve.get("/metrics").await.2.contains("_pending{")).await;
         counted.push(series(&serve.get("/metrics").await.2));
     }
     // Audits and searches for problems run twice a minute or less.

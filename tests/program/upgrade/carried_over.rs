@@ -9,9 +9,9 @@ use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::upgrade::fixture::UpgradeFixture;
 use crate::upgrade::letters::channel_name;
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::world::World;
 use crate::upgrade::{DUMP, dump, dumps, released};
 use support::{TestDatabase, migrate};
 
@@ -78,8 +78,8 @@ async fn is_read_as_written(connection: &mut PgConnection, row: &Value) {
 #[tokio::test]
 async fn what_an_earlier_release_left_pending_is_delivered() {
     for (release, file) in dumps() {
-        let world = World::new(Mood::Well).await;
-        let site = Site { database: dump::restore(&file, world.receivers.port()).await, world };
+        let world = UpgradeFixture::new(Mood::Well).await;
+        let site = RestoredDatabase { database: dump::restore(&file, world.receivers.port()).await, world };
         migrate(&mut site.database.connect().await).await;
         let before = site.rows().await;
         let subsystem = site.world.start(&site.database).await;
@@ -129,12 +129,12 @@ fn is_for_later(row: &DeliveryRow) -> bool {
 }
 
 /// A restored database and the receivers of its deliveries.
-struct Site {
-    world: World,
+struct RestoredDatabase {
+    world: UpgradeFixture,
     database: TestDatabase,
 }
 
-impl Site {
+impl RestoredDatabase {
     async fn rows(&self) -> BTreeMap<Uuid, DeliveryRow> {
         let listing = Listing { status: None, channel: None, limit: 10_000 };
         let rows = queue::list(&mut self.database.pool().acquire().await.unwrap(), &listing).await.unwrap();

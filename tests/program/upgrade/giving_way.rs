@@ -9,10 +9,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::fixtures::leave_deadlocks_unresolved;
 use crate::upgrade::under_load::{indexes, large_database, many_rows};
 use crate::upgrade::{DUMP, released};
-use crate::world::leave_deadlocks_unresolved;
-use support::program::{PATIENCE, command};
+use support::program::{TIMEOUT, command};
 use support::sql::try_execute;
 use support::{TestDatabase, eventually, sized};
 
@@ -50,7 +50,7 @@ async fn migrate_until(database: &TestDatabase, event: &str) -> (JoinHandle<Resu
 
 async fn until_it_waits(database: &TestDatabase, pid: i32, event: &str) {
     let waits = "select exists (select from pg_stat_activity where pid = $1 and wait_event = $2)";
-    eventually(PATIENCE, event, async || {
+    eventually(TIMEOUT, event, async || {
         sqlx::query_scalar(waits).bind(pid).bind(event).fetch_one(database.pool()).await.unwrap()
     })
     .await;
@@ -73,7 +73,7 @@ async fn no_login_queues_behind_a_migration_that_waits_for_a_long_transaction() 
             .unwrap();
     }
     try_execute(&mut reader, "commit").await.unwrap();
-    timeout(PATIENCE, migrating).await.expect("it goes on").unwrap().unwrap();
+    timeout(TIMEOUT, migrating).await.expect("it goes on").unwrap().unwrap();
     is_upgraded(&database).await;
 }
 
@@ -86,7 +86,7 @@ async fn a_migration_gives_up_in_the_end_and_names_the_transaction() {
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5 * 60)).await;
     tokio::time::resume();
-    let error = timeout(PATIENCE, migrating).await.expect("it gives up").unwrap().unwrap_err();
+    let error = timeout(TIMEOUT, migrating).await.expect("it gives up").unwrap().unwrap_err();
     let why = std::error::Error::source(&error).unwrap().to_string();
     assert!(
         why.contains("cannot lock postrider.deliveries") && why.contains(&format!("in use by backend {pid}")),
@@ -104,7 +104,7 @@ async fn a_login_that_uses_the_tables_in_the_opposite_order_does_not_deadlock() 
     let printed = tokio::spawn(async move { try_execute(&mut tool, &migration_sql(true)).await });
     until_it_waits(&database, pid, "PgSleep").await;
     // The migration tries once after each login that it has outlasted. A try is short, so the test may miss it.
-    eventually(PATIENCE, "the migration is seen to wait for a login's table", async || {
+    eventually(TIMEOUT, "the migration is seen to wait for a login's table", async || {
         let (next, _) = session(&database, READER).await;
         try_execute(&mut std::mem::replace(&mut login, next), "commit").await.unwrap();
         timeout(Duration::from_secs(2), until_it_waits(&database, pid, "relation")).await.is_ok()
@@ -113,7 +113,7 @@ async fn a_login_that_uses_the_tables_in_the_opposite_order_does_not_deadlock() 
     let limit = sized("60s", "1s");
     let other_table = format!("set local lock_timeout = '{limit}'; select from postrider.webhook_endpoints; commit");
     try_execute(&mut login, &other_table).await.unwrap();
-    timeout(PATIENCE, printed).await.expect("it goes on").unwrap().unwrap();
+    timeout(TIMEOUT, printed).await.expect("it goes on").unwrap().unwrap();
     is_upgraded(&database).await;
 }
 
@@ -142,7 +142,7 @@ async fn the_printed_sql_gives_way_to_a_build_that_waits_for_its_transaction() {
     let (migrating, _) = migrate_until(&database, "virtualxid").await;
     let refused = try_execute(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
     assert!(refused.contains("another process is migrating"), "{refused}");
-    timeout(PATIENCE, migrating).await.expect("it goes on").unwrap().unwrap();
+    timeout(TIMEOUT, migrating).await.expect("it goes on").unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -167,7 +167,7 @@ async fn the_printed_sql_gives_up_if_a_login_waits_for_an_earlier_lock_of_its_tr
     until_it_waits(&database, pid, "relation").await;
     let refused = try_execute(&mut tool, &migration_sql(true)).await.unwrap_err().to_string();
     assert!(refused.contains("Run this in a transaction of its own"), "{refused}");
-    timeout(PATIENCE, login).await.expect("the login goes on").unwrap().unwrap();
+    timeout(TIMEOUT, login).await.expect("the login goes on").unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -179,11 +179,10 @@ async fn the_program_says_what_a_build_waits_for() {
     let mut lines = BufReader::new(program.stderr.take().unwrap()).lines();
     let waits = format!("index postrider.deliveries_ready: waiting for the transaction of backend {pid} to end");
     for expected in ["queue migration 19 of ", "building index postrider.deliveries_ready", &waits] {
-        while !timeout(PATIENCE, lines.next_line()).await.expect(expected).unwrap().expect(expected).contains(expected)
-        {
+        while !timeout(TIMEOUT, lines.next_line()).await.expect(expected).unwrap().expect(expected).contains(expected) {
         }
     }
     try_execute(&mut old, "commit").await.unwrap();
-    assert!(timeout(PATIENCE, program.wait()).await.unwrap().unwrap().success());
+    assert!(timeout(TIMEOUT, program.wait()).await.unwrap().unwrap().success());
     is_upgraded(&database).await;
 }

@@ -3,10 +3,10 @@
 use postrider::channels::mail::{Attachment, Mail};
 use sqlx::PgConnection;
 
+use crate::upgrade::fixture::{UpgradeFixture, seal_key};
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::world::{World, seal_key};
 use crate::upgrade::{dump, dumps_since};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{eventually, migrate};
 
 // The dumps of releases hold these values, so they never change.
@@ -42,11 +42,11 @@ pub async fn store(connection: &mut PgConnection) {
 #[tokio::test]
 async fn the_large_and_bulk_mail_of_an_earlier_release_arrives_whole_and_a_replaced_one_does_not() {
     for (release, file) in dumps_since("0.3.0") {
-        let world = World::new(Mood::Well).await;
+        let world = UpgradeFixture::new(Mood::Well).await;
         let database = dump::restore(&file, world.receivers.port()).await;
         migrate(&mut database.connect().await).await;
         let subsystem = world.start(&database).await;
-        eventually(PATIENCE, &format!("no mail of {release} is pending"), async || {
+        eventually(TIMEOUT, &format!("no mail of {release} is pending"), async || {
             let is_done = "select not exists (select from postrider.deliveries
                                                where status = 'pending' and channel in ('email', 'announcement'))";
             sqlx::query_scalar(is_done).fetch_one(database.pool()).await.unwrap()

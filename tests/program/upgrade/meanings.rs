@@ -5,16 +5,16 @@ use sqlx::AssertSqlSafe;
 use tempfile::TempDir;
 
 use crate::channels::mail::content::folder::write;
-use support::program::{PATIENCE, Serve, command, run_command};
+use support::program::{Serve, TIMEOUT, command, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
-struct Site {
+struct SettingsFixture {
     scratch: TempDir,
     database: TestDatabase,
     relay: Mailbox,
 }
 
-impl Site {
+impl SettingsFixture {
     async fn new() -> Self {
         Self {
             scratch: temp_dir(),
@@ -51,7 +51,7 @@ impl Site {
 
 #[tokio::test]
 async fn a_reminder_is_refused_only_by_the_maximum_age_of_a_real_service() {
-    let (site, reminder) = (Site::new().await, "'Trial ends', 'Hello', delay => '7 days'");
+    let (site, reminder) = (SettingsFixture::new().await, "'Trial ends', 'Hello', delay => '7 days'");
     site.record(1, reminder).await.unwrap();
     assert!(site.record(1, &format!("{reminder}, max_age => '6 days'")).await.is_err());
     let mut dev = site.command(&["dev"], &[]);
@@ -70,18 +70,18 @@ async fn a_reminder_is_refused_only_by_the_maximum_age_of_a_real_service() {
 
 #[tokio::test]
 async fn a_rate_without_a_channel_holds_up_no_code_and_the_start_says_so() {
-    let site = Site::new().await;
+    let site = SettingsFixture::new().await;
     let serve = site.serve(&[("POSTRIDER_CHANNEL_PER_SECOND", "1")]).await;
     // At one a second, they would take longer than the test waits.
-    let codes = 2 * PATIENCE.as_secs() as usize;
+    let codes = 2 * TIMEOUT.as_secs() as usize;
     site.record(codes as u32, "'Your code', '123456'").await.unwrap();
-    eventually(PATIENCE, "all codes arrive", async || site.relay.received().len() == codes).await;
+    eventually(TIMEOUT, "all codes arrive", async || site.relay.received().len() == codes).await;
     assert!(serve.terminate().await.contains("--channel-per-second applies to email only if you name the channel"));
 }
 
 #[tokio::test]
 async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named() {
-    let site = Site::new().await;
+    let site = SettingsFixture::new().await;
     write(
         &site.scratch,
         &[
@@ -96,7 +96,7 @@ async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named(
         }
         let serve = site.serve(&[("POSTRIDER_MAIL_TEMPLATES", "templates")]).await;
         site.record(1, "template => 'sign_in', language => 'de-CH,de;q=0.9,fr;q=0.8'").await.unwrap();
-        eventually(PATIENCE, "it arrives", async || !site.relay.received().is_empty()).await;
+        eventually(TIMEOUT, "it arrives", async || !site.relay.received().is_empty()).await;
         assert_eq!(site.relay.take()[0].field("Subject").unwrap(), subject);
         assert_eq!(serve.terminate().await.contains("name it with an empty folder"), !is_named);
     }
@@ -104,7 +104,7 @@ async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named(
 
 #[tokio::test]
 async fn a_variable_that_is_misnamed_or_has_a_comment_stops_nothing_and_gets_a_warning() {
-    let site = Site::new().await;
+    let site = SettingsFixture::new().await;
     let variables = [("POSTRIDER_SMTP_URL", "smtps://a:hunter2@b"), ("POSTRIDER_SERVICE_NAME", "Old Mill # ask Ida")];
     let served = site.serve(&variables).await.terminate().await;
     for told in [served, run_command(site.command(&["doctor"], &variables)).await.stderr] {

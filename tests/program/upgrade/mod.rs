@@ -32,6 +32,7 @@
 
 mod carried_over;
 mod dump;
+mod fixture;
 mod giving_way;
 mod http;
 mod letters;
@@ -45,6 +46,5 @@ mod rolling;
 mod secrets;
 mod settings;
 mod under_load;
-mod world;
 
 use support::releases::{DUMP, dumps, dumps_since, keep_dump, released};

@@ -20,8 +20,8 @@ use postrider::HISTOGRAM_BUCKETS;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::upgrade::fixture::{ISSUER, UpgradeFixture, signing_key_files};
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::world::{ISSUER, World, signing_key_files};
 use crate::upgrade::{dump, http};
 use support::outbound::dns::{Dns, Found};
 use support::program::{Serve, run};
@@ -30,7 +30,7 @@ use support::{TempDirExt, TestDatabase, migrate, temp_dir};
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// Every path that `serve` serves with the flags of [`Site`]. `make api` checks those of the API.
+/// Every path that `serve` serves with the flags of [`UpgradedServer`]. `make api` checks those of the API.
 const PATHS: [&str; 19] = [
     "/jwks.json",
     "/metrics",
@@ -56,7 +56,7 @@ const PATHS: [&str; 19] = [
 #[tokio::test]
 async fn the_names_of_earlier_releases_are_still_there() {
     let metrics = record_metrics();
-    let site = Site::start().await;
+    let site = UpgradedServer::start().await;
     let mut names = site.fields().await;
     names.extend(site.routes().await);
     names.extend(of_metrics(&site.serve.get("/metrics").await.2));
@@ -84,16 +84,16 @@ fn record_metrics() -> PrometheusHandle {
 }
 
 /// `serve` on a database of an earlier release.
-struct Site {
-    world: World,
+struct UpgradedServer {
+    world: UpgradeFixture,
     database: TestDatabase,
     serve: Serve,
     _scratch: TempDir,
 }
 
-impl Site {
+impl UpgradedServer {
     async fn start() -> Self {
-        let (world, scratch) = (World::new(Mood::Well).await, temp_dir());
+        let (world, scratch) = (UpgradeFixture::new(Mood::Well).await, temp_dir());
         // A field of JSON shows only if a row has it, and the largest dump has rows of every kind.
         let files = released(DUMP).into_iter().map(|(_, file)| file);
         let file = files.max_by_key(|file| unpack(file).len()).unwrap();

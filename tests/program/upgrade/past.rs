@@ -22,9 +22,9 @@ use postrider_actors::{DeliveryId, Queue, RecordOptions, Search, Verdict};
 use serde_json::json;
 use sqlx::PgConnection;
 
+use crate::upgrade::fixture::{UpgradeFixture, loopback};
 use crate::upgrade::letters::{Written, channel_name, letter};
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::world::{World, loopback};
 use crate::upgrade::{dump, keep_dump, mail, secrets};
 use support::{TestDatabase, eventually};
 
@@ -52,14 +52,14 @@ async fn a_database_in_use_has_every_state_in_it_and_can_be_kept_for_later_relea
 
 /// A service and its receivers. Some of them refuse deliveries or are busy.
 struct Host {
-    world: World,
+    world: UpgradeFixture,
     database: TestDatabase,
     recorder: Recorder,
 }
 
 impl Host {
     async fn new() -> Self {
-        let (world, database) = (World::new(Mood::Ill).await, support::database().await);
+        let (world, database) = (UpgradeFixture::new(Mood::Ill).await, support::database().await);
         let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".parse().unwrap();
         Self { recorder: world.recorder().within(Some(traceparent)), world, database }
     }

@@ -15,8 +15,8 @@ use serde_json::Value;
 use sqlx::PgConnection;
 
 use crate::upgrade::dump::{self, Tokens};
+use crate::upgrade::fixture::{UpgradeFixture, loopback, seal_key, webhook_key};
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::world::{World, loopback, seal_key, webhook_key};
 use crate::upgrade::{dumps_since, http};
 use support::{eventually, migrate};
 
@@ -71,7 +71,7 @@ const FIRST_RELEASE: &str = "0.2.0";
 #[tokio::test]
 async fn the_mail_headers_and_secrets_that_an_earlier_release_sealed_arrive_whole() {
     for (release, file) in dumps_since(FIRST_RELEASE) {
-        let world = World::new(Mood::Well).await;
+        let world = UpgradeFixture::new(Mood::Well).await;
         let database = dump::restore(&file, world.receivers.port()).await;
         let connection = &mut database.connect().await;
         migrate(connection).await;

@@ -16,24 +16,24 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::channels::webhook::{LOOPBACK, Site};
-use crate::world::RSA_KEY;
+use crate::channels::webhook::{LOOPBACK, WebhookFixture};
+use crate::fixtures::RSA_KEY;
 use support::http::request;
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, Serve, command, run};
+use support::program::{Serve, TIMEOUT, command, run};
 use support::{TempDirExt, eventually};
 
 /// A site whose receiver answers each request with a status and JSON.
-async fn site(answer: impl Fn(&str) -> (&'static str, Value) + Send + Sync + 'static) -> Site {
+async fn site(answer: impl Fn(&str) -> (&'static str, Value) + Send + Sync + 'static) -> WebhookFixture {
     let answer = move |request: &str| {
         let (status, body) = answer(request);
         let length = format!("content-length: {}", body.to_string().len());
         Some(http(status, &[&length, "connection: close"], &body.to_string()))
     };
-    Site::new(vec![Step::Answer(Arc::new(answer))]).await
+    WebhookFixture::new(vec![Step::Answer(Arc::new(answer))]).await
 }
 
-async fn serve(site: &Site, as_variables: bool, flags: &[&str], settings: &[(&str, &str)]) -> Serve {
+async fn serve(site: &WebhookFixture, as_variables: bool, flags: &[&str], settings: &[(&str, &str)]) -> Serve {
     let mut serving = command(&[&["serve", "--listen=127.0.0.1:0"], flags, &LOOPBACK].concat());
     serving.env("POSTRIDER_NAME_SERVER", "127.0.0.1:9").env("DATABASE_URL", site.database.url());
     for (flag, value) in settings.iter().chain(&[("extra-roots", site.receiving.roots())]) {
@@ -46,23 +46,27 @@ async fn serve(site: &Site, as_variables: bool, flags: &[&str], settings: &[(&st
     Serve::of(&site.scratch, serving).await
 }
 
-async fn serve_mail(as_variables: bool, relay: std::net::SocketAddr, settings: &[(&str, &str)]) -> (Site, Serve) {
-    let site = Site::new(Vec::new()).await;
+async fn serve_mail(
+    as_variables: bool,
+    relay: std::net::SocketAddr,
+    settings: &[(&str, &str)],
+) -> (WebhookFixture, Serve) {
+    let site = WebhookFixture::new(Vec::new()).await;
     let relay = format!("--smtp-url=smtp+plain://{relay}");
     let flags = [&relay, "--mail-from=post@shop.example"];
     let serve = serve(&site, as_variables, &flags, settings).await;
     (site, serve)
 }
 
-async fn becomes_true(site: &Site, query: &'static str) {
+async fn becomes_true(site: &WebhookFixture, query: &'static str) {
     let holds = async || sqlx::query_scalar(query).fetch_one(site.database.pool()).await.unwrap();
-    eventually(PATIENCE, query, holds).await;
+    eventually(TIMEOUT, query, holds).await;
 }
 
 /// The process that records an alert chooses its links, so the flags go to a host.
 #[tokio::test]
 async fn an_alert_links_to_the_pages_of_the_settings() {
-    let (site, relay) = (Site::new(Vec::new()).await, Mailbox::start(None).await.unwrap());
+    let (site, relay) = (WebhookFixture::new(Vec::new()).await, Mailbox::start(None).await.unwrap());
     let url = format!("--smtp-url=smtp+plain://{}", relay.address());
     let flags = ["serve", &url, "--link-key", &site.key, "--name-server=127.0.0.1:9", "--service-name=Old Mill"];
     let flags = flags.into_iter().chain(["--pages=https://shop.example/me", "--alerts-page=/bell"]);
@@ -80,7 +84,7 @@ async fn an_alert_links_to_the_pages_of_the_settings() {
     let acted = notify(&mut transaction, &post.recorder(), ada, &alert).await.unwrap();
     transaction.commit().await.unwrap();
     acted.committed();
-    eventually(PATIENCE, "the alert arrives", async || !relay.received().is_empty()).await;
+    eventually(TIMEOUT, "the alert arrives", async || !relay.received().is_empty()).await;
     let text = relay.received()[0].plain_text().unwrap();
     assert!(text.contains("https://shop.example/me/bell") && text.contains("Old Mill"), "{text}");
     post.shut_down().await;
@@ -91,7 +95,7 @@ async fn a_relay_is_greeted_by_the_name_of_the_settings() {
     for as_variables in [false, true] {
         let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let _serving = serve_mail(as_variables, relay.local_addr().unwrap(), &[("smtp-helo", "out.example")]).await;
-        let (mut session, _) = timeout(PATIENCE, relay.accept()).await.unwrap().unwrap();
+        let (mut session, _) = timeout(TIMEOUT, relay.accept()).await.unwrap().unwrap();
         session.write_all(b"220 ready\r\n").await.unwrap();
         assert_eq!(BufReader::new(session).lines().next_line().await.unwrap().unwrap(), "EHLO out.example");
     }
@@ -107,7 +111,7 @@ async fn a_relay_gets_mail_within_the_stated_rate_and_quota() {
         let mails = "select postrider.send_mail(array[n || '@rcpt.example'], 'Hello', 'Text', bulk => n > 7)
                        from generate_series(1, 9) n";
         site.database.execute(mails).await;
-        eventually(PATIENCE, "seven mails and one bulk mail arrive", async || relay.received().len() == 8).await;
+        eventually(TIMEOUT, "seven mails and one bulk mail arrive", async || relay.received().len() == 8).await;
         assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
         becomes_true(&site, "select count(*) = 1 from postrider.deliveries where last_error = 'bulk_limit'").await;
     }
@@ -127,7 +131,7 @@ async fn a_rate_by_the_minute_spaces_the_turns_at_a_relay() {
 
 #[tokio::test]
 async fn the_log_has_the_level_and_form_of_the_settings() {
-    let site = Site::new(Vec::new()).await;
+    let site = WebhookFixture::new(Vec::new()).await;
     for (as_variables, level) in [(false, "info"), (false, "error"), (true, "info"), (true, "error")] {
         let log = serve(&site, as_variables, &["--scim"], &[("log", level)]).await.terminate().await;
         assert_eq!(log.contains("stopping in order"), level == "info", "{log}");

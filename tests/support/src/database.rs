@@ -8,7 +8,7 @@ use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Decode, PgConnection, PgPo
 use uuid::Uuid;
 
 use super::cluster::{administration, create_empty, create_migrated, url};
-use super::program::PATIENCE;
+use super::program::TIMEOUT;
 use super::{role, sql};
 
 /// A migrated database for one test. It is dropped with this value, even if sessions are still connected.
@@ -133,7 +133,7 @@ impl TestDatabase {
         // The laws need a future that is `Send`, and the compiler cannot prove that of `eventually`.
         let began = Instant::now();
         while !sqlx::query(end).bind(&self.name).fetch_all(&mut elsewhere).await.unwrap().is_empty() {
-            assert!(began.elapsed() < PATIENCE, "the sessions did not end");
+            assert!(began.elapsed() < TIMEOUT, "the sessions did not end");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         elsewhere.close().await.unwrap();

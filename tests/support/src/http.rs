@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::program::PATIENCE;
+use crate::program::TIMEOUT;
 
 pub const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -85,7 +85,7 @@ impl Request {
             stream.write_all(format!("{line} {version}\r\n{headers}\r\n{body}").as_bytes()).await?;
             Ok(stream)
         };
-        timeout(PATIENCE, write).await.expect("the server reads the request in time")
+        timeout(TIMEOUT, write).await.expect("the server reads the request in time")
     }
 }
 
@@ -103,7 +103,7 @@ impl Response {
     /// Reads until the server closes the connection.
     pub async fn read(mut stream: TcpStream) -> io::Result<Self> {
         let mut text = String::new();
-        timeout(PATIENCE, stream.read_to_string(&mut text)).await.expect("a response in time")?;
+        timeout(TIMEOUT, stream.read_to_string(&mut text)).await.expect("a response in time")?;
         Self::parse(&text).ok_or_else(|| io::Error::other(format!("not an HTTP response: {text:?}")))
     }
 

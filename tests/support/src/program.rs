@@ -15,17 +15,17 @@ use crate::http::{Request, Response};
 use crate::{TempDirExt, eventually};
 
 /// Longer than anything takes that is not stuck.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The exit code and output of a command.
 #[derive(Debug)]
-pub struct Done {
+pub struct ProgramOutput {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl Done {
+impl ProgramOutput {
     pub fn of(output: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).unwrap();
         Self { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
@@ -77,12 +77,12 @@ pub fn command(arguments: &[&str]) -> Command {
 }
 
 /// Runs a command to its end.
-pub async fn run(arguments: &[&str]) -> Done {
+pub async fn run(arguments: &[&str]) -> ProgramOutput {
     run_command(command(arguments)).await
 }
 
-pub async fn run_command(mut command: Command) -> Done {
-    Done::of(timeout(PATIENCE, command.output()).await.expect("the command ended").unwrap())
+pub async fn run_command(mut command: Command) -> ProgramOutput {
+    ProgramOutput::of(timeout(TIMEOUT, command.output()).await.expect("the command ended").unwrap())
 }
 
 /// A running `postrider serve`, or another command that serves.
@@ -105,7 +105,7 @@ impl Serve {
         let log = scratch.join(&format!("serve-{}.log", uuid::Uuid::new_v4().simple()));
         command.stdout(Stdio::null()).stderr(std::fs::File::create(&log).unwrap());
         let mut serve = Self { child: command.spawn().unwrap(), address: String::new(), log };
-        eventually(PATIENCE, "serve listens", async || {
+        eventually(TIMEOUT, "serve listens", async || {
             if let Some(status) = serve.child.try_wait().unwrap() {
                 panic!("serve ended ({status}): {}", serve.stderr());
             }
@@ -150,7 +150,7 @@ impl Serve {
     }
 
     pub async fn ended(&mut self) -> ExitStatus {
-        timeout(PATIENCE, self.child.wait()).await.expect("serve ended").unwrap()
+        timeout(TIMEOUT, self.child.wait()).await.expect("serve ended").unwrap()
     }
 
     /// As a crash of the machine would, to this process.

@@ -2,9 +2,9 @@
 //! when it has reached the mailbox behind the server. The servers need root, or sudo without a password.
 //! Only the tests with a spare relay change a default: their attempts have more time.
 
+mod fixture;
 mod inbox;
 mod server;
-mod site;
 mod situations;
 mod table;
 mod transcript;

@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Stdio};
 use crate::interop::host::{Folder, as_root, free_port};
 use crate::interop::postfix::greets;
 use support::peer::installed;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{eventually, repository};
 
 const NEEDS_ROOT: &str = "the mail servers need root, or sudo without a password, and the privilege to mount";
@@ -84,7 +84,7 @@ impl Server {
     async fn try_start(&mut self) -> bool {
         self.ask("start");
         let mut is_running = true;
-        eventually(PATIENCE, "the server greets", async || {
+        eventually(TIMEOUT, "the server greets", async || {
             is_running = self.ask("is_running") == "yes";
             !is_running || greets(self.port).await
         })

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use super::fixture::{MailServerFixture, Setup};
 use super::server::{Kind, Limit};
-use super::site::{Setup, Site};
 use super::table::is_long;
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 /// The mails that fail at an unknown permanent refusal, before Postrider suspects the relay.
 const FAIL_AT_ONCE: usize = 2;
@@ -17,7 +17,7 @@ const OVER_THE_LIMIT: usize = 6;
 
 /// Exim delivers only the first ten mails of a connection at once.
 pub async fn a_trickle_of_thirty_resets_reaches_the_mailbox(kind: Kind) {
-    let mut site = Site::start(kind, "a trickle of resets", Setup::default()).await;
+    let mut site = MailServerFixture::start(kind, "a trickle of resets", Setup::default()).await;
     site.trickle(&customers(0..30)).await;
     site.await_arrivals(0).await;
     assert_eq!(site.counts().await.retried, 0, "resets that needed a retry");
@@ -27,7 +27,7 @@ pub async fn a_trickle_of_thirty_resets_reaches_the_mailbox(kind: Kind) {
 /// The resets find connections that have already carried many mails.
 pub async fn a_newsletter_and_the_resets_after_it_reach_the_mailbox(kind: Kind) {
     let readers = if is_long() { 1000 } else { 100 };
-    let mut site = Site::start(kind, "resets after a newsletter", Setup::default()).await;
+    let mut site = MailServerFixture::start(kind, "resets after a newsletter", Setup::default()).await;
     site.send_newsletter(&customers(0..readers)).await;
     site.await_attempts().await;
     site.trickle(&customers(readers..readers + 5)).await;
@@ -42,7 +42,7 @@ pub async fn dead_addresses_fail_and_hold_up_no_reset(kind: Kind) {
     // OpenSMTPD's refusals could be an outage, so a spare would rightly get some mails.
     let names_the_mailbox = matches!(kind, Kind::Postfix | Kind::Exim);
     let setup = Setup { is_stranger: true, has_spare: names_the_mailbox, ..Setup::default() };
-    let mut site = Site::start(kind, "dead addresses", setup).await;
+    let mut site = MailServerFixture::start(kind, "dead addresses", setup).await;
     site.trickle(&colleagues(0..1)).await;
     site.trickle(&addresses("dead", 0..DEAD, "company.test")).await;
     site.trickle(&colleagues(1..2)).await;
@@ -69,7 +69,7 @@ pub async fn resets_go_to_the_spare_if_relaying_is_denied(kind: Kind) {
     // OpenSMTPD answers "550 Invalid recipient", exactly as it does for a dead address.
     let failures = if kind == Kind::OpenSmtpd { FAIL_AT_ONCE } else { 0 };
     let setup = Setup { is_stranger: true, has_spare: true, ..Setup::default() };
-    let mut site = Site::start(kind, "relaying denied", setup).await;
+    let mut site = MailServerFixture::start(kind, "relaying denied", setup).await;
     site.trickle(&colleagues(0..1)).await;
     site.trickle(&customers(0..RESETS)).await;
     site.await_arrivals(failures).await;
@@ -88,7 +88,7 @@ pub async fn a_limit_costs_the_server_few_tries_and_all_mail_arrives(kind: Kind)
 /// In the short form, the limit lasts until the test ends it, however slow the machine is.
 async fn meet_a_rate_limit(kind: Kind) {
     let limit = Limit { mails: ALLOWED, seconds: if is_long() { 30 } else { 86_400 } };
-    let mut site = Site::start(kind, "rate limit", Setup { limit: Some(limit), ..Setup::default() }).await;
+    let mut site = MailServerFixture::start(kind, "rate limit", Setup { limit: Some(limit), ..Setup::default() }).await;
     let uninvolved = customers(0..ALLOWED);
     site.trickle(&uninvolved).await;
     site.await_arrivals(0).await;
@@ -114,11 +114,14 @@ pub async fn resets_get_the_next_share_before_a_newsletter(kind: Kind) {
     let limit = if is_long() { Limit { mails: 30, seconds: 60 } } else { Limit { mails: ALLOWED, seconds: 3 } };
     let readers = 2 * limit.mails;
     let resets = if is_long() { 12 } else { 3 };
-    let mut site =
-        Site::start(kind, "resets beside a newsletter at a limit", Setup { limit: Some(limit), ..Setup::default() })
-            .await;
+    let mut site = MailServerFixture::start(
+        kind,
+        "resets beside a newsletter at a limit",
+        Setup { limit: Some(limit), ..Setup::default() },
+    )
+    .await;
     site.send_newsletter(&customers(0..readers)).await;
-    eventually(PATIENCE, "the share is spent", async || site.mailbox.arrivals().len() >= limit.mails).await;
+    eventually(TIMEOUT, "the share is spent", async || site.mailbox.arrivals().len() >= limit.mails).await;
     site.send_resets(&customers(readers..readers + resets)).await;
     site.await_arrivals(0).await;
     if is_long() {
@@ -128,7 +131,7 @@ pub async fn resets_get_the_next_share_before_a_newsletter(kind: Kind) {
     site.assert_server_was_spared();
 }
 
-fn assert_few_tries(site: &Site, began: Instant) {
+fn assert_few_tries(site: &MailServerFixture, began: Instant) {
     const PROBES: usize = 6;
     let (refused, time) = (site.transcript.refused_tries(), began.elapsed());
     let most = 2 * OVER_THE_LIMIT * tries_of_the_plain_rule(time) + PROBES;
@@ -150,7 +153,8 @@ fn tries_of_the_plain_rule(time: Duration) -> usize {
 async fn meet_a_session_limit(kind: Kind) {
     const REFUSALS: usize = 2;
     let limit = Limit { mails: ALLOWED, seconds: 0 };
-    let mut site = Site::start(kind, "session limit", Setup { limit: Some(limit), ..Setup::default() }).await;
+    let mut site =
+        MailServerFixture::start(kind, "session limit", Setup { limit: Some(limit), ..Setup::default() }).await;
     for customer in customers(0..REFUSALS * ALLOWED + 1).chunks(1) {
         site.trickle(customer).await;
         assert_eq!(site.counts().await.put_back, 0, "the reset for {customer:?} waits for a retry");
@@ -162,7 +166,7 @@ async fn meet_a_session_limit(kind: Kind) {
 }
 
 pub async fn a_restart_neither_loses_nor_repeats_a_reset(kind: Kind) {
-    let mut site = Site::start(kind, "a restart", Setup::default()).await;
+    let mut site = MailServerFixture::start(kind, "a restart", Setup::default()).await;
     site.trickle(&customers(0..3)).await;
     site.await_arrivals(0).await;
 

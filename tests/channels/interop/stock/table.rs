@@ -4,7 +4,7 @@ use std::env;
 use std::fs::File;
 use std::io::Write;
 
-use super::site::Site;
+use super::fixture::MailServerFixture;
 
 /// The variable that names the table's file.
 const TABLE: &str = "POSTRIDER_MAIL_SERVERS_TABLE";
@@ -15,7 +15,7 @@ pub fn is_long() -> bool {
 }
 
 /// Adds the row of a test that is ending, also if it has failed.
-pub fn add_row(site: &Site) {
+pub fn add_row(site: &MailServerFixture) {
     let Some(path) = env::var_os(TABLE) else { return };
     let mut delays = site.delays_of_resets();
     delays.sort();

@@ -10,21 +10,21 @@ use postrider::identity::{
     verify_address,
 };
 
-use crate::mail::delivery::world::World;
+use crate::mail::delivery::fixture::MailFixture;
 
-pub struct Idp(World);
+pub struct Idp(MailFixture);
 
 impl Deref for Idp {
-    type Target = World;
+    type Target = MailFixture;
 
-    fn deref(&self) -> &World {
+    fn deref(&self) -> &MailFixture {
         &self.0
     }
 }
 
 impl Idp {
     pub async fn new() -> Self {
-        Self(World::new(Arc::new(ReferenceDirectory)).await)
+        Self(MailFixture::new(Arc::new(ReferenceDirectory)).await)
     }
 
     pub async fn account(&self, handle: &str) -> AccountId {

@@ -10,11 +10,11 @@ use sqlx::Row;
 use uuid::Uuid;
 
 use crate::mail::delivery::club::Club;
-use crate::mail::delivery::world::{SOON, World};
+use crate::mail::delivery::fixture::{MailFixture, SOON};
 use support::outbound::Captured;
 
-async fn club() -> World {
-    let world = World::new(Arc::new(Club)).await;
+async fn club() -> MailFixture {
+    let world = MailFixture::new(Arc::new(Club)).await;
     Club::found(&mut world.connect().await).await;
     world
 }
@@ -100,7 +100,7 @@ async fn a_host_with_tables_of_its_own_announces_and_unsubscribes() {
 async fn what_a_host_does_not_implement_is_deferred_and_not_lost() {
     struct Bare;
     impl postrider::identity::directory::Directory for Bare {}
-    let world = World::new(Arc::new(Bare)).await;
+    let world = MailFixture::new(Arc::new(Bare)).await;
     let (account, address) = (AccountId(Uuid::new_v4()), AddressId(Uuid::new_v4()));
     let delivery = world.record(&VerificationRequested { account, address }).await[0];
     let subsystem = world.start().await;

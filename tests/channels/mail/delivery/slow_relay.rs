@@ -12,8 +12,8 @@ use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, ChildId, DeliveryId, EngineConfig, SenderIndex};
 
 use crate::clock::{self, patient_engine, patient_smtp};
+use crate::mail::delivery::fixture::SOON;
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::SOON;
 use support::eventually;
 
 /// An attempt asks for more time after a third of its 90 s.

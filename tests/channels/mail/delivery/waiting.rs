@@ -10,7 +10,7 @@ use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{DeliveryId, EngineConfig};
 use sqlx::AssertSqlSafe;
 
-use super::world::{SOON, World};
+use super::fixture::{MailFixture, SOON};
 use crate::clock::patient_engine;
 use support::eventually;
 use support::outbound::NEVER;
@@ -19,18 +19,18 @@ use support::outbound::NEVER;
 const LIMITED: &str = "last_error = 'sending_limit'";
 const NOT_DUE: &str = "due_at = now() + '89 s', ready_at = now() + '89 s'";
 
-async fn send(world: &World, to: &str) -> DeliveryId {
+async fn send(world: &MailFixture, to: &str) -> DeliveryId {
     Mail::new("Code", "Text").to(to).send(&mut *world.pooled().await).await.unwrap()[0]
 }
 
-async fn set(world: &World, id: DeliveryId, columns: &str) {
+async fn set(world: &MailFixture, id: DeliveryId, columns: &str) {
     let update = format!("update postrider.deliveries set {columns} where id = '{id}'");
     sqlx::raw_sql(AssertSqlSafe(update)).execute(world.database.pool()).await.unwrap();
 }
 
 #[tokio::test]
 async fn explain_names_the_earlier_mail_that_a_mail_waits_for() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let [first, second] = [send(&world, "ada@rcpt.example").await, send(&world, "ada@rcpt.example").await];
     let explain = async || queue::explain(&mut *world.pooled().await, second, &[]).await.unwrap().unwrap().1;
     let told = explain().await;
@@ -46,7 +46,7 @@ async fn explain_names_the_earlier_mail_that_a_mail_waits_for() {
 
 #[tokio::test]
 async fn explain_does_not_name_an_earlier_mail_that_is_passed() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let to_ada = async || send(&world, "ada@rcpt.example").await;
     let [capped, awaited, last] = [to_ada().await, to_ada().await, to_ada().await];
     set(&world, capped, "last_error = 'bulk_limit', due_at = now() + '1 hour', ready_at = now() + '1 hour'").await;
@@ -58,7 +58,7 @@ async fn explain_does_not_name_an_earlier_mail_that_is_passed() {
 
 #[tokio::test]
 async fn a_mail_passes_an_earlier_one_that_another_session_keeps_locked() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let (mut host, mut later) = (world.database.pool().begin().await.unwrap(), Vec::new());
     for (to, lock) in [("ada@rcpt.example", "share"), ("bob@rcpt.example", "update")] {
         let earlier = send(&world, to).await;
@@ -74,7 +74,7 @@ async fn a_mail_passes_an_earlier_one_that_another_session_keeps_locked() {
 
 #[tokio::test]
 async fn a_mail_behind_an_earlier_one_fails_at_its_own_maximum_age_and_at_its_channels() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let mut expired = Vec::new();
     for (to, age) in [("ada@rcpt.example", "expires_at = now()"), ("bob@rcpt.example", "status_since = '2020-01-01'")] {
         let [first, second] = [send(&world, to).await, send(&world, to).await];
@@ -90,7 +90,7 @@ async fn a_mail_behind_an_earlier_one_fails_at_its_own_maximum_age_and_at_its_ch
 
 #[tokio::test]
 async fn claims_do_not_read_a_backlog_of_large_mail_again_for_each_one_that_is_sent() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let pool = world.database.pool();
     // Three of the four slots are for large mail. No poll searches everything.
     let engine = EngineConfig { slots_per_sender: 2.try_into().unwrap(), poll_interval: NEVER, ..patient_engine() };

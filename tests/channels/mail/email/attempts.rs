@@ -10,8 +10,8 @@ use postrider_actors::{Backoff, EngineConfig, Jitter};
 use uuid::Uuid;
 
 use crate::clock::patient_engine;
+use crate::mail::delivery::fixture::{Mail, SOON};
 use crate::mail::delivery::idp::Idp;
-use crate::mail::delivery::world::{Mail, SOON};
 use support::eventually;
 
 fn passkey() -> Notice {

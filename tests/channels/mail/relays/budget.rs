@@ -9,12 +9,12 @@ use postrider::identity::ReferenceDirectory;
 use postrider::{Channel, Channels, Subsystem, queue};
 
 use crate::clock::patient_smtp;
-use crate::mail::delivery::world::{SOON, World};
+use crate::mail::delivery::fixture::{MailFixture, SOON};
 use support::limited::{Limited, Limits};
 use support::{eventually, sized};
 
-async fn limited(limits: Limits) -> (World, Limited) {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+async fn limited(limits: Limits) -> (MailFixture, Limited) {
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let relay = Limited::start(&world.mailbox, limits).await;
     (world, relay)
 }
@@ -27,30 +27,30 @@ fn smtp(relay: &Limited) -> Smtp {
 }
 
 /// Both mail channels of one replica. A limit of 0 is none.
-fn channels(world: &World, relay: &Limited, per_second: u32, bulk_per_day: u32) -> [Arc<dyn Channel>; 2] {
+fn channels(world: &MailFixture, relay: &Limited, per_second: u32, bulk_per_day: u32) -> [Arc<dyn Channel>; 2] {
     channels_through(world, &smtp(relay).with_limits(NonZeroU32::new(per_second), NonZeroU32::new(bulk_per_day)))
 }
 
-fn one_a_minute(world: &World, relay: &Limited) -> [Arc<dyn Channel>; 2] {
+fn one_a_minute(world: &MailFixture, relay: &Limited) -> [Arc<dyn Channel>; 2] {
     channels_through(world, &smtp(relay).with_limit_per_minute(NonZeroU32::new(1)))
 }
 
-fn channels_through(world: &World, smtp: &Smtp) -> [Arc<dyn Channel>; 2] {
+fn channels_through(world: &MailFixture, smtp: &Smtp) -> [Arc<dyn Channel>; 2] {
     let mailer = || world.mailer(Some(smtp.clone()));
     [Arc::new(Email::without_links(mailer())), Arc::new(Announcement::without_links(mailer()))]
 }
 
-async fn start(world: &World, channels: &[Arc<dyn Channel>]) -> Subsystem {
+async fn start(world: &MailFixture, channels: &[Arc<dyn Channel>]) -> Subsystem {
     world.start_with(Channels::new(channels.to_vec()).unwrap()).await
 }
 
-async fn record(world: &World, count: i32, is_bulk: bool) {
+async fn record(world: &MailFixture, count: i32, is_bulk: bool) {
     let record = "select postrider.send_mail(array[gen_random_uuid() || '@rcpt.example'], 'Hello', 'Text', bulk => $2)
                     from generate_series(1, $1)";
     sqlx::query(record).bind(count).bind(is_bulk).execute(world.database.pool()).await.unwrap();
 }
 
-async fn summary_shows(world: &World, error: &str, count: u64) {
+async fn summary_shows(world: &MailFixture, error: &str, count: u64) {
     eventually(SOON, error, async || {
         let problems = queue::problems(&mut *world.pooled().await).await.unwrap();
         let named = problems.iter().filter(|problem| problem.error.as_deref() == Some(error));
@@ -59,7 +59,7 @@ async fn summary_shows(world: &World, error: &str, count: u64) {
     .await;
 }
 
-async fn holds(world: &World, condition: &'static str) -> bool {
+async fn holds(world: &MailFixture, condition: &'static str) -> bool {
     sqlx::query_scalar(condition).fetch_one(world.database.pool()).await.unwrap()
 }
 
@@ -168,7 +168,7 @@ async fn a_mail_waits_for_the_turn_that_it_has_booked() {
 
 #[tokio::test]
 async fn the_summary_names_one_person_at_a_limit_and_has_one_entry_for_more() {
-    let world = World::new(Arc::new(ReferenceDirectory)).await;
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     for people in 1..=3 {
         record(&world, 1, false).await;
         let defer = "update postrider.deliveries

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
+use crate::scim::fixture::Imitated;
 use crate::scim::mock::PLAIN;
 use crate::scim::server::TOKEN;
-use crate::scim::world::Imitated;
 use support::program::run;
 use support::{TempDirExt, temp_dir};
 

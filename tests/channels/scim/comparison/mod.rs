@@ -15,10 +15,10 @@ use postrider::queue::{self, Operator};
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
+use crate::scim::fixture::{Imitated, SOON};
 use crate::scim::front::{Behind, Lost, Request};
 use crate::scim::mock::{Answer, Mock, PLAIN, Profile};
 use crate::scim::profiles::AWS_IAM_IDENTITY_CENTER;
-use crate::scim::world::{Imitated, SOON};
 use support::eventually;
 use support::outbound::NEVER;
 

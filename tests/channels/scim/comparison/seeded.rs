@@ -8,12 +8,12 @@ use postrider::identity::directory::ProvisioningDirectory;
 use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory, delete_group, rename_group};
 use serde_json::{Value, json};
 
+use crate::scim::fixture::ScimFixture;
 use crate::scim::front::{Behind, Front, Lost};
 use crate::scim::mock::Mock;
 use crate::scim::profiles::{PROFILES, WithMailNickname};
 use crate::scim::quirks::HABITS;
 use crate::scim::server::{Everything, ScimServer};
-use crate::scim::world::World;
 use support::{SeededRng, sized};
 
 /// The names of users and groups that only the destination has begin with this.
@@ -99,13 +99,13 @@ struct Host {
 }
 
 impl Host {
-    async fn populate(&mut self, world: &World, rng: &mut SeededRng) {
+    async fn populate(&mut self, world: &ScimFixture, rng: &mut SeededRng) {
         for kind in [Change::NewAccount; 4].into_iter().chain([Change::NewGroup; 2]).chain([Change::Join; 4]) {
             self.change(world, rng, kind).await;
         }
     }
 
-    async fn change(&mut self, world: &World, rng: &mut SeededRng, change: Change) {
+    async fn change(&mut self, world: &ScimFixture, rng: &mut SeededRng, change: Change) {
         let word = format!("h{}", rng.next_serial());
         match (change, pick(rng, &self.accounts), pick(rng, &self.groups)) {
             (Change::Rename, Some(account), _) => {
@@ -195,7 +195,7 @@ impl Destination {
     }
 
     /// A disabled member may be absent from her groups.
-    async fn assert_equals(&self, world: &World, context: &str) {
+    async fn assert_equals(&self, world: &ScimFixture, context: &str) {
         let there = Everything::of(&self.server.parted("Users").await.0, &self.server.parted("Groups").await.0);
         let mut here = world.everything().await;
         let disabled: Vec<String> = here.users.values().filter(|user| !user.1).map(|user| user.0.clone()).collect();
@@ -210,7 +210,7 @@ impl Destination {
 }
 
 async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn ProvisioningDirectory>) {
-    let (world, mut host, mut destinations) = (World::new().await, Host::default(), Vec::new());
+    let (world, mut host, mut destinations) = (ScimFixture::new().await, Host::default(), Vec::new());
     let (rng, tampering) = (&mut SeededRng::new(seed, 0), &mut SeededRng::new(seed, 1));
     for (name, server) in servers {
         let behind = match &server {

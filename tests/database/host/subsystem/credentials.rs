@@ -7,7 +7,7 @@ use sqlx::postgres::PgPoolOptions;
 
 use crate::queue::harness::{Wished, Wishing};
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 /// The tests' server asks for no password, so the role changes, as it does with Vault.
 #[tokio::test]
@@ -24,7 +24,7 @@ async fn the_actors_follow_a_new_login_of_the_hosts_pool_and_take_none_of_its_co
     run(format!("select pg_terminate_backend(pid) from pg_stat_activity where usename = '{role}'")).await;
     let (recorder, event) = (subsystem.recorder(), Wished(wishes(1, None)));
     recorder.record(&mut database.connect().await, &event).await.unwrap().committed();
-    eventually(PATIENCE, "it is delivered", async || {
+    eventually(TIMEOUT, "it is delivered", async || {
         let delivered = sqlx::query_scalar("select status = 'succeeded' from postrider.deliveries");
         delivered.fetch_one(database.pool()).await.unwrap()
     })

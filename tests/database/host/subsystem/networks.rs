@@ -39,13 +39,13 @@ fn rarely_polling() -> SubsystemConfig {
     SubsystemConfig { engine, ..config() }
 }
 
-struct World {
+struct NetworkFixture {
     postgres: Postgres,
     relay: Relay,
     subsystem: Subsystem,
 }
 
-async fn world(config: SubsystemConfig) -> World {
+async fn world(config: SubsystemConfig) -> NetworkFixture {
     let postgres = postgres().await;
     let relay = Relay::start(&postgres.database.options()).await;
     let mut subsystem = None;
@@ -58,12 +58,12 @@ async fn world(config: SubsystemConfig) -> World {
         subsystem.is_some()
     })
     .await;
-    let world = World { postgres, relay, subsystem: subsystem.unwrap() };
+    let world = NetworkFixture { postgres, relay, subsystem: subsystem.unwrap() };
     world.hears(true).await;
     world
 }
 
-impl World {
+impl NetworkFixture {
     async fn hears(&self, hears: bool) {
         let what = if hears { "notifications are heard" } else { "the dead listening connection is noticed" };
         eventually(SOON, what, async || self.subsystem.health().hears_other_processes == hears).await;

@@ -11,7 +11,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use crate::service::with_relay;
 use support::eventually;
 use support::outbound::capture_with;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 fn shown(post: &Postrider, name: &str) -> Value {
     let report: Value = serde_json::from_str(&post.health_answer("actors", "").body).unwrap();
@@ -24,19 +24,19 @@ async fn each_killed_task_runs_again() {
     let database = support::database().await;
     let (settings, _relay, _dns) = with_relay(&database).await;
     let post = Postrider::builder(settings).database_of(database.pool()).start().await.unwrap();
-    let chaos = Chaos::new(post.subsystem()).within(PATIENCE);
+    let chaos = Chaos::new(post.subsystem()).within(TIMEOUT);
     for name in ["heartbeat", "listener", "notifier", "primary", "metrics", "failure log"] {
         chaos.kill(name).await.unwrap();
         assert_eq!(shown(&post, name), json!(["running", 1, "killed"]), "{name}");
     }
     let mut connection = database.connect().await;
     sqlx::query("delete from postrider.replicas").execute(&mut connection).await.unwrap();
-    eventually(PATIENCE, "the heartbeat and the listener work", async || {
+    eventually(TIMEOUT, "the heartbeat and the listener work", async || {
         let is_listed = sqlx::query_scalar("select exists (select from postrider.replicas)");
         is_listed.fetch_one(&mut connection).await.unwrap() && post.health().hears_other_processes
     })
     .await;
-    eventually(PATIENCE, "a heartbeat that keeps dying turns readiness off", async || {
+    eventually(TIMEOUT, "a heartbeat that keeps dying turns readiness off", async || {
         chaos.kill("heartbeat").await.unwrap();
         post.health_answer("ready", "").body == "task heartbeat down\n"
     })
@@ -50,7 +50,7 @@ async fn the_outcome_of_a_locked_delivery_is_recorded_after_its_writer_has_died(
     let database = support::database().await;
     let (settings, relay, _dns) = with_relay(&database).await;
     let post = Postrider::builder(settings).start().await.unwrap();
-    let chaos = Chaos::new(post.subsystem()).within(PATIENCE);
+    let chaos = Chaos::new(post.subsystem()).within(TIMEOUT);
     let pause = chaos.pause("email", Moment::AfterSend).unwrap();
     post.send(&mut database.connect().await, Mail::new("Hello", "Hello.").to("ada@rcpt.example")).await.unwrap();
     let mail = pause.reached().await.unwrap();
@@ -79,7 +79,7 @@ async fn a_listener_that_panics_listens_again() {
     let (settings, _relay, _dns) = with_relay(&database).await;
     let _capturing = capture_with(tracing_subscriber::registry().with(PanicsOnce(AtomicBool::new(false))));
     let post = Postrider::builder(settings).start().await.unwrap();
-    eventually(PATIENCE, "it is restarted and hears", async || {
+    eventually(TIMEOUT, "it is restarted and hears", async || {
         let has_failed = post.subsystem().tasks().iter().any(|task| task.last_restart == Some(RestartReason::Failed));
         has_failed && post.health().hears_other_processes
     })

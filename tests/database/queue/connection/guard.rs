@@ -9,7 +9,7 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::time::timeout;
 
-use crate::surroundings::job::{PATIENCE, channel_name};
+use crate::surroundings::job::{TIMEOUT, channel_name};
 use support::relay::{Line, Relay};
 use support::rewriting::Rewriting;
 use support::{TestDatabase, eventually};
@@ -28,7 +28,7 @@ async fn give_up_a_call(call: Call, options: PgConnectOptions, database: &TestDa
     let in_pool = Arc::new(());
     let held = Arc::downgrade(&in_pool);
     // Calls may take longer than the test, so only a signal ends them.
-    let pool = pool_options(PATIENCE * 10).before_acquire(move |_, _| {
+    let pool = pool_options(TIMEOUT * 10).before_acquire(move |_, _| {
         let _owned = &in_pool;
         Box::pin(async { Ok(true) })
     });
@@ -39,7 +39,7 @@ async fn give_up_a_call(call: Call, options: PgConnectOptions, database: &TestDa
                 let hang = "create function public.hang() returns trigger language plpgsql as $$ begin perform pg_sleep(300); end $$;
                             create trigger hang before update on postrider.deliveries execute function public.hang()";
                 sqlx::raw_sql(hang).execute(database.pool()).await.unwrap();
-                PgQueue::new(pool).claim(&channel_name(), 1.try_into().unwrap(), PATIENCE, Search::All).await.unwrap();
+                PgQueue::new(pool).claim(&channel_name(), 1.try_into().unwrap(), TIMEOUT, Search::All).await.unwrap();
             }
             Call::Read => {
                 let mut reading = Reads::new(pool).connection().await.unwrap();
@@ -49,7 +49,7 @@ async fn give_up_a_call(call: Call, options: PgConnectOptions, database: &TestDa
     };
     tokio::select! {
         () = hanging => panic!("the call has ended"),
-        () = eventually(PATIENCE, "the server runs the call", async || is_running(database).await) => {}
+        () = eventually(TIMEOUT, "the server runs the call", async || is_running(database).await) => {}
     }
     held
 }
@@ -67,7 +67,7 @@ async fn session(database: &TestDatabase, name: &str) -> (PgConnection, i32) {
 }
 
 async fn the_connection_is_closed(held: Weak<()>) {
-    eventually(PATIENCE, "the connection is closed", async || held.strong_count() == 0).await;
+    eventually(TIMEOUT, "the connection is closed", async || held.strong_count() == 0).await;
 }
 
 async fn ends_its_own_session_and_no_other(call: Call) {
@@ -79,7 +79,7 @@ async fn ends_its_own_session_and_no_other(call: Call) {
     for (mut other, _) in others {
         other.ping().await.expect("another session lives on");
     }
-    eventually(PATIENCE, "the call has ended", async || !is_running(&database).await).await;
+    eventually(TIMEOUT, "the call has ended", async || !is_running(&database).await).await;
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions};
 use tokio::process::Command;
 
-use crate::surroundings::job::{Letters, PATIENCE, greetings, work};
+use crate::surroundings::job::{Letters, TIMEOUT, greetings, work};
 use crate::surroundings::older::{OLDER, migrate_as_older_release};
 use support::{TempDirExt, TestDatabase, temp_dir};
 
@@ -222,7 +222,7 @@ async fn serve_stops_at_its_start_with_the_grant_that_is_missing() {
         let url = database.url().replace("user=postgres", &format!("user={role}"));
         let serve = ["serve", "--issuer", "https://id.example", "--listen", "127.0.0.1:0", "--database-url", &url];
         let signed = [serve.as_slice(), &["--signing-key", key.to_str().unwrap()]].concat();
-        let ended = tokio::time::timeout(PATIENCE, postrider(&signed).output()).await.expect("it ends").unwrap();
+        let ended = tokio::time::timeout(TIMEOUT, postrider(&signed).output()).await.expect("it ends").unwrap();
         let told = String::from_utf8(ended.stderr).unwrap();
         assert_eq!(ended.status.code(), Some(2), "{told}");
         for words in

@@ -8,7 +8,7 @@ use postrider::{Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, Connection, FromRow};
 
-use crate::surroundings::job::{Letters, PATIENCE, host, migrate_and_work};
+use crate::surroundings::job::{Letters, TIMEOUT, host, migrate_and_work};
 use crate::surroundings::settings::set;
 use support::eventually;
 use support::rewriting::Rewriting;
@@ -45,7 +45,7 @@ async fn a_limit_on_idle_sessions_does_not_end_the_listening_one() {
                                 where datname = current_database() and query ilike 'listen %' and state = 'idle'
                                   and clock_timestamp() - state_change > interval '4 seconds')";
     let mut connection = host(database.options()).connect().await.unwrap();
-    eventually(PATIENCE, "the listening session outlives the limit", async || {
+    eventually(TIMEOUT, "the listening session outlives the limit", async || {
         sqlx::query_scalar(idle).fetch_one(&mut connection).await.unwrap()
     })
     .await;
@@ -71,9 +71,9 @@ async fn a_search_path_stays_unless_it_names_pg_catalog_behind_another_schema() 
 #[tokio::test]
 async fn a_transaction_that_was_given_up_during_its_begin_reaches_no_later_call() {
     let database = support::database().await;
-    let primary = Primary::find(database.url().parse().unwrap(), PATIENCE).await.unwrap();
-    let plain = pool_options(PATIENCE).max_connections(1).connect_lazy_with(database.options());
-    for pool in [plain, postrider::queue::pool(&primary, PATIENCE, 1)] {
+    let primary = Primary::find(database.url().parse().unwrap(), TIMEOUT).await.unwrap();
+    let plain = pool_options(TIMEOUT).max_connections(1).connect_lazy_with(database.options());
+    for pool in [plain, postrider::queue::pool(&primary, TIMEOUT, 1)] {
         let session = async || {
             let asked = sqlx::raw_sql("select pg_backend_pid(), now() = statement_timestamp()");
             <(i32, bool)>::from_row(&asked.fetch_one(&pool).await.unwrap()).unwrap()

@@ -62,7 +62,7 @@ type OpenSession = (Transaction<'static, Database>, Vec<(usize, DeliveryId)>);
 
 /// Everything that the test observes: commits in their order, and the leases that workers received.
 #[derive(Default)]
-struct World {
+struct OrderingModel {
     prefix: String,
     open: HashMap<usize, OpenSession>,
     key_held_by: HashMap<usize, usize>,
@@ -73,7 +73,7 @@ struct World {
     ended: HashSet<DeliveryId>,
 }
 
-impl World {
+impl OrderingModel {
     fn key(&self, index: usize) -> String {
         format!("{}-{}", self.prefix, KEYS[index])
     }
@@ -251,7 +251,7 @@ fn order_within_a_key_holds_under_any_interleaving_of_hosts_workers_and_operator
                     .execute(postgres.database.pool())
                     .await
                     .unwrap();
-                let mut world = World { prefix: case.get().to_string(), ..World::default() };
+                let mut world = OrderingModel { prefix: case.get().to_string(), ..OrderingModel::default() };
                 for step in steps {
                     world.step(&postgres, step).await;
                 }

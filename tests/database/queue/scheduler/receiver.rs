@@ -29,7 +29,7 @@ async fn replica(postgres: &Postgres, script: &Script) -> Subsystem {
 }
 
 /// The receiver accepts only the subject `good`, until it is repaired.
-struct Site {
+struct FailingReceiverFixture {
     postgres: Postgres,
     script: Script,
     is_repaired: Arc<AtomicBool>,
@@ -37,7 +37,7 @@ struct Site {
     subsystem: Subsystem,
 }
 
-impl Site {
+impl FailingReceiverFixture {
     /// Returns when the owner is paused.
     async fn paused() -> Self {
         let site = Self::answering(503).await;
@@ -76,7 +76,7 @@ impl Site {
 
 #[tokio::test]
 async fn a_receiver_that_fails_every_attempt_gets_one_a_second_from_all_replicas_until_one_succeeds() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let second = replica(&site.postgres, &site.script).await;
     let (began, before) = (Instant::now(), site.script.log().len());
     eventually(SOON, "eight more attempts", async || site.script.log().len() >= before + 8).await;
@@ -99,7 +99,7 @@ async fn a_receiver_that_fails_every_attempt_gets_one_a_second_from_all_replicas
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_new_message_passes_a_backlog_that_its_receiver_refuses_and_ends_the_pause() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let good = site.postgres.ask("laws", vec![delivery("dead", "good")]).await[0];
     eventually(SOON, "the new message is sent", async || site.script.sent(good) == 1).await;
     eventually(SOON, "the backlog is tried", async || site.script.log().len() > 150).await;
@@ -109,7 +109,7 @@ async fn a_new_message_passes_a_backlog_that_its_receiver_refuses_and_ends_the_p
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn deliveries_of_a_paused_owner_fail_at_their_maximum_age_without_ending_the_pause() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     site.postgres.let_pass(channel().max_age + SOON).await;
     eventually(SOON, "all have failed", async || site.count("status = 'failed'").await == BACKLOG).await;
     let look = site.postgres.look(site.in_the_middle()).await.unwrap();
@@ -121,7 +121,7 @@ async fn deliveries_of_a_paused_owner_fail_at_their_maximum_age_without_ending_t
 
 #[tokio::test]
 async fn a_recovery_is_noticed_while_the_front_of_the_backlog_expires() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let age = "update postrider.deliveries
                   set status_since = case when id = any ($1) then now() else now() - interval '1 year' end,
                       attempt = case when id = any ($1) then 1 else attempt end,
@@ -140,7 +140,7 @@ async fn a_recovery_is_noticed_while_the_front_of_the_backlog_expires() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn probes_go_on_while_a_host_locks_the_newest_delivery() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let (connection, operator) = (&mut site.postgres.connect().await, operator());
     // The hold keeps the probes from taking it first.
     queue::hold_channel(connection, &channel().name, &operator).await.unwrap();
@@ -157,7 +157,7 @@ async fn probes_go_on_while_a_host_locks_the_newest_delivery() {
 
 #[tokio::test]
 async fn a_delivery_that_an_operator_sends_or_retries_is_a_probe_and_the_pause_goes_on() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let (sent, retried) = (site.backlog[BACKLOG / 2 + 1], site.backlog[BACKLOG / 2 + 2]);
     assert!(queue::send_now(&mut site.postgres.connect().await, sent, &operator()).await.unwrap());
     eventually(SOON, "it is sent", async || site.script.sent(sent) > 0).await;
@@ -172,7 +172,7 @@ async fn a_delivery_that_an_operator_sends_or_retries_is_a_probe_and_the_pause_g
 
 #[tokio::test]
 async fn making_due_ends_the_pause() {
-    let site = Site::paused().await;
+    let site = FailingReceiverFixture::paused().await;
     let (connection, retries) = (&mut site.postgres.connect().await, Waiting::Retries(None));
     queue::make_all_due(connection, &channel().name, Some("dead"), retries, &operator()).await.unwrap();
     eventually(SOON, "the backlog is tried", async || site.script.log().len() > 150).await;
@@ -181,7 +181,7 @@ async fn making_due_ends_the_pause() {
 
 #[tokio::test]
 async fn messages_that_get_502_are_tried_and_retried_even_if_an_earlier_release_has_paused_them() {
-    let site = Site::answering(502).await;
+    let site = FailingReceiverFixture::answering(502).await;
     let is_tried = async || site.count("last_error = '502' and claim_token is null").await == BACKLOG;
     eventually(SOON, "each has had its first attempt", is_tried).await;
     let pause = "insert into postrider.delivery_lanes (channel, owner, next_retry_at, dead_destination)
@@ -200,7 +200,7 @@ async fn a_receiver_that_was_down_and_now_refuses_messages_gets_their_first_atte
     let script =
         Script::new(move |_| std::future::ready(postrider::host::testing::answer(answer.load(Ordering::SeqCst))));
     let subsystem = replica(&postgres, &script).await;
-    let site = Site { postgres, script, is_repaired: Arc::default(), backlog, subsystem };
+    let site = FailingReceiverFixture { postgres, script, is_repaired: Arc::default(), backlog, subsystem };
     eventually(SOON, "the owner is paused", async || site.is_paused().await).await;
     status.store(500, Ordering::SeqCst);
     eventually(SOON, "all are tried", async || site.count("attempt = 0").await == 0).await;

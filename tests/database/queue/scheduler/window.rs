@@ -15,14 +15,14 @@ use support::eventually;
 const SOON: Duration = Duration::from_secs(60);
 
 /// The owner `healthy` answers at once. All others answer only when the test lets them.
-struct Site {
+struct WindowFixture {
     postgres: Postgres,
     script: Script,
     answers: Arc<Semaphore>,
     subsystem: Subsystem,
 }
 
-impl Site {
+impl WindowFixture {
     async fn start(slots_per_sender: usize, owners: usize, each: usize, answer: Outcome) -> Self {
         let (postgres, answers) = (postgres().await, Arc::new(Semaphore::new(0)));
         postgres
@@ -77,7 +77,7 @@ impl Site {
 
 #[tokio::test]
 async fn a_receiver_starts_with_four_attempts_and_gets_up_to_64_while_it_answers_well() {
-    let site = Site::start(96, 1, 600, Outcome::Succeeded).await;
+    let site = WindowFixture::start(96, 1, 600, Outcome::Succeeded).await;
     for (answers, under_way) in [(0, 4), (4, 8), (400, 64)] {
         site.has_under_way(answers, under_way).await;
     }
@@ -86,7 +86,7 @@ async fn a_receiver_starts_with_four_attempts_and_gets_up_to_64_while_it_answers
 
 #[tokio::test]
 async fn a_receiver_that_is_overloaded_falls_back_to_one_attempt() {
-    let site = Site::start(96, 1, 20, postrider::host::testing::answer(503)).await;
+    let site = WindowFixture::start(96, 1, 20, postrider::host::testing::answer(503)).await;
     for (answers, under_way) in [(0, 4), (4, 2), (2, 1)] {
         site.has_under_way(answers, under_way).await;
     }
@@ -95,21 +95,21 @@ async fn a_receiver_that_is_overloaded_falls_back_to_one_attempt() {
 
 #[tokio::test]
 async fn receivers_that_timed_out_once_share_a_quarter_of_the_slots() {
-    let site = Site::start(8, 40, 10, Outcome::retry(Reason::Timeout)).await;
+    let site = WindowFixture::start(8, 40, 10, Outcome::retry(Reason::Timeout)).await;
     site.has_under_way(150, 4).await;
     site.end().await;
 }
 
 #[tokio::test]
 async fn slow_receivers_with_backlogs_leave_slots_free() {
-    let site = Site::start(8, 5, 10, Outcome::Succeeded).await;
+    let site = WindowFixture::start(8, 5, 10, Outcome::Succeeded).await;
     site.has_under_way(0, 14).await;
     site.end().await;
 }
 
 #[tokio::test]
 async fn a_dead_senders_deliveries_go_before_the_backlog_and_in_a_window_of_the_same_size() {
-    let site = Site::start(96, 1, 4, Outcome::Succeeded).await;
+    let site = WindowFixture::start(96, 1, 4, Outcome::Succeeded).await;
     site.postgres.ask("laws", (0..300).map(|_| delivery("0", "subject")).collect()).await;
     site.kill_the_senders_after(4).await;
     eventually(SOON, "the window is full again", async || site.script.log().len() == 8).await;
@@ -119,7 +119,7 @@ async fn a_dead_senders_deliveries_go_before_the_backlog_and_in_a_window_of_the_
 
 #[tokio::test]
 async fn keys_that_wait_after_a_senders_death_leave_the_window_to_other_keys() {
-    let site = Site::start(96, 0, 0, Outcome::Succeeded).await;
+    let site = WindowFixture::start(96, 0, 0, Outcome::Succeeded).await;
     let ids = site.postgres.ask("laws", (0..8).map(|key| ordered(&key.to_string())).collect()).await;
     site.kill_the_senders_after(4).await;
     eventually(SOON, "the other keys are sent", async || ids.iter().all(|id| site.script.sent(*id) == 1)).await;
@@ -127,7 +127,7 @@ async fn keys_that_wait_after_a_senders_death_leave_the_window_to_other_keys() {
 
 #[tokio::test]
 async fn successes_free_their_slots_before_one_statement_records_them_and_a_shutdown_loses_none() {
-    let site = Site::start(1, 0, 0, Outcome::Succeeded).await;
+    let site = WindowFixture::start(1, 0, 0, Outcome::Succeeded).await;
     let number =
         async |query| sqlx::query_scalar::<_, i64>(query).fetch_one(site.postgres.database.pool()).await.unwrap();
     let largest = "select coalesce(max(n), 0)

@@ -7,7 +7,7 @@ use sqlx::{ConnectOptions, PgConnection, PgPool};
 use tempfile::TempDir;
 
 use crate::queue::upkeep::clean_up::finished;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::sql::execute;
 use support::{TempDirExt, eventually, role, temp_dir};
 
@@ -20,7 +20,7 @@ async fn connect(server: &PrivatePostgres) -> PgConnection {
 }
 
 async fn wait_until(connection: &mut PgConnection, condition: &'static str) {
-    eventually(PATIENCE, condition, async || sqlx::query_scalar(condition).fetch_one(&mut *connection).await.unwrap())
+    eventually(TIMEOUT, condition, async || sqlx::query_scalar(condition).fetch_one(&mut *connection).await.unwrap())
         .await;
 }
 

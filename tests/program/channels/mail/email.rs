@@ -14,9 +14,9 @@ use sqlx::Connection;
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use crate::world::RSA_KEY;
+use crate::fixtures::RSA_KEY;
 use support::http::{FORM, Request};
-use support::program::{PATIENCE, Serve, command, key, run};
+use support::program::{Serve, TIMEOUT, command, key, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 pub async fn account_at(database: &TestDatabase, address: &str) -> AccountId {
@@ -74,7 +74,7 @@ async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
     let serve = Serve::of(&scratch, serving).await;
     let ada = account_at(&database, "ada@rcpt.example").await;
     announce(&database).await;
-    eventually(PATIENCE, "the announcement has arrived", async || !mailbox.received().is_empty()).await;
+    eventually(TIMEOUT, "the announcement has arrived", async || !mailbox.received().is_empty()).await;
     let message = mailbox.received()[0].text();
     assert!(
         message.contains("From: \"Example ID\" <no-reply@id.example>")
@@ -110,7 +110,7 @@ async fn mail_is_signed_with_the_dkim_key_that_the_flag_names() {
     let serve = Serve::of(&scratch, serving).await;
     account_at(&database, "ada@rcpt.example").await;
     announce(&database).await;
-    eventually(PATIENCE, "the announcement has arrived", async || !mailbox.received().is_empty()).await;
+    eventually(TIMEOUT, "the announcement has arrived", async || !mailbox.received().is_empty()).await;
     assert!(mailbox.received()[0].field("DKIM-Signature").unwrap().contains("s=s1;"));
     serve.terminate().await;
 }
@@ -125,7 +125,7 @@ async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
     let serve = Serve::start(&scratch, &serve).await;
     account_at(&database, "ada@rcpt.example").await;
     announce(&database).await;
-    eventually(PATIENCE, "it was dropped", async || {
+    eventually(TIMEOUT, "it was dropped", async || {
         let ended = "select count(*) from postrider.deliveries where status = 'failed' and last_error = 'no_relay'";
         sqlx::query_scalar::<_, i64>(ended).fetch_one(database.pool()).await.unwrap() == 1
     })

@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use crate::world::{NO_RETRIES, RSA_KEY, leave_deadlocks_unresolved};
+use crate::fixtures::{NO_RETRIES, RSA_KEY, leave_deadlocks_unresolved};
 use support::http::{Response, request};
-use support::program::{PATIENCE, Serve, key, run, secret};
+use support::program::{Serve, TIMEOUT, key, run, secret};
 use support::{TestDatabase, eventually, sized, temp_dir};
 
 const URL: &str = "https://signals.example";
@@ -119,7 +119,7 @@ impl Transmitter {
         let found = "select exists (select from postrider.deliveries where last_error = $1 and status = 'pending')";
         let has =
             async || sqlx::query_scalar::<_, bool>(found).bind(error).fetch_one(self.database.pool()).await.unwrap();
-        eventually(PATIENCE, error, has).await;
+        eventually(TIMEOUT, error, has).await;
     }
 }
 
@@ -281,7 +281,7 @@ async fn pushes_have_the_receivers_header_which_is_sealed_and_goes_to_no_other_u
     let receiver = Receiver::start(it.issuer.ca.certify(&["127.0.0.1"]), accept).await.unwrap();
     let own = it.issuer.token("shop", "ssf.manage");
     let pushed = async |nth: usize| {
-        eventually(PATIENCE, "a push", async || receiver.requests().len() > nth).await;
+        eventually(TIMEOUT, "a push", async || receiver.requests().len() > nth).await;
         let push = receiver.requests().remove(nth);
         let claims = it.read(std::str::from_utf8(&push.body).unwrap(), "shop").await;
         (format!("{} {}", push.uri, push.header("authorization").unwrap_or("none")), claims)
@@ -425,7 +425,7 @@ async fn a_receiver_who_deletes_its_stream_gives_way_to_the_host_and_to_other_re
     let hosting = async {
         let waiting = "select count(*) from pg_stat_activity
                         where datname = current_database() and wait_event_type = 'Lock' and query like 'delete%event_streams%'";
-        eventually(PATIENCE, "the deletion waits for the host", async || count(waiting).await == 1).await;
+        eventually(TIMEOUT, "the deletion waits for the host", async || count(waiting).await == 1).await;
         assert_eq!(count("select count(*) from postrider.deliveries where status = 'pending'").await, 500);
         it.send(&other, "GET /ssf/stream", "").await.is(200);
         let limit = sized("60s", "900ms");

@@ -9,9 +9,9 @@ use postrider::local::ca::Ca;
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 
-use crate::channels::webhook::{LOOPBACK, Site, accepted};
+use crate::channels::webhook::{LOOPBACK, WebhookFixture, accepted};
 use support::outbound::receiver::Receiver;
-use support::program::{Done, PATIENCE, Serve, command, run, run_command};
+use support::program::{ProgramOutput, Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, eventually};
 
 const BROUGHT: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
@@ -35,7 +35,7 @@ impl Request {
 /// Waits until the receiver has had `count` requests, and returns the last of them.
 async fn nth(receiver: &Receiver, count: usize) -> Request {
     let requests = || receiver.seen().into_iter().map(|seen| seen.request).filter(|one| !one.is_empty());
-    eventually(PATIENCE, "the request arrives", async || requests().count() >= count).await;
+    eventually(TIMEOUT, "the request arrives", async || requests().count() >= count).await;
     let request = requests().nth(count - 1).unwrap();
     let (head, body) = request.split_once("\r\n\r\n").unwrap();
     let header =
@@ -45,24 +45,24 @@ async fn nth(receiver: &Receiver, count: usize) -> Request {
 }
 
 /// Sends a test message to an endpoint at the site's own receiver, and returns the request.
-async fn tested(site: &Site, id: &str) -> Request {
+async fn tested(site: &WebhookFixture, id: &str) -> Request {
     let before = site.receiving.receiver.seen().iter().filter(|seen| !seen.request.is_empty()).count();
     site.webhooks(&["test", id]).await.ok();
     nth(&site.receiving.receiver, before + 1).await
 }
 
-fn file(site: &Site, name: &str, content: &str) -> String {
+fn file(site: &WebhookFixture, name: &str, content: &str) -> String {
     std::fs::write(site.scratch.join(name), content).unwrap();
     site.scratch.arg(name)
 }
 
-async fn set(site: &Site, id: &str, flags: &[&str]) -> Done {
+async fn set(site: &WebhookFixture, id: &str, flags: &[&str]) -> ProgramOutput {
     site.webhooks(&[&["set", id, "--webhook-key", &site.key], flags, &LOOPBACK].concat()).await
 }
 
 #[tokio::test]
 async fn an_endpoint_gets_its_own_headers_and_the_secret_that_it_brought_and_nothing_shows_them() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let headers = file(&site, "headers", "\u{feff}X-Api-Key: k3y-of-acme\r\n\r\nUser-Agent:  acme/1 \r\n");
     let (login, secret) = (file(&site, "login", "Aladdin:open sesame\n"), file(&site, "secret", BROUGHT));
     let sealed = ["--headers-file", &headers, "--basic-file", &login, "--secret-file", &secret];
@@ -101,7 +101,7 @@ async fn an_endpoint_gets_its_own_headers_and_the_secret_that_it_brought_and_not
 
 #[tokio::test]
 async fn headers_and_secrets_that_cannot_work_are_refused_without_showing_them_and_change_nothing() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let id = site.add("acme", &[]).await;
     let many: String = (0..21).map(|number| format!("X-{number}: s3cret\n")).collect();
     for (flag, content, why) in [
@@ -130,7 +130,7 @@ async fn headers_and_secrets_that_cannot_work_are_refused_without_showing_them_a
 
 #[tokio::test]
 async fn a_login_reaches_only_the_server_that_it_was_registered_with_and_a_new_url_keeps_secret_and_backlog() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let (old, new) = (&site.receiving.receiver, site.receiving.beside(vec![accepted()]).await);
     let stranger = site.receiving.beside(vec![accepted()]).await;
     let url = |receiver: &Receiver| format!("https://127.0.0.1:{}/in", receiver.port());
@@ -165,7 +165,7 @@ async fn a_login_reaches_only_the_server_that_it_was_registered_with_and_a_new_u
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn each_rotated_secret_lasts_its_own_day_and_the_eleventh_rotation_of_a_day_is_refused() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let id = site.add("acme", &[]).await;
     let mut connection = site.database.connect().await;
     let mut secrets = vec![site.secret("secret", &id).await, site.secret("rotate", &id).await];
@@ -195,7 +195,7 @@ async fn each_rotated_secret_lasts_its_own_day_and_the_eleventh_rotation_of_a_da
 
 #[tokio::test]
 async fn the_documented_steps_retire_a_webhook_key_and_every_receiver_verifies_at_each_step() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let (old, new) = (site.key.clone(), site.scratch.arg("new.key"));
     run(&["keys", "generate-link-key", &new]).await.ok();
     let (old_first, new_first) = (format!("{old},{new}"), format!("{new},{old}"));
@@ -236,7 +236,7 @@ async fn the_documented_steps_retire_a_webhook_key_and_every_receiver_verifies_a
 
 #[tokio::test]
 async fn each_refusal_on_the_way_to_a_first_webhook_names_the_flag_that_helps() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let (ca, flag) = (Ca::new(), LOOPBACK.join(" "));
     let receiver = Receiver::scripted(ca.certify(&["localhost"]), vec![accepted()]).await;
     let url = format!("https://localhost:{}/in", receiver.port());
@@ -265,7 +265,7 @@ async fn each_refusal_on_the_way_to_a_first_webhook_names_the_flag_that_helps() 
 
 #[tokio::test]
 async fn a_stream_that_has_moved_sends_its_authorization_only_to_the_new_server() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let new = site.receiving.beside(vec![accepted()]).await;
     let database = site.database.url();
     let streams =

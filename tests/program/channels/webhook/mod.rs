@@ -16,23 +16,23 @@ use sqlx::Connection;
 use standardwebhooks::Webhook;
 use tempfile::TempDir;
 
-use crate::world::{NO_TIMEOUTS, Receiving, empty_answer};
+use crate::fixtures::{NO_TIMEOUTS, Receiving, empty_answer};
 use support::outbound::receiver::Step;
 use support::peer::{Peer, installed, script};
-use support::program::{Done, PATIENCE, Serve, run, secret};
+use support::program::{ProgramOutput, Serve, TIMEOUT, run, secret};
 use support::{TestDatabase, eventually, sized, temp_dir};
 
 pub const LOOPBACK: [&str; 2] = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
 
 /// A service without a login of its own: no issuer, no signing key.
-pub struct Site {
+pub struct WebhookFixture {
     pub scratch: TempDir,
     pub database: TestDatabase,
     pub receiving: Receiving,
     pub key: String,
 }
 
-impl Site {
+impl WebhookFixture {
     pub async fn new(steps: Vec<Step>) -> Self {
         let (scratch, database) = (temp_dir(), support::granted_database().await);
         let receiving = Receiving::answering(&scratch, steps).await;
@@ -52,7 +52,7 @@ impl Site {
         Serve::start(&self.scratch, &all).await
     }
 
-    pub async fn webhooks(&self, words: &[&str]) -> Done {
+    pub async fn webhooks(&self, words: &[&str]) -> ProgramOutput {
         run(&[&["webhooks", "--database-url", &self.database.url()], words].concat()).await
     }
 
@@ -110,7 +110,7 @@ pub fn accepted() -> Vec<Step> {
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_receivers_verify_it() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let paid = site.add("acme", &["--event", "invoice.*", "--description", "billing"]).await;
     site.add("acme", &["--event", "user.created"]).await;
     site.add("another", &[]).await;
@@ -122,7 +122,7 @@ async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_recei
     sqlx::query(send).execute(&mut *undone).await.unwrap();
     undone.rollback().await.unwrap();
     assert_eq!(site.send("acme", "invoice.paid", json!({ "id": 7, "name": "Grüße" })).await, 1);
-    eventually(PATIENCE, "it arrives", async || !site.messages().is_empty()).await;
+    eventually(TIMEOUT, "it arrives", async || !site.messages().is_empty()).await;
 
     let first = site.messages().remove(0);
     let message: Value = serde_json::from_str(&first.1).unwrap();
@@ -157,7 +157,7 @@ async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_recei
 async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_is_not() {
     let answer = |status: &str| vec![Step::Send(empty_answer(status))];
     let scripts = vec![answer("404 Not Found"), answer("401 Unauthorized"), answer("200 OK"), answer("410 Gone")];
-    let mut site = Site::new(accepted()).await;
+    let mut site = WebhookFixture::new(accepted()).await;
     site.receiving = Receiving::scripted(&site.scratch, scripts).await;
     let id = site.add("acme", &["--ordered"]).await;
     let serve = site.serve().await;
@@ -165,7 +165,7 @@ async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_
         assert_eq!(site.send("acme", "invoice.paid", json!({ "number": number })).await, 1);
     }
     let statuses = "select array_agg(d.status order by d.ordinal) from postrider.deliveries d where d.owner = $1";
-    eventually(PATIENCE, "the first succeeds and the second is refused", async || {
+    eventually(TIMEOUT, "the first succeeds and the second is refused", async || {
         let statuses: Vec<String> =
             sqlx::query_scalar(statuses).bind(&id).fetch_one(site.database.pool()).await.unwrap();
         statuses == ["succeeded", "failed"]
@@ -193,7 +193,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
         let fails = down.load(Ordering::SeqCst) && request.contains("invoice.paid");
         Some(empty_answer(if fails { "500 Oops" } else { "200 OK" }))
     };
-    let site = Site::new(vec![Step::Answer(Arc::new(answer))]).await;
+    let site = WebhookFixture::new(vec![Step::Answer(Arc::new(answer))]).await;
     let id = site.add("acme", &["--per-second", "50"]).await;
     let serve = site.serve_with("webhook=1h..1h", &[]).await;
     let mut connection = site.database.connect().await;
@@ -201,7 +201,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
         async |field: &str| site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0][field].clone();
 
     site.send("acme", "invoice.paid", json!({ "number": 1 })).await;
-    eventually(PATIENCE, "the failure is noted", async || state("failing_since").await.is_string()).await;
+    eventually(TIMEOUT, "the failure is noted", async || state("failing_since").await.is_string()).await;
     let own = site.add("postrider", &["--event", "endpoint.*"]).await;
     testing::let_pass(&mut connection, Duration::from_secs(4 * 86_400)).await.unwrap();
     // The first message is too old by now. A newer message has been tried for two hours. It gets that age in the
@@ -213,9 +213,9 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
                       where status = 'pending' and owner = $1";
     sqlx::query(two_hours).bind(&id).execute(&mut *transaction).await.unwrap();
     transaction.commit().await.unwrap();
-    eventually(PATIENCE, "it is held", async || state("held_by").await == "postrider").await;
+    eventually(TIMEOUT, "it is held", async || state("held_by").await == "postrider").await;
     assert_eq!(state("hold_kind").await, "automatic");
-    eventually(PATIENCE, "the host is told", async || {
+    eventually(TIMEOUT, "the host is told", async || {
         let told = site.messages().into_iter().map(|(_, body)| serde_json::from_str::<Value>(&body).unwrap());
         told.into_iter().any(|message| message["type"] == "endpoint.held" && message["data"]["endpoint"] == json!(id))
     })
@@ -230,7 +230,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
         let accepted = "select count(*) from postrider.deliveries where owner = $1 and status = 'succeeded'";
         sqlx::query_scalar::<_, i64>(accepted).bind(&id).fetch_one(site.database.pool()).await.unwrap()
     };
-    eventually(PATIENCE, "both have arrived", async || numbers().await == 2).await;
+    eventually(TIMEOUT, "both have arrived", async || numbers().await == 2).await;
     assert_eq!(state("failing_since").await, Value::Null);
     site.webhooks(&["replay", &id]).await.failed(2, &["--since"]);
     let again = site.webhooks(&["replay", &id, "--since", "10d", "--accepted"]).await.ok();
@@ -240,7 +240,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
 
 /// Sends a message of this `age` to an endpoint that always gives this answer. Waits until the host hears of its hold.
 async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str], age: Duration) {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let dead = site.receiving.beside(vec![vec![Step::Send(empty_answer(status))]]).await;
     let url = format!("https://127.0.0.1:{}/in", dead.port());
     let add = ["add", "--customer", "acme", "--url", &format!("{url}?token=s3cret")];
@@ -253,7 +253,7 @@ async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str], age:
         age.as_secs()
     );
     sqlx::raw_sql(sqlx::AssertSqlSafe(send)).execute(site.database.pool()).await.unwrap();
-    eventually(PATIENCE, "the host is told", async || !site.messages().is_empty()).await;
+    eventually(TIMEOUT, "the host is told", async || !site.messages().is_empty()).await;
     let told: Value = serde_json::from_str(&site.messages()[0].1).unwrap();
     assert_eq!([&told["type"], &told["data"]["endpoint"], &told["data"]["url"]], ["endpoint.held", &id, &url]);
     assert!(told["data"]["failing_since"].is_string(), "{told}");
@@ -273,7 +273,7 @@ async fn a_dead_ordered_endpoint_is_held_and_reported_when_its_oldest_message_ru
 }
 
 /// Records messages with the numbers 1 to 4. The first two are accepted, the third fails, and the fourth is left pending.
-async fn with_history(site: &Site, flags: &[&str]) -> String {
+async fn with_history(site: &WebhookFixture, flags: &[&str]) -> String {
     let id = site.add("acme", flags).await;
     let serve = site.serve().await;
     for number in 1..=2 {
@@ -290,9 +290,9 @@ async fn with_history(site: &Site, flags: &[&str]) -> String {
 }
 
 /// Waits until nothing is pending, and returns the numbers in the order of their arrival.
-async fn all_sent(site: &Site) -> Vec<i64> {
+async fn all_sent(site: &WebhookFixture) -> Vec<i64> {
     let idle = "select not exists (select from postrider.deliveries where status = 'pending')";
-    eventually(PATIENCE, "all are sent", async || {
+    eventually(TIMEOUT, "all are sent", async || {
         sqlx::query_scalar(idle).fetch_one(site.database.pool()).await.unwrap()
     })
     .await;
@@ -303,7 +303,7 @@ async fn all_sent(site: &Site) -> Vec<i64> {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on_request() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let id = with_history(&site, &[]).await;
     let cancel = ["deliveries", "cancel", "--status", "pending", "--yes", "--database-url", &site.database.url()];
     run(&cancel).await.ok();
@@ -321,7 +321,7 @@ async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn after_a_replay_an_ordered_endpoint_gets_its_newest_message_last() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let id = with_history(&site, &["--ordered"]).await;
     for _ in 0..2 {
         site.webhooks(&["replay", &id, "--since", "1h", "--accepted"]).await.ok();
@@ -334,7 +334,7 @@ async fn after_a_replay_an_ordered_endpoint_gets_its_newest_message_last() {
 
 #[tokio::test]
 async fn a_replay_works_although_a_delay_is_beyond_a_lowered_maximum_age() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let id = with_history(&site, &["--ordered"]).await;
     let lower = "select postrider.send_webhook('acme', 'invoice.paid', '5', delay => '2 hours');
                  update postrider.channels set max_age = '1 hour' where name = 'webhook'";
@@ -352,7 +352,7 @@ async fn a_replay_works_although_a_delay_is_beyond_a_lowered_maximum_age() {
 /// The trigger of the manual.
 #[tokio::test]
 async fn a_trigger_sends_what_a_service_changes() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     site.add("acme", &[]).await;
     let serve = site.serve().await;
     let mut connection = site.database.connect().await;
@@ -366,7 +366,7 @@ async fn a_trigger_sends_what_a_service_changes() {
     for _ in 0..2 {
         sqlx::query("update invoices set paid_at = now() where id = 7").execute(&mut connection).await.unwrap();
     }
-    eventually(PATIENCE, "the webhook came", async || !site.messages().is_empty()).await;
+    eventually(TIMEOUT, "the webhook came", async || !site.messages().is_empty()).await;
     let message: Value = serde_json::from_str(&site.messages()[0].1).unwrap();
     assert_eq!(message["data"]["invoice"], 7);
     let recorded = "select count(*) from postrider.deliveries";
@@ -376,7 +376,7 @@ async fn a_trigger_sends_what_a_service_changes() {
 
 #[tokio::test]
 async fn an_endpoint_that_can_never_be_reached_is_refused() {
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     let add = |url: &'static str, event: &'static str| ["add", "--owner", "acme", "--url", url, "--event", event];
     for (words, message) in [
         (add("http://a.example/", "*"), "URL"),
@@ -393,7 +393,7 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
     for (limit, flags, under_way) in
         [("-S -n 128", &[][..], 40), ("-n 128", &[], 30), ("-S -n 128", &["--slots-per-sender", "1"], 2)]
     {
-        let site = Site::new(accepted()).await;
+        let site = WebhookFixture::new(accepted()).await;
         // It never accepts a connection, so no handshake ends.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
@@ -412,11 +412,11 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
         let serve = Serve::of(&site.scratch, limited).await;
         let attempts = "select count(*) from postrider.deliveries where subject = 'silent' and attempt > 0";
         let attempts = async || sqlx::query_scalar::<_, i64>(attempts).fetch_one(pool).await.unwrap();
-        eventually(PATIENCE, "the silent endpoints are tried", async || attempts().await >= under_way).await;
+        eventually(TIMEOUT, "the silent endpoints are tried", async || attempts().await >= under_way).await;
         if flags.is_empty() {
             site.add("healthy", &[]).await;
             site.send("healthy", "invoice.paid", json!({})).await;
-            eventually(PATIENCE, "the healthy endpoint gets its message", async || site.messages().len() == 1).await;
+            eventually(TIMEOUT, "the healthy endpoint gets its message", async || site.messages().len() == 1).await;
         }
         assert_eq!(attempts().await, under_way, "{limit} {flags:?}");
         assert_eq!(serve.stderr().contains("raise `ulimit -n`"), limit == "-n 128");
@@ -425,14 +425,14 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
-    let site = Site::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
+    let site = WebhookFixture::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
     for _ in 0..sized(4, 12) {
         site.add("acme", &[]).await;
     }
     site.send("acme", "invoice.paid", json!({})).await;
     let _serve = site.serve().await;
     let noted = "select count(failing_since) = count(*) from postrider.webhook_endpoints";
-    eventually(PATIENCE, "all are failing", async || {
+    eventually(TIMEOUT, "all are failing", async || {
         sqlx::query_scalar(noted).fetch_one(site.database.pool()).await.unwrap()
     })
     .await;
@@ -440,7 +440,7 @@ async fn all_endpoints_that_begin_to_fail_together_are_noted() {
 
 #[tokio::test]
 async fn a_silent_endpoint_is_noted_as_failing_at_its_first_timeout() {
-    let site = Site::new(vec![Step::AwaitClose]).await;
+    let site = WebhookFixture::new(vec![Step::AwaitClose]).await;
     site.add("acme", &[]).await;
     site.send("acme", "invoice.paid", json!({})).await;
     // The time includes the read of the endpoint, which may need a new connection.
@@ -448,14 +448,14 @@ async fn a_silent_endpoint_is_noted_as_failing_at_its_first_timeout() {
     let noted = "select e.failing_since is not null from postrider.webhook_endpoints e, postrider.deliveries d
                   where d.last_error = 'timeout'";
     let noted = async || sqlx::query_scalar(noted).fetch_optional(site.database.pool()).await.unwrap();
-    eventually(PATIENCE, "the attempt ends", async || noted().await.is_some()).await;
+    eventually(TIMEOUT, "the attempt ends", async || noted().await.is_some()).await;
     assert_eq!(noted().await, Some(true));
 }
 
 #[tokio::test]
 async fn webhooks_whose_endpoints_recover_together_share_transactions() {
     const ENDPOINTS: i64 = 40;
-    let site = Site::new(accepted()).await;
+    let site = WebhookFixture::new(accepted()).await;
     // The trigger plays a slow database, so that outcomes gather during a recording even on a busy machine.
     let failing = format!(
         "insert into postrider.webhook_endpoints (id, owner, url, event_types, failing_since)
@@ -471,7 +471,7 @@ async fn webhooks_whose_endpoints_recover_together_share_transactions() {
     let count =
         async |query: &'static str| sqlx::query_scalar::<_, i64>(query).fetch_one(site.database.pool()).await.unwrap();
     let succeeded = "select count(*) from postrider.deliveries where status = 'succeeded'";
-    eventually(PATIENCE, "all outcomes are recorded", async || count(succeeded).await == ENDPOINTS).await;
+    eventually(TIMEOUT, "all outcomes are recorded", async || count(succeeded).await == ENDPOINTS).await;
     assert_eq!(count("select count(failing_since) from postrider.webhook_endpoints").await, 0);
     let transactions = count("select count(distinct xmin::text) from postrider.deliveries").await;
     assert!(transactions <= ENDPOINTS / 2, "{ENDPOINTS} outcomes took {transactions} transactions");
@@ -480,7 +480,7 @@ async fn webhooks_whose_endpoints_recover_together_share_transactions() {
 #[tokio::test]
 async fn endpoints_that_are_gone_together_share_transactions_but_a_lost_lease_holds_none() {
     const ENDPOINTS: i64 = 40;
-    let site = Site::new(vec![Step::Send(empty_answer("410 Gone"))]).await;
+    let site = WebhookFixture::new(vec![Step::Send(empty_answer("410 Gone"))]).await;
     let own = site.add("postrider", &[]).await;
     site.webhooks(&["hold", &own]).await.ok();
     // One trigger plays a slow database, so that outcomes gather. The other discards some outcomes, as the loss of a lease does.
@@ -502,7 +502,7 @@ async fn endpoints_that_are_gone_together_share_transactions_but_a_lost_lease_ho
     let count =
         async |query: &'static str| sqlx::query_scalar::<_, i64>(query).fetch_one(site.database.pool()).await.unwrap();
     let failed = "select count(*) from postrider.deliveries where status = 'failed'";
-    eventually(PATIENCE, "all outcomes are recorded", async || count(failed).await == ENDPOINTS).await;
+    eventually(TIMEOUT, "all outcomes are recorded", async || count(failed).await == ENDPOINTS).await;
     for one_for_each in [
         "select count(*) from postrider.delivery_holds where kind = 'automatic'",
         "select count(*) from postrider.webhook_endpoints where failing_since is not null",
@@ -517,7 +517,7 @@ async fn endpoints_that_are_gone_together_share_transactions_but_a_lost_lease_ho
 }
 
 /// Sends a backlog, and counts how often its endpoint is read.
-async fn reads_of_the_endpoint(site: &Site) -> i64 {
+async fn reads_of_the_endpoint(site: &WebhookFixture) -> i64 {
     site.add("acme", &[]).await;
     let messages: usize = sized(80, 200);
     let counted = format!(
@@ -532,13 +532,13 @@ async fn reads_of_the_endpoint(site: &Site) -> i64 {
     );
     sqlx::raw_sql(sqlx::AssertSqlSafe(counted)).execute(site.database.pool()).await.unwrap();
     let _serve = site.serve().await;
-    eventually(PATIENCE, "all arrive", async || site.messages().len() >= messages).await;
+    eventually(TIMEOUT, "all arrive", async || site.messages().len() >= messages).await;
     sqlx::query_scalar("select nextval('reads') - 1").fetch_one(site.database.pool()).await.unwrap()
 }
 
 #[tokio::test]
 async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
-    let (site, began) = (Site::new(vec![Step::Send(empty_answer("200 OK"))]).await, Instant::now());
+    let (site, began) = (WebhookFixture::new(vec![Step::Send(empty_answer("200 OK"))]).await, Instant::now());
     let reads = reads_of_the_endpoint(&site).await;
     // An endpoint is kept for a second, so a slow machine reads it more often.
     assert!(reads <= sized(24 + 2 * began.elapsed().as_secs() as i64, 60), "{reads} reads");
@@ -546,7 +546,7 @@ async fn a_backlog_is_sent_without_reading_the_endpoint_for_each_message() {
 
 #[tokio::test]
 async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
-    let site = Site::new(vec![Step::Send(empty_answer("200 OK"))]).await;
+    let site = WebhookFixture::new(vec![Step::Send(empty_answer("200 OK"))]).await;
     site.add("acme", &[]).await;
     let serve = site.serve().await;
     let count = async |condition| {
@@ -559,7 +559,7 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     )
     .await;
     site.send("acme", "invoice.paid", json!(1)).await;
-    eventually(PATIENCE, "it waits", async || count("status = 'pending' and last_error = 'database'").await == 1).await;
+    eventually(TIMEOUT, "it waits", async || count("status = 'pending' and last_error = 'database'").await == 1).await;
     let cause = "row security can hide rows of postrider.webhook_endpoints";
     let doctor = run(&["doctor", "--database-url", &site.database.url(), "--name-server", "127.0.0.1:9"]).await;
     assert!(serve.stderr().contains(cause) && doctor.stdout.contains(cause), "{doctor:?}");
@@ -572,7 +572,7 @@ async fn an_endpoint_that_row_security_hides_is_not_taken_for_a_removed_one() {
     )
     .await;
     let have_ended = async || count("status = 'succeeded' or last_error = 'receiver_removed'").await == 2;
-    eventually(PATIENCE, "one is sent, and one cancelled", have_ended).await;
+    eventually(TIMEOUT, "one is sent, and one cancelled", have_ended).await;
     assert_eq!(site.messages().len(), 1);
 
     // The advised policy is enough, even beside one whose schema the service cannot use.

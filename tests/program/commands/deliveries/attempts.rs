@@ -6,9 +6,9 @@ use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::world::{Receiving, sign_out, status};
+use crate::fixtures::{Receiving, sign_out, status};
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
@@ -23,7 +23,7 @@ async fn each_attempt_keeps_its_code_and_duration_and_the_content_of_mail_is_wit
     let serve = receiving.serve(&scratch, &flags).await;
     let connection = &mut database.connect().await;
     let codes = async |id: Uuid| -> Vec<Value> {
-        eventually(PATIENCE, "it succeeds", async || status(&database, id).await == "succeeded").await;
+        eventually(TIMEOUT, "it succeeds", async || status(&database, id).await == "succeeded").await;
         let shown = run(&["deliveries", "show", &id.to_string(), "--json", "--database-url", &url]).await.json();
         let attempts = shown["history"].as_array().unwrap();
         assert!(attempts.iter().all(|one| one["duration_ms"].is_u64() && one["started_at"].is_string()), "{shown}");

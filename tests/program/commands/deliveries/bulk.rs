@@ -8,7 +8,7 @@ use sqlx::AssertSqlSafe;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
 
-use support::program::{Done, PATIENCE, command, run, signal};
+use support::program::{ProgramOutput, TIMEOUT, command, run, signal};
 use support::{TestDatabase, eventually, sized};
 
 /// `count` deliveries of the channel e-mail for each of two owners, failed with 503; and one for a third that waits.
@@ -31,7 +31,7 @@ async fn count(database: &TestDatabase, status: &str) -> i64 {
     count.fetch_one(database.pool()).await.unwrap()
 }
 
-async fn deliveries(database: &TestDatabase, arguments: &str) -> Done {
+async fn deliveries(database: &TestDatabase, arguments: &str) -> ProgramOutput {
     let url = database.url();
     let arguments: Vec<&str> = ["deliveries"].into_iter().chain(arguments.split(' ')).collect();
     run(&[&arguments[..], &["--database-url", &url]].concat()).await
@@ -103,18 +103,18 @@ async fn an_interrupt_ends_after_the_batch_says_what_was_done_and_the_next_run_g
     let mut child = retrying.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let waits =
         "select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep')";
-    eventually(PATIENCE, "a batch is under way", async || {
+    eventually(TIMEOUT, "a batch is under way", async || {
         sqlx::query_scalar(waits).fetch_one(database.pool()).await.unwrap()
     })
     .await;
     signal(child.id().unwrap(), "INT");
     let (mut said, mut stderr) = (BufReader::new(child.stderr.take().unwrap()), String::new());
     while !stderr.contains("stopping after this batch") {
-        let read = tokio::time::timeout(PATIENCE, said.read_line(&mut stderr)).await.unwrap().unwrap();
+        let read = tokio::time::timeout(TIMEOUT, said.read_line(&mut stderr)).await.unwrap().unwrap();
         assert!(read > 0, "{stderr}");
     }
     drop(gate);
-    let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await.unwrap().unwrap();
+    let output = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await.unwrap().unwrap();
     said.read_to_string(&mut stderr).await.unwrap();
     let left = count(&database, "failed").await;
     assert_eq!((output.status.code(), output.stdout.len()), (Some(130), 0), "{stderr}");
@@ -137,7 +137,7 @@ async fn on_a_terminal_it_asks_and_does_nothing_without_a_yes() {
         let mut child = terminal.spawn().unwrap();
         let mut stdin = child.stdin.take().unwrap();
         tokio::io::AsyncWriteExt::write_all(&mut stdin, answer.as_bytes()).await.unwrap();
-        let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await.unwrap().unwrap();
+        let output = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await.unwrap().unwrap();
         drop(stdin);
         let shown = String::from_utf8(output.stdout).unwrap();
         assert!(shown.contains("Cancel 3 deliveries? [y/N]"), "{shown}");

@@ -9,7 +9,7 @@ mod summary;
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::world::{status, waiting};
+use crate::fixtures::{status, waiting};
 use support::TestDatabase;
 use support::program::{command, run, run_command};
 

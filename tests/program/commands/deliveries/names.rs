@@ -5,7 +5,7 @@ use std::process::Stdio;
 use tokio::process::Command;
 
 use support::TestDatabase;
-use support::program::{Done, run, run_command};
+use support::program::{ProgramOutput, run, run_command};
 
 const URL: &str = "https://hooks.acme.example/integrations/postrider/events/incoming/from/production?token=s3cret";
 
@@ -16,7 +16,7 @@ impl Desk {
         Self(support::granted_database().await)
     }
 
-    async fn piped(&self, words: &[&str]) -> Done {
+    async fn piped(&self, words: &[&str]) -> ProgramOutput {
         run(&[words, &["--database-url", &self.0.url()]].concat()).await
     }
 

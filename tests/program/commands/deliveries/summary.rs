@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use postrider::local::mailbox::Mailbox;
 use serde_json::Value;
 
-use crate::world::{NO_RETRIES, Receiving, empty_answer, in_full_size_within, sign_out, status};
+use crate::fixtures::{NO_RETRIES, Receiving, empty_answer, in_full_size_within, sign_out, status};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 /// Within this time, an operator sees each fault.
@@ -80,7 +80,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     let has = |found: &Value, (channel, error): (&str, &str)| {
         found.as_array().unwrap().iter().any(|one| one["channel"] == channel && one["error"] == error)
     };
-    eventually(PATIENCE, "all are listed", async || {
+    eventually(TIMEOUT, "all are listed", async || {
         let found = wrong().await;
         faults.iter().all(|fault| has(&found, *fault))
     })
@@ -106,7 +106,7 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
         serve.terminate().await;
         serve = healthy.serve(&scratch, &flags).await;
     }
-    eventually(SEEN_WITHIN + PATIENCE, "alerts and top have what they need", async || {
+    eventually(SEEN_WITHIN + TIMEOUT, "alerts and top have what they need", async || {
         let (_, _, metrics) = serve.get("/metrics").await;
         let top = run(&["top", "--once", "--listen", serve.address()]).await.ok();
         metrics.contains("postrider_deliveries_blocked{channel=\"ssf_push\"} 2\n")
@@ -125,8 +125,8 @@ async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_
     deliveries(&["make-due", "--channel", "ssf_push", "--error", "503"]).await.ok();
     deliveries(&["retry", "--channel", "ssf_push", "--error", "400", "--yes"]).await.ok();
     deliveries(&["cancel", "--channel", "backchannel_logout", "--error", "connection", "--yes"]).await.ok();
-    eventually(PATIENCE, "nothing is wrong", async || wrong().await == serde_json::json!([])).await;
-    eventually(PATIENCE, "all arrived", async || {
+    eventually(TIMEOUT, "nothing is wrong", async || wrong().await == serde_json::json!([])).await;
+    eventually(TIMEOUT, "all arrived", async || {
         let sent = "select count(*) from postrider.deliveries where channel = 'ssf_push' and status = 'succeeded'";
         sqlx::query_scalar::<_, i64>(sent).fetch_one(database.pool()).await.unwrap() == 4
             && mailbox.received().len() == 1
@@ -161,7 +161,7 @@ async fn a_whole_channel_is_held_and_a_period_is_searched() {
     assert_eq!(receiving.receiver.seen().len(), 0);
 
     deliveries(&[&["release"], &channel[..]].concat()).await.ok();
-    eventually(PATIENCE, "it is sent", async || receiving.receiver.seen().len() == 1).await;
+    eventually(TIMEOUT, "it is sent", async || receiving.receiver.seen().len() == 1).await;
     deliveries(&[&["release"], &channel[..]].concat()).await.failed(3, &["is not held"]);
     let mistyped = deliveries(&["hold", "--channel", "backchannel_logout", "--owner", "shpo"]).await;
     assert!(mistyped.stderr.contains("shpo has no deliveries"), "{mistyped:?}");

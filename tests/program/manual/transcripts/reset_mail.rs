@@ -5,9 +5,9 @@ use std::time::Instant;
 use tokio::process::Command;
 
 use super::{Outside, built};
-use crate::world::has_left_the_list;
+use crate::fixtures::has_left_the_list;
 use support::http::Request;
-use support::program::{PATIENCE, Serve, run_command, secret};
+use support::program::{Serve, TIMEOUT, run_command, secret};
 use support::{TempDirExt, eventually, temp_dir};
 
 const GUIDE: &str = include_str!("../../../../docs/embedding.md");
@@ -60,7 +60,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
     let service = Serve::of(&scratch, started_after("")).await;
     let log = service.stderr();
     let health = log.lines().find_map(|line| line.strip_prefix("health is on ")).unwrap();
-    eventually(PATIENCE, "readiness", async || {
+    eventually(TIMEOUT, "readiness", async || {
         Serve::get_from(health, "/health/ready").await.unwrap().2.trim() == "ready"
     })
     .await;
@@ -75,7 +75,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
     sqlx::raw_sql(keep).execute(&mut connection).await.unwrap();
     ask_for_a_reset(&service, "stranger@example.com").await;
     ask_for_a_reset(&service, "ada@example.com").await;
-    eventually(PATIENCE, "the mail", async || !outside.relay.received().is_empty()).await;
+    eventually(TIMEOUT, "the mail", async || !outside.relay.received().is_empty()).await;
     service.terminate().await;
 
     let mail = &outside.relay.received_by("ada@example.com")[0];
@@ -90,7 +90,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
     assert_eq!(*minutes, 30);
 
     sqlx::query("delete from postrider.replicas").execute(&mut connection).await.unwrap();
-    eventually(PATIENCE, "a replica leaves the list", async || {
+    eventually(TIMEOUT, "a replica leaves the list", async || {
         let service = Serve::of(&scratch, started_after("")).await;
         // The example handles signals before it answers a request.
         ask_for_a_reset(&service, "stranger@example.com").await;

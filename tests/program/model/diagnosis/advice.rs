@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use sqlx::AssertSqlSafe;
 
 use super::{LOGOUT, MINUTE, Message, Stage};
-use support::program::{Done, command, run_command};
+use support::program::{ProgramOutput, command, run_command};
 
 const HOLD: &str = "insert into postrider.delivery_holds (channel, owner, held_by)
                     select channel, owner, 'kim' from postrider.deliveries";
@@ -35,7 +35,7 @@ const OTHER_STATES: &[State] = &[
 ];
 
 impl Stage {
-    async fn deliveries(&self, arguments: &str) -> Done {
+    async fn deliveries(&self, arguments: &str) -> ProgramOutput {
         let mut program = command(&["deliveries"]);
         program.args(arguments.split(' ')).env("DATABASE_URL", self.database.url()).env("USER", "kim");
         run_command(program).await

@@ -135,7 +135,7 @@ struct Fault {
 }
 
 #[derive(Debug)]
-struct World {
+struct ChannelScenario {
     channel: &'static str,
     is_held: bool,
     faults: Vec<Fault>,
@@ -143,7 +143,7 @@ struct World {
     messages: Vec<Message>,
 }
 
-impl World {
+impl ChannelScenario {
     fn of(seed: u64) -> Self {
         let rng = &mut SeededRng::new(seed, 0);
         let channel = rng.choose(&["email", LOGOUT]);
@@ -234,7 +234,7 @@ fn seeds() -> std::ops::Range<u64> {
 async fn no_world_is_green_while_most_is_missing_or_critical_while_it_arrives() {
     let (stage, mut wrong) = (Stage::new().await, Vec::new());
     for seed in seeds() {
-        let world = World::of(seed);
+        let world = ChannelScenario::of(seed);
         stage.set(world.channel, world.is_held, &world.messages).await;
         let Headline { severity, text, .. } = stage.headline().await;
         wrong.extend(world.objection(severity).map(|why| format!("seed {seed} is {why}: {text} {:?}", world.faults)));
@@ -248,7 +248,7 @@ async fn a_critical_alert_fires_exactly_in_the_worlds_with_a_critical_headline()
     let mut tests = Vec::new();
     let mut stage = Stage::new().await;
     for seed in seeds().take(40) {
-        let world = World::of(seed);
+        let world = ChannelScenario::of(seed);
         stage.recorder = PrometheusBuilder::new().build_recorder();
         stage.set(world.channel, world.is_held, &world.messages).await;
         let severity = stage.headline().await.severity;

@@ -6,8 +6,8 @@ use postrider::internal::diagnosis::{diagnose, read_status};
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::web::api::{Client, Site};
-use support::program::{PATIENCE, Serve};
+use crate::web::api::{ApiServer, Client};
+use support::program::{Serve, TIMEOUT};
 use support::sized;
 use support::{SeededRng, eventually};
 
@@ -143,12 +143,12 @@ async fn gauges(serve: &Serve) -> [BTreeMap<String, u64>; 2] {
 }
 
 async fn check(seed: u64) {
-    let (site, night) = (Site::new().await, Night::of(seed));
+    let (site, night) = (ApiServer::new().await, Night::of(seed));
     site.sql(&night.statements).await;
     let expected = [sum(night.waiting), sum(night.failed)];
     let (serve, token) = (site.serve_idle(&[]).await, site.token(&["reader"]).await);
     let api = Client { serve: &serve, token: &token };
-    eventually(PATIENCE, "the first count of the gauges", async || {
+    eventually(TIMEOUT, "the first count of the gauges", async || {
         gauges(&serve).await != [BTreeMap::new(), BTreeMap::new()]
     })
     .await;
@@ -227,7 +227,7 @@ async fn every_view_gives_the_same_reasons_and_counts_each_delivery_once() {
 
 #[tokio::test]
 async fn no_view_advises_more_replicas_or_slots_for_the_backlog_of_a_slow_receiver() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let backlog = r#"
         insert into postrider.channels (name, max_age, errors, declared_at) values ('webhook', '1 day', '{}', now());
         insert into postrider.replicas values ('a', '1', '{"webhook": {}}', now(), 'infinity');
@@ -241,7 +241,7 @@ async fn no_view_advises_more_replicas_or_slots_for_the_backlog_of_a_slow_receiv
         page,
         site.run(&["deliveries", "summary"]).await.stdout,
         site.run(&["deliveries", "explain", &id]).await.stdout,
-        site.run(&["doctor", "--name-server", crate::world::name_server()]).await.stdout,
+        site.run(&["doctor", "--name-server", crate::fixtures::name_server()]).await.stdout,
         site.run(&["audit"]).await.stdout,
     ];
     for view in views {

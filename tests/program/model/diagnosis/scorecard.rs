@@ -40,14 +40,14 @@ enum Fate {
     UnderWay,
 }
 
-struct Site {
+struct TrafficScenario {
     rng: SeededRng,
     channels: BTreeMap<&'static str, Vec<Message>>,
     /// A statement that sets a hold, a rate or the state of an actor.
     statement: Option<&'static str>,
 }
 
-impl Site {
+impl TrafficScenario {
     /// A tiny or a larger site that delivered everything until four hours ago.
     fn after_a_good_day(seed: u64) -> Self {
         let mut site = Self { rng: SeededRng::new(seed, 0), channels: BTreeMap::new(), statement: None };
@@ -96,16 +96,16 @@ impl Site {
 struct Kind {
     name: &'static str,
     /// Adds what has happened since the good day.
-    events: fn(&mut Site),
+    events: fn(&mut TrafficScenario),
 }
 
 impl Kind {
-    const fn new(name: &'static str, events: fn(&mut Site)) -> Self {
+    const fn new(name: &'static str, events: fn(&mut TrafficScenario)) -> Self {
         Self { name, events }
     }
 
     async fn put_on(&self, stage: &Stage, seed: u64) {
-        let mut site = Site::after_a_good_day(seed);
+        let mut site = TrafficScenario::after_a_good_day(seed);
         (self.events)(&mut site);
         stage.clear().await;
         for (channel, messages) in &site.channels {

@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::process::Command;
 
-use support::program::{PATIENCE, command};
+use support::program::{TIMEOUT, command};
 use support::{TempDirExt, temp_dir};
 
 /// A URL, and variables behind it. The server listens at `{port}` of 127.0.0.1 and in `{folder}`, but not in `{empty}`.
@@ -74,7 +74,7 @@ async fn login_of(mut client: Command, form: &str) -> Login {
         }
     };
     tokio::select! {
-        login = tokio::time::timeout(PATIENCE, serving) => login.expect(form).expect(form),
+        login = tokio::time::timeout(TIMEOUT, serving) => login.expect(form).expect(form),
         ended = client.output() => panic!("{form}: {ended:?}"),
     }
 }

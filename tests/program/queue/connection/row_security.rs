@@ -10,9 +10,9 @@ use postrider_actors::{Queue, Retention};
 use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::channels::mail::email::{account_at, announce};
-use crate::world::Receiving;
+use crate::fixtures::Receiving;
 use support::outbound::dns::{Dns, Found};
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
     for (table, channel) in cases {
         let state =
             format!("select concat_ws(' ', status, last_error) from postrider.deliveries where channel = '{channel}'");
-        eventually(PATIENCE, channel, async || database.scalar::<String>(&state).await != "pending").await;
+        eventually(TIMEOUT, channel, async || database.scalar::<String>(&state).await != "pending").await;
         assert_eq!(database.scalar::<String>(&state).await, "pending database", "{table}");
     }
     serve.terminate().await;
@@ -100,7 +100,7 @@ async fn the_start_and_doctor_warn_of_a_condition_that_hides_no_row_yet() {
         sqlx::raw_sql(policy).execute(database.pool()).await.unwrap();
         let log = receiving.serve(&scratch, &["--database-url", &url]).await.terminate().await;
         assert_eq!(log.contains(WARNING), warns, "{log}");
-        let doctor = run(&["doctor", "--database-url", &url, "--name-server", crate::world::name_server()]).await;
+        let doctor = run(&["doctor", "--database-url", &url, "--name-server", crate::fixtures::name_server()]).await;
         assert_eq!(doctor.stdout.contains(WARNING), warns, "{doctor:?}");
     }
 }

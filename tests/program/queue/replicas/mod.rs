@@ -6,17 +6,17 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::world::{ISSUER, Receiving, name_server, sign_out};
-use support::program::{PATIENCE, Serve, key, run, secret};
+use crate::fixtures::{ISSUER, Receiving, name_server, sign_out};
+use support::program::{Serve, TIMEOUT, key, run, secret};
 use support::{TempDirExt, TestDatabase, eventually, sized, temp_dir};
 
-struct Site {
+struct ReplicasFixture {
     scratch: TempDir,
     database: TestDatabase,
     receiving: Receiving,
 }
 
-impl Site {
+impl ReplicasFixture {
     async fn new() -> Self {
         let (scratch, database) = (temp_dir(), support::granted_database().await);
         for name in ["one.key", "other.key"] {
@@ -42,7 +42,7 @@ impl Site {
         Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", sized("200ms", "10ms")]].concat()).await
     }
 
-    async fn run(&self, words: &[&str]) -> support::program::Done {
+    async fn run(&self, words: &[&str]) -> support::program::ProgramOutput {
         run(&[words, &["--database-url", &self.database.url()]].concat()).await
     }
 
@@ -72,7 +72,7 @@ impl Site {
     }
 
     async fn until_dropped(&self) {
-        eventually(PATIENCE, "the mail is dropped", async || {
+        eventually(TIMEOUT, "the mail is dropped", async || {
             self.problems("failed").await.iter().any(|one| one["error"] == "no_relay")
         })
         .await;
@@ -81,20 +81,20 @@ impl Site {
 
 #[tokio::test]
 async fn a_replica_without_a_relay_leaves_all_mail_to_one_with_a_relay() {
-    let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
+    let (site, mailbox) = (ReplicasFixture::new().await, Mailbox::start(None).await.unwrap());
     // It has been dropping mail until the other one starts.
     let without = site.serve(&[]).await;
     let with = site.serve_mail(&mailbox).await;
     for _ in 0..20 {
         site.send_mail().await;
     }
-    eventually(PATIENCE, "all arrived", async || mailbox.received().len() == 20).await;
-    eventually(PATIENCE, "it says so", async || without.stderr().contains("leaves the channel to others")).await;
+    eventually(TIMEOUT, "all arrived", async || mailbox.received().len() == 20).await;
+    eventually(TIMEOUT, "it says so", async || without.stderr().contains("leaves the channel to others")).await;
 
     with.terminate().await;
     site.send_mail().await;
     site.let_a_minute_pass().await;
-    eventually(PATIENCE, "the mail waits, and the cause is named", async || {
+    eventually(TIMEOUT, "the mail waits, and the cause is named", async || {
         let unserved = site.problems("unserved").await;
         unserved.iter().any(|one| one["cause"].as_str().unwrap().contains("lacks a mail relay (--smtp-url)"))
     })
@@ -110,13 +110,13 @@ async fn a_replica_without_a_relay_leaves_all_mail_to_one_with_a_relay() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn mail_that_was_dropped_is_shown_and_arrives_after_a_retry() {
-    let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
+    let (site, mailbox) = (ReplicasFixture::new().await, Mailbox::start(None).await.unwrap());
     let without = site.serve(&[]).await;
     site.send_mail().await;
     site.until_dropped().await;
     let with = site.serve_mail(&mailbox).await;
     site.run(&["deliveries", "retry", "--channel", "email", "--error", "no_relay", "--yes"]).await.ok();
-    eventually(PATIENCE, "it arrived", async || mailbox.received().len() == 1).await;
+    eventually(TIMEOUT, "it arrived", async || mailbox.received().len() == 1).await;
     with.terminate().await;
     without.terminate().await;
 }
@@ -125,7 +125,7 @@ async fn mail_that_was_dropped_is_shown_and_arrives_after_a_retry() {
 #[ignore = "slow: make test-long"]
 async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_ends() {
     const NEW: &str = "https://new.example.com";
-    let site = Site::new().await;
+    let site = ReplicasFixture::new().await;
     let older = site.serve(&[]).await;
     let younger = site.serve_as(NEW, &key(&site.scratch).await).await;
     let told = site.run(&["deliveries", "summary"]).await.ok();
@@ -142,12 +142,12 @@ async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_en
     for _ in 0..10 {
         sign_out(&mut connection, &site.receiving.uri()).await;
     }
-    eventually(PATIENCE, "all arrived", async || site.receiving.claims().len() == 10).await;
+    eventually(TIMEOUT, "all arrived", async || site.receiving.claims().len() == 10).await;
     assert!(site.receiving.claims().iter().all(|claims| claims["iss"] == ISSUER));
 
     older.terminate().await;
     sign_out(&mut connection, &site.receiving.uri()).await;
-    eventually(PATIENCE, "the younger one sends", async || site.receiving.claims().len() == 11).await;
+    eventually(TIMEOUT, "the younger one sends", async || site.receiving.claims().len() == 11).await;
     assert_eq!(site.receiving.claims().iter().filter(|claims| claims["iss"] == NEW).count(), 1);
     assert_eq!(site.problems("disagreeing").await, [Value::Null; 0]);
     younger.terminate().await;
@@ -156,7 +156,7 @@ async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_en
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn keys_disagree_only_if_two_replicas_have_none_in_common() {
-    let site = Site::new().await;
+    let site = ReplicasFixture::new().await;
     let (new, one, other) = (site.scratch.arg("new.pem"), site.scratch.arg("one.key"), site.scratch.arg("other.key"));
     run(&["keys", "generate", &new]).await.ok();
     let oldest = site.serve(&["--webhook-key", &one]).await;
@@ -187,7 +187,7 @@ async fn keys_disagree_only_if_two_replicas_have_none_in_common() {
 
 #[tokio::test]
 async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
-    let site = Site::new().await;
+    let site = ReplicasFixture::new().await;
     let local = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
     site.run(&[&["webhooks", "add", "--owner", "acme", "--url", &site.receiving.uri()], &local[..]].concat())
         .await
@@ -202,7 +202,7 @@ async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
     assert!(told.contains("No running replica has this channel") && told.contains("--webhook-key"), "{told}");
     let (_, _, page) = serve.get("/admin").await;
     assert!(page.contains("--webhook-key") && !page.contains("Nothing is wrong"), "{page}");
-    eventually(PATIENCE, "the alert has its metric", async || {
+    eventually(TIMEOUT, "the alert has its metric", async || {
         let gauge = "postrider_deliveries_in_trouble{channel=\"webhook\",state=\"unserved\",error=\"\"} 1\n";
         serve.get("/metrics").await.2.contains(gauge)
     })

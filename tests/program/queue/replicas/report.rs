@@ -10,9 +10,9 @@ use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChildId, RestartIntensity, SenderIndex};
 use serde_json::{Value, json};
 
-use crate::web::api::{Client, Site};
+use crate::web::api::{ApiServer, Client};
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 async fn replicas(api: Client<'_>) -> Vec<Value> {
     api.ask("GET /summary").await.is(200)["replicas"].as_array().unwrap().clone()
@@ -25,7 +25,7 @@ fn shows(text: &str, present: &[&str], absent: &[&str]) {
 }
 
 /// A host whose actors stay down after their first end.
-async fn embedded(site: &Site) -> Subsystem {
+async fn embedded(site: &ApiServer) -> Subsystem {
     let key = WebhookKey::from_file(site.key.as_ref()).unwrap();
     let https = HttpsConfig { name_server: Some(site.dns.address()), ..HttpsConfig::default() };
     let webhook: Arc<dyn Channel> = Arc::new(Webhook::new(HttpsClient::new(https).unwrap(), key));
@@ -37,12 +37,12 @@ async fn embedded(site: &Site) -> Subsystem {
 
 #[tokio::test]
 async fn an_actor_that_is_down_in_a_host_is_named_everywhere_until_the_host_shuts_down() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let host = embedded(&site).await;
     host.kill(&ChildId::Sender(Webhook::channel_name(), SenderIndex::BOTH[1]));
     let (token, serve) = (site.token(&["backend"]).await, site.serve_idle(&[]).await);
     let reported = "select count(*) from postrider.replicas where actors @> '[{\"state\": \"down\"}]'";
-    eventually(PATIENCE, "a heartbeat reports it", async || site.sql(reported).await == "1").await;
+    eventually(TIMEOUT, "a heartbeat reports it", async || site.sql(reported).await == "1").await;
 
     let api = Client { serve: &serve, token: &token };
     let first = replicas(api).await.remove(0);
@@ -82,7 +82,7 @@ async fn an_actor_that_is_down_in_a_host_is_named_everywhere_until_the_host_shut
 }
 
 /// Adds the replicas `{name}1` to `{name}{count}`. A negative `silence` keeps them running without heartbeats.
-async fn register(site: &Site, name: &str, count: u32, silence: &str, actors: Value) {
+async fn register(site: &ApiServer, name: &str, count: u32, silence: &str, actors: Value) {
     site.sql(&format!(
         "insert into postrider.replicas (id, release, channels, started_at, seen_at, host, program, pid, actors)
          select '{name}' || n, '9.0.0', '{{\"email\": {{}}}}', now() - interval '3 days', now() - interval '{silence}',
@@ -94,7 +94,7 @@ async fn register(site: &Site, name: &str, count: u32, silence: &str, actors: Va
 
 #[tokio::test]
 async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any_release_and_number() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let (token, serve) = (site.token(&["backend"]).await, site.serve_idle(&[]).await);
     let api = Client { serve: &serve, token: &token };
     let stuck =

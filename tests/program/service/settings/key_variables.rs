@@ -6,10 +6,10 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 
 use crate::channels::mail::custom::secret;
-use crate::channels::webhook::Site;
+use crate::channels::webhook::WebhookFixture;
 use crate::doctor::doctor;
-use crate::world::{RSA_KEY, name_server};
-use support::program::{PATIENCE, Serve, command, run_command};
+use crate::fixtures::{RSA_KEY, name_server};
+use support::program::{Serve, TIMEOUT, command, run_command};
 use support::{TempDirExt, eventually, temp_dir};
 
 fn pem(algorithm: SigningAlgorithm) -> String {
@@ -61,7 +61,7 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
     ] {
         let mail = Mail::new("Code", "493817").to(to).with_sender(sender).sealed(key);
         mail.send(&mut database.connect().await).await.unwrap();
-        eventually(PATIENCE, to, async || !mailbox.received_by(to).is_empty()).await;
+        eventually(TIMEOUT, to, async || !mailbox.received_by(to).is_empty()).await;
         assert!(mailbox.received_by(to)[0].field("DKIM-Signature").unwrap().contains(selector), "{to}");
     }
     assert_eq!(serve.get("/unsubscribe/token").await.0, 200, "only a link key switches this page on");
@@ -98,7 +98,7 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
 
 #[tokio::test]
 async fn doctor_passes_a_new_webhook_key_alone_only_after_the_reseal() {
-    let site = Site::new(Vec::new()).await;
+    let site = WebhookFixture::new(Vec::new()).await;
     let new = support::program::secret(&site.scratch, "new.key");
     let complaints = async |key: &str| {
         let mut checks = doctor(&site.database, &[("POSTRIDER_WEBHOOK_KEY", key)], "webhook key").await;

@@ -3,12 +3,12 @@
 use tokio::net::TcpListener;
 
 use crate::commands::migrate::has_schema;
-use crate::world::name_server;
-use support::program::{Done, key, run};
+use crate::fixtures::name_server;
+use support::program::{ProgramOutput, key, run};
 use support::{TempDirExt, TestDatabase, temp_dir};
 
 /// Runs `serve --migrate` on an empty database, which must stay as it is.
-async fn refused(database: &TestDatabase, arguments: &[&str], code: i32, words: &[&str]) -> Done {
+async fn refused(database: &TestDatabase, arguments: &[&str], code: i32, words: &[&str]) -> ProgramOutput {
     let url = database.url();
     let mut all = vec!["serve", "--migrate", "--database-url", &url, "--name-server", name_server()];
     all.extend(arguments);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::world::name_server;
+use crate::fixtures::name_server;
 use support::outbound::dns::{Dns, Found};
 use support::program::{command, run, run_command};
 use support::{TempDirExt, TestDatabase, temp_dir};

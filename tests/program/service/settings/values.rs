@@ -15,8 +15,8 @@ use postrider::local::ca::Ca;
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
-use crate::world::RSA_KEY;
-use support::program::{Done, command, key, run, run_command};
+use crate::fixtures::RSA_KEY;
+use support::program::{ProgramOutput, command, key, run, run_command};
 use support::{TempDirExt, TestDatabase, is_full, temp_dir};
 
 type Save = fn(&str) -> Vec<u8>;
@@ -83,16 +83,16 @@ async fn files(scratch: &TempDir) -> Vec<(&'static str, String, Result)> {
 }
 
 /// Hashes the password on standard input, for the login `ada`.
-async fn hash(typed: &[u8]) -> Done {
+async fn hash(typed: &[u8]) -> ProgramOutput {
     let mut command = command(&["keys", "hash-password", "--name", "ada"]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(typed).await.unwrap();
-    Done::of(child.wait_with_output().await.unwrap())
+    ProgramOutput::of(child.wait_with_output().await.unwrap())
 }
 
 /// Runs `serve` without a database: it accepts its settings and files, and then ends with 7. Settings that are tried
 /// replace the usual ones.
-async fn serve(scratch: &TempDir, environment: &[(&str, &str)], flags: &[&str], tried: &[&str]) -> Done {
+async fn serve(scratch: &TempDir, environment: &[(&str, &str)], flags: &[&str], tried: &[&str]) -> ProgramOutput {
     let (no_database, key) = (format!("postgresql:///x?host={}", scratch.arg("")), key(scratch).await);
     let usual = [("--issuer", "https://id.example"), ("--listen", "127.0.0.1:0"), ("--name-server", "127.0.0.1:9")];
     let mut command = command(&["serve", "--signing-key", &key, "--database-url", &no_database]);
@@ -195,7 +195,7 @@ const VALUES: [(&str, &str, &str, &str); 39] = [
 ];
 
 /// The ways to give settings to the program: flags, variables, variables in quotes, and the settings file.
-async fn given(scratch: &TempDir, settings: &[(&str, &str, &str)], source: usize) -> Done {
+async fn given(scratch: &TempDir, settings: &[(&str, &str, &str)], source: usize) -> ProgramOutput {
     let quoted: Vec<String> = settings.iter().map(|(_, _, typed)| format!("\"{}\"", typed.trim_end())).collect();
     let (mut environment, mut flags) = (Vec::new(), Vec::new());
     let (mut lines, file) = (String::new(), scratch.arg("settings"));

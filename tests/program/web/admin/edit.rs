@@ -5,10 +5,10 @@ use postrider::web::admin::{Admin, Role, Visitor, router};
 use tokio::net::TcpListener;
 
 use super::{Page, between, header, send, shows, unescaped};
-use crate::world::empty_answer;
+use crate::fixtures::empty_answer;
 use support::http::{FORM, Request};
 use support::outbound::receiver::Step;
-use support::program::{PATIENCE, run};
+use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually};
 
 const ENDPOINT: &str = "/receivers/endpoint";
@@ -64,7 +64,7 @@ async fn a_held_endpoint_is_corrected_and_tested_and_its_failures_reach_the_new_
     let first = format!("/deliveries/{}", failed[0]);
     shows(&page.get(&first).await, &["has another URL now"], &[]);
     page.post(&format!("{first}/retry"), &[]).await;
-    eventually(PATIENCE, "it arrives at the new URL", async || page.receiving.receiver.seen().len() == 2).await;
+    eventually(TIMEOUT, "it arrives at the new URL", async || page.receiving.receiver.seen().len() == 2).await;
     let redirected = page.follow(&page.post(&format!("{ENDPOINT}/redirect"), &[("owner", &id)]).await).await;
     shows(&redirected, &["go to the new URL"], &["keep an earlier URL"]);
     assert_eq!(wrong.seen().len(), 1);
@@ -157,7 +157,7 @@ async fn a_form_saves_only_what_its_operator_changed() {
                     from postrider.webhook_endpoints";
     assert_eq!(page.sql(stored).await, ["https://meanwhile.example.com/|two\nlines|{a.b,c.*}|f|0"]);
     page.follow(&page.submit(&form, &[("url", &page.receiving.uri())]).await).await;
-    eventually(PATIENCE, "the waiting message follows", async || page.receiving.receiver.seen().len() == 1).await;
+    eventually(TIMEOUT, "the waiting message follows", async || page.receiving.receiver.seen().len() == 1).await;
 }
 
 #[tokio::test]

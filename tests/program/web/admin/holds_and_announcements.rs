@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Page, between, shows, unescaped};
 use crate::web::admin::served::send;
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 const MAIL: &str = "select (postrider.send_mail('{ada@rcpt.example}', 'Reset', 'Your link'))[1]";
 const BULK_MAIL: &str = "select (postrider.send_mail('{bob@rcpt.example}', 'Offer', 'Buy', bulk => true))[1]";
@@ -26,7 +26,7 @@ impl Page {
 
     async fn settled(&self) {
         let pending = "select id from postrider.deliveries where status = 'pending'";
-        eventually(PATIENCE, "nothing is pending", async || self.sql(pending).await.is_empty()).await;
+        eventually(TIMEOUT, "nothing is pending", async || self.sql(pending).await.is_empty()).await;
     }
 }
 
@@ -153,7 +153,7 @@ async fn a_withdrawal_cancels_one_announcement_and_no_other_mail() {
     let told = page.run(&["deliveries", "cancel", "--announcement", &ids[2], "--yes", "--by", "kim"]).await.ok();
     assert_eq!(told, "cancelled 2 deliveries\n");
 
-    eventually(PATIENCE, "the page's cancel has ended", async || !page.get("").await.contains("By page")).await;
+    eventually(TIMEOUT, "the page's cancel has ended", async || !page.get("").await.contains("By page")).await;
     shows(&page.get("").await, &["Stays"], &["By API", "By command"]);
     page.run(&["deliveries", "release", "--all-mail", "--by", "kim"]).await.ok();
     page.settled().await;

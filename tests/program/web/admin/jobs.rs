@@ -4,9 +4,9 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::Page;
-use crate::world::empty_answer;
+use crate::fixtures::empty_answer;
 use support::outbound::receiver::Step;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{eventually, peer};
 
 /// 300 endpoints with their history, mail to 200 people, and a busy hour. `$URL` accepts everything, and `$GONE` nothing.
@@ -66,7 +66,7 @@ async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
     let count = async |condition: &str| {
         page.sql(&format!("select count(*) from postrider.deliveries where {condition}")).await.remove(0)
     };
-    eventually(PATIENCE, "Ada has her mail", async || {
+    eventually(TIMEOUT, "Ada has her mail", async || {
         count("channel = 'email' and status = 'succeeded'").await == "202"
     })
     .await;
@@ -75,12 +75,12 @@ async fn each_job_of_support_takes_at_most_four_clicks_and_axe_finds_nothing() {
     browsing.arg(peer::script("admin/jobs.py")).args([format!("http://{}/admin", page.serve.address()), url]);
     browsing.arg(peer::installed().join("node_modules/axe-core/axe.min.js"));
     browsing.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/target/admin/jobs")).kill_on_drop(true);
-    let browsed = timeout(7 * PATIENCE, browsing.output()).await.expect("the browser ends").unwrap();
+    let browsed = timeout(7 * TIMEOUT, browsing.output()).await.expect("the browser ends").unwrap();
     assert!(browsed.status.success(), "{}", String::from_utf8_lossy(&browsed.stderr));
     println!("{}", String::from_utf8_lossy(&browsed.stdout));
 
     // The invoice, 12 messages to the corrected URL, and last night's 24.
-    eventually(PATIENCE, "all that was retried arrives", async || {
+    eventually(TIMEOUT, "all that was retried arrives", async || {
         count("attempt > 1 and status = 'succeeded'").await == "37"
     })
     .await;

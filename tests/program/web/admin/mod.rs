@@ -12,8 +12,8 @@ use postrider::local::mailbox::Mailbox;
 use sqlx::{AssertSqlSafe, Row};
 use tempfile::TempDir;
 
+use crate::fixtures::{NO_RETRIES, Receiving};
 use crate::web::admin::served::{Answer, header, send, token};
-use crate::world::{NO_RETRIES, Receiving};
 use support::program::{Serve, secret};
 use support::{TempDirExt, TestDatabase, temp_dir};
 
@@ -83,7 +83,7 @@ impl Page {
     }
 
     /// Runs a command of the program on the same database.
-    async fn run(&self, words: &[&str]) -> support::program::Done {
+    async fn run(&self, words: &[&str]) -> support::program::ProgramOutput {
         support::program::run(&[words, &["--database-url", &self.database.url()]].concat()).await
     }
 

@@ -153,7 +153,7 @@ async fn a_refused_login_is_critical_and_stands_above_a_customer_until_mail_gets
     page.sql("select postrider.send_mail(array['ada@rcpt.example'], 'Reset', 'Text')").await;
     let is_better =
         async || page.get("").await.contains("warning\">Some resets and other e-mails are not being delivered.");
-    support::eventually(support::program::PATIENCE, "a mail gets out", is_better).await;
+    support::eventually(support::program::TIMEOUT, "a mail gets out", is_better).await;
 }
 
 #[tokio::test]

@@ -10,10 +10,10 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::world::{NO_RETRIES, Receiving, sign_out, status, waiting};
+use crate::fixtures::{NO_RETRIES, Receiving, sign_out, status, waiting};
 use support::http::{FORM, Request};
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, Serve, command, run};
+use support::program::{Serve, TIMEOUT, command, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 use support::{peer, sized};
 
@@ -125,7 +125,7 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
     // An operation that takes over two seconds gets a page of its own.
     if done.0 == 303 && !support::is_full() {
         let page = format!("GET {}", header(&done, "location"));
-        eventually(PATIENCE, "the operation ends", async || {
+        eventually(TIMEOUT, "the operation ends", async || {
             done = send(&serve, &page, &cookie, "").await;
             done.2.contains("3 of 3 retried")
         })
@@ -208,7 +208,7 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
             guesses.push(guess(&serve, &format!("{round}-{name}")).await);
         }
         for mut guess in guesses {
-            timeout(PATIENCE, guess.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+            timeout(TIMEOUT, guess.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
         }
     }
     for _ in 0..5 {
@@ -229,7 +229,7 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
             stream.read_exact(&mut status).await.is_ok() && status.ends_with(b"429")
         });
     }
-    while !timeout(PATIENCE, answers.join_next()).await.unwrap().expect("the line of the name fills").unwrap() {}
+    while !timeout(TIMEOUT, answers.join_next()).await.unwrap().expect("the line of the name fills").unwrap() {}
     assert_eq!(send(&serve, login, &[("Cookie", browser)], right).await.0, 303);
     assert_eq!(send(&serve, login, &[("Cookie", browser)], "name=ann&password=wrong").await.0, 403);
     assert_eq!(send(&serve, "GET /admin", &[("Cookie", browser)], "").await.0, 303, "the cookie is no session");
@@ -259,7 +259,7 @@ async fn in_a_browser_by_keyboard_alone_a_failure_is_found_understood_retried_an
     sqlx::query(hold).bind(HOSTILE).execute(database.pool()).await.unwrap();
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "it failed", async || status(&database, id).await == "failed").await;
+    eventually(TIMEOUT, "it failed", async || status(&database, id).await == "failed").await;
     let rename = "update postrider_identity.oidc_clients c set name = $1 from postrider.deliveries d
                    where d.id = $2 and d.owner = c.id returning c.id";
     let owner: String = sqlx::query_scalar(rename).bind(HOSTILE).bind(id).fetch_one(database.pool()).await.unwrap();
@@ -278,7 +278,7 @@ async fn browse(serve: &Serve, id: Uuid, hostile: Uuid, owner: String) {
         owner,
     ]);
     browsing.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/target/admin")).kill_on_drop(true);
-    let browsed = timeout(7 * PATIENCE, browsing.output()).await.expect("the browser ends").unwrap();
+    let browsed = timeout(7 * TIMEOUT, browsing.output()).await.expect("the browser ends").unwrap();
     assert!(browsed.status.success(), "{}", String::from_utf8_lossy(&browsed.stderr));
 }
 
@@ -291,7 +291,7 @@ async fn without_its_database_the_page_says_so_and_what_to_do() {
     assert_eq!(code, 503);
     assert!(body.contains("The database does not answer") && body.contains("Nothing is lost"), "{body}");
     database.set_reachable(true).await;
-    eventually(PATIENCE, "it is there again", async || serve.get("/admin/deliveries").await.0 == 200).await;
+    eventually(TIMEOUT, "it is there again", async || serve.get("/admin/deliveries").await.0 == 200).await;
     serve.terminate().await;
 }
 
@@ -302,7 +302,7 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
-    eventually(PATIENCE, "it is delivered", async || status(&database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it is delivered", async || status(&database, id).await == "succeeded").await;
     let owner: String =
         sqlx::query_scalar("select owner from postrider.deliveries").fetch_one(database.pool()).await.unwrap();
     let (cookie, token) = token(&serve, &[]).await;
@@ -313,7 +313,7 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
 
     let tested = post("backchannel_logout", &format!("act=test&owner={owner}")).await;
     let test = header(&tested, "location").split_once("tested=").unwrap().1.parse().unwrap();
-    eventually(PATIENCE, "the test arrived", async || status(&database, test).await == "succeeded").await;
+    eventually(TIMEOUT, "the test arrived", async || status(&database, test).await == "succeeded").await;
     let refused = post("email", "act=test&address=ann").await;
     assert!(refused.0 == 400 && refused.2.contains("not an e-mail address"), "{}", refused.2);
 
@@ -322,7 +322,7 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
     assert!(page.contains("Release only backchannel_logout") && page.contains("held by "), "{page}");
     let waits = sign_out(&mut database.connect().await, &receiving.uri()).await;
     post("backchannel_logout", "act=release").await;
-    eventually(PATIENCE, "it is sent", async || status(&database, waits).await == "succeeded").await;
+    eventually(TIMEOUT, "it is sent", async || status(&database, waits).await == "succeeded").await;
     // The end of an id is enough.
     for (field, words) in [("id=abcdef123456", "No deliveries match"), ("to=ann", "No deliveries match")] {
         let corrected = send(&serve, &format!("GET /admin/deliveries?{field}"), &cookie, "").await.2;
@@ -333,7 +333,7 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
     assert_eq!(header(&send(&serve, &ending, &cookie, "").await, "location"), format!("/admin/deliveries/{waits}"));
     let history = send(&serve, "GET /admin/history", &cookie, "").await.2;
     assert!(history.contains("held the channel backchannel_logout"), "{history}");
-    eventually(PATIENCE, "the chart has the attempts", async || {
+    eventually(TIMEOUT, "the chart has the attempts", async || {
         let page = send(&serve, "GET /admin/channels/backchannel_logout", &cookie, "").await.2;
         page.contains("3 succeeded, 0 retried, 0 failed")
     })
@@ -377,7 +377,7 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     let waits =
         "update postrider.deliveries set due_at = due_at + interval '1 hour', ready_at = ready_at + interval '1 hour'
                   where last_error = '503' and claim_token is null";
-    eventually(PATIENCE, "it waits for a retry", async || {
+    eventually(TIMEOUT, "it waits for a retry", async || {
         sqlx::query(waits).execute(pool).await.unwrap().rows_affected() > 0
     })
     .await;
@@ -399,12 +399,12 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     let act = async |act: &str| send(&serve, &format!("POST /admin/deliveries/{id}/{act}"), &cookie, &form).await;
     assert_eq!(act("again").await.0, 400, "it has not succeeded yet");
     assert!(header(&act("send").await, "location").ends_with("done=send"));
-    eventually(PATIENCE, "it is sent", async || status(&database, id).await == "succeeded").await;
+    eventually(TIMEOUT, "it is sent", async || status(&database, id).await == "succeeded").await;
     shows(&page, &["<code>202</code>", " ms<", "Send again"], &["Send now", "Sorry!"]).await;
     assert_eq!(act("send").await.0, 409);
     let copied = act("again").await;
     let copy: Uuid = header(&copied, "location")["/admin/deliveries/".len()..][..36].parse().unwrap();
-    eventually(PATIENCE, "the copy is sent", async || status(&database, copy).await == "succeeded").await;
+    eventually(TIMEOUT, "the copy is sent", async || status(&database, copy).await == "succeeded").await;
     assert!(copy != id && receiving.receiver.seen().last().unwrap().request.contains("4711"));
     shows(&of_acme, &["2 succeeded, 1 retried, 0 failed", "up to date"], &[]).await;
     let acts = ["added endpoint acme", &format!("made delivery {id} due"), &format!("sent delivery {id} again")];

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
-use super::{Client, Site};
-use crate::world::Receiving;
+use super::{ApiServer, Client};
+use crate::fixtures::Receiving;
 use support::outbound::receiver::{Step, http};
 use support::peer::installed;
-use support::program::Done;
+use support::program::ProgramOutput;
 use support::{TempDirExt, repository};
 
 fn tools() -> PathBuf {
@@ -17,17 +17,17 @@ fn tools() -> PathBuf {
 }
 
 /// Runs a program in the scratch folder. Generators and type checkers can take long on a busy machine.
-async fn run(site: &Site, program: impl AsRef<Path>, arguments: &[&str]) {
+async fn run(site: &ApiServer, program: impl AsRef<Path>, arguments: &[&str]) {
     let mut command = Command::new(program.as_ref());
     command.args(arguments).current_dir(site.scratch.join(".")).env("no_proxy", "*").kill_on_drop(true);
-    let done = Done::of(command.output().await.expect("run scripts/install-test-peers.sh"));
+    let done = ProgramOutput::of(command.output().await.expect("run scripts/install-test-peers.sh"));
     assert_eq!(done.code, Some(0), "{}: {}{}", program.as_ref().display(), done.stdout, done.stderr);
 }
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn a_portal_works_with_generated_clients_and_needs_no_cast() {
-    let (tools, site) = (tools(), Site::new().await);
+    let (tools, site) = (tools(), ApiServer::new().await);
     let answer = |request: &str| {
         let status = if request.starts_with("POST /in ") { "200 OK" } else { "410 Gone" };
         Some(http(status, &["content-length: 0", "connection: close"], ""))

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 
 /// Every row that a request could change.
 const STATE: &str = "select concat(
@@ -37,7 +37,7 @@ fn body_for(operation: &Value) -> Value {
 
 #[tokio::test]
 async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a_reader_changes_nothing() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let tokens = [
         site.token(&["backend", "--allow", "events,mail,tokens"]).await,
@@ -122,7 +122,7 @@ async fn on_every_route_a_customer_neither_reads_nor_changes_anothers_data_and_a
 
 #[tokio::test]
 async fn a_customer_cannot_leave_its_name_reach_private_networks_or_undo_what_an_operator_did() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     // It sends nothing, so the address is only judged.
     let serve = site.serve_idle(&["--private-network", "10.20.0.0/16"]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::{Client, Site};
-use crate::world::Receiving;
+use super::{ApiServer, Client};
+use crate::fixtures::Receiving;
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 const URL: &str = "https://acme.example.com/in";
 
 #[tokio::test]
 async fn a_customer_chooses_neither_order_nor_long_texts_but_may_send_back_what_an_operator_chose() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&["--api-endpoints-per-customer", "2"]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
     let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
@@ -48,7 +48,7 @@ async fn a_customer_chooses_neither_order_nor_long_texts_but_may_send_back_what_
 
 #[tokio::test]
 async fn a_customer_lowers_an_operators_rate_and_lifts_it_neither_by_clearing_it_nor_with_a_new_endpoint() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&["--owner-per-second", "20"]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
     let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
@@ -84,7 +84,7 @@ async fn a_customer_lowers_an_operators_rate_and_lifts_it_neither_by_clearing_it
 
 #[tokio::test]
 async fn a_replica_keeps_its_limit_against_a_customers_rate_and_the_api_limits_a_customers_copies() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let receiving = Receiving::content(&site.scratch).await;
     let reach = ["--extra-roots", receiving.roots(), "--allow-network-for-tests-and-demos", "127.0.0.0/8"];
     let (idle, limited) =
@@ -96,14 +96,14 @@ async fn a_replica_keeps_its_limit_against_a_customers_rate_and_the_api_limits_a
     acme.add("/endpoints", json!({ "url": receiving.uri(), "per_second": 100_000 })).await;
     site.sql("select count(postrider.send_webhook('acme', 'invoice.paid', '{}')) from generate_series(1, 9)").await;
     let sent = "select count(*) from postrider.deliveries where status = 'succeeded'";
-    eventually(PATIENCE, "all are sent", async || site.sql(sent).await == "9").await;
+    eventually(TIMEOUT, "all are sent", async || site.sql(sent).await == "9").await;
     let took =
         site.sql("select extract(epoch from max(status_since) - min(created_at)) from postrider.deliveries").await;
     assert!(took.parse::<f64>().unwrap() > 1.9, "nine attempts at four a second took {took} s");
 
     let again =
         format!("POST /deliveries/{}/send-again", site.sql("select id from postrider.deliveries limit 1").await);
-    eventually(PATIENCE, "the customer has sent enough copies", async || {
+    eventually(TIMEOUT, "the customer has sent enough copies", async || {
         acme.ask(&again).await.json["detail"]
             .as_str()
             .is_some_and(|detail| detail.contains("3 test messages and copies"))
@@ -113,7 +113,7 @@ async fn a_replica_keeps_its_limit_against_a_customers_rate_and_the_api_limits_a
 
 #[tokio::test]
 async fn cleanup_abandons_the_old_backlog_of_a_customers_own_hold_or_rate_and_keeps_that_of_an_operators() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
     let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
@@ -141,7 +141,7 @@ async fn cleanup_abandons_the_old_backlog_of_a_customers_own_hold_or_rate_and_ke
     let abandoned = "select string_agg(concat(e.description, ' ', d.ordinal, ' ', d.last_error), ', ' order by e.id)
                        from postrider.deliveries d join postrider.webhook_endpoints e on e.id::text = d.owner
                       where d.status <> 'pending'";
-    eventually(PATIENCE, "cleanup has run", async || !site.sql(abandoned).await.is_empty()).await;
+    eventually(TIMEOUT, "cleanup has run", async || !site.sql(abandoned).await.is_empty()).await;
     assert_eq!(site.sql(abandoned).await, "own hold 1 abandoned, own rate 1 abandoned");
     assert_eq!(site.sql("select count(*) from postrider.deliveries where ordinal = 2 and claimable").await, "2");
 }

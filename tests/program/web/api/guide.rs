@@ -6,11 +6,11 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{Client, Site};
-use crate::world::Receiving;
+use super::{ApiServer, Client};
+use crate::fixtures::Receiving;
 use support::eventually;
 use support::outbound::receiver::{Step, http};
-use support::program::{PATIENCE, run_command, secret};
+use support::program::{TIMEOUT, run_command, secret};
 
 /// The fields whose values differ from run to run.
 const VARYING: [&str; 11] =
@@ -71,7 +71,7 @@ fn fits(printed: &Value, answer: &Value) -> bool {
 #[ignore = "needs third-party programs: make test-peers"]
 async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
     support::peer::needed(); // curl
-    let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
+    let (site, mailbox) = (ApiServer::new().await, Mailbox::start(None).await.unwrap());
     let answer = |status: &str| vec![Step::Send(http(status, &["content-length: 0", "connection: close"], ""))];
     let old = Receiving::scripted(&site.scratch, vec![answer("410 Gone")]).await;
     let new = old.beside(vec![answer("202 Accepted")]).await;
@@ -104,14 +104,14 @@ async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
 
     let delivery = shell.next().await["deliveries"][0].as_str().unwrap().to_owned();
     let is_held = async || acme.ask(&format!("GET {endpoint}")).await.is(200)["held_since"].is_string();
-    eventually(PATIENCE, "the message fails, and the endpoint is held", is_held).await;
+    eventually(TIMEOUT, "the message fails, and the endpoint is held", is_held).await;
     assert_eq!(shell.next().await["items"][0]["id"], delivery);
     assert_eq!(shell.next().await["url"], shell.variables["NEW_URL"]);
     assert_eq!(shell.next().await["accepted"], true);
     assert_eq!(shell.next().await["held_since"], Value::Null);
     assert_eq!(shell.next().await["messages"], 1);
     let read = async || acme.ask(&format!("GET /deliveries/{delivery}")).await.is(200);
-    eventually(PATIENCE, "the message arrives", async || read().await["status"] == "succeeded").await;
+    eventually(TIMEOUT, "the message arrives", async || read().await["status"] == "succeeded").await;
     let read = read().await;
     assert!(read["attempts"][1]["code"] == 202 && read["payload"]["data"]["invoice"] == 7, "{read}");
 
@@ -129,7 +129,7 @@ async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
     let again = format!("POST /deliveries/{delivery}/send-again");
     let copy = acme.send_once(&again, "copy", json!({})).await.is(201);
     assert_eq!(acme.send_once(&again, "copy", json!({})).await.is(201)["id"], copy["id"]);
-    eventually(PATIENCE, "the copy arrives", async || new.seen().len() == 3).await;
+    eventually(TIMEOUT, "the copy arrives", async || new.seen().len() == 3).await;
     assert!(new.seen()[2].request.contains("Bearer open-sesame"));
 
     let found = "select count(*) from postrider.deliveries where metadata ->> 'reference' = 'invoice 7'";
@@ -137,7 +137,7 @@ async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
 
     for count in [1, 2] {
         shell.next().await;
-        eventually(PATIENCE, "the mail arrives", async || mailbox.received().len() == count).await;
+        eventually(TIMEOUT, "the mail arrives", async || mailbox.received().len() == count).await;
     }
     assert_eq!(shell.next().await, Value::Null);
     assert_eq!(shell.next().await["status"], 401);

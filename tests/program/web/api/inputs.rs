@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 
 #[tokio::test]
 async fn no_route_ignores_an_unknown_parameter_or_field_and_customer_narrows_both_lists() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend", "--allow", "events,mail,tokens"]).await;
     let api = Client { serve: &serve, token: &token };

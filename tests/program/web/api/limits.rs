@@ -3,15 +3,15 @@
 use serde_json::json;
 use sqlx::Connection;
 
-use super::{Answer, Client, Site};
+use super::{Answer, ApiServer, Client};
 use support::eventually;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
 async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_delivery() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let (serve, strict) = tokio::join!(site.serve_idle(&[]), site.serve(&["--send", "off", "--api-per-second", "1"]));
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];
     let [api, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
@@ -35,7 +35,7 @@ async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_deliver
     assert_eq!(api.ids("/clients?").await, [""; 0]);
 
     let hasty = Client { serve: &strict, ..api };
-    eventually(PATIENCE, "the rate is exceeded", async || {
+    eventually(TIMEOUT, "the rate is exceeded", async || {
         let answer = hasty.ask("GET /clients").await;
         answer.status != 200 && answer.refused(429, "1 requests in a second").head.contains("retry-after: ")
     })
@@ -44,7 +44,7 @@ async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_deliver
 
     // One customer's bodies never arrive. That takes its own places, and no connection.
     let mut slow = Vec::new();
-    eventually(PATIENCE, "the customer has too many requests under way", async || {
+    eventually(TIMEOUT, "the customer has too many requests under way", async || {
         slow.push(acme.begin("POST /endpoints", "Content-Length: 9\r\n", "").await);
         acme.ask("GET /endpoints").await.status == 429
     })
@@ -61,8 +61,8 @@ async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_deliver
     }
     let blocked = "select count(*) from pg_locks l join pg_database d on d.oid = l.database
                     where d.datname = current_database() and l.relation = 'postrider.api_tokens'::regclass and not l.granted";
-    eventually(PATIENCE, "four requests have a connection", async || site.sql(blocked).await == "4").await;
-    eventually(PATIENCE, "the process is ready", async || serve.get("/health/ready").await.0 == 200).await;
+    eventually(TIMEOUT, "four requests have a connection", async || site.sql(blocked).await == "4").await;
+    eventually(TIMEOUT, "the process is ready", async || serve.get("/health/ready").await.0 == 200).await;
     assert!(site.sql(blocked).await.parse::<u32>().unwrap() <= 4);
     lock.rollback().await.unwrap();
     for request in waiting {

@@ -3,9 +3,9 @@
 use serde_json::json;
 use sqlx::Connection;
 
-use super::{Answer, Client, Site};
-use crate::world::leave_deadlocks_unresolved;
-use support::program::PATIENCE;
+use super::{Answer, ApiServer, Client};
+use crate::fixtures::leave_deadlocks_unresolved;
+use support::program::TIMEOUT;
 use support::{eventually, sized};
 
 /// The sessions that wait for a lock in a statement about endpoints.
@@ -14,7 +14,7 @@ const WAITING: &str = "select count(*) from pg_stat_activity
 
 #[tokio::test]
 async fn a_customers_slow_requests_take_one_connection_whatever_its_tokens_and_even_if_it_hangs_up() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let tokens = [
         site.token(&["one", "--customer", "acme"]).await,
@@ -37,7 +37,7 @@ async fn a_customers_slow_requests_take_one_connection_whatever_its_tokens_and_e
     let slow = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
     let request = format!("POST /endpoints/{id}/rotate");
     let first = one.begin(&request, "", "").await;
-    eventually(PATIENCE, "the first request is slow", async || site.sql(slow).await == "1").await;
+    eventually(TIMEOUT, "the first request is slow", async || site.sql(slow).await == "1").await;
     drop(first);
     let mut others = Vec::new();
     for client in [one, two].repeat(3) {
@@ -67,7 +67,7 @@ async fn an_operator_who_removes_an_ordered_endpoint_gives_way_to_the_host_too()
 
 /// `scope` has the flags of the token that removes the endpoint.
 async fn removes_beside_the_host(scope: &[&str]) {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     leave_deadlocks_unresolved(&site.database).await;
     let serve = site.serve_idle(&[]).await;
     let tokens = [site.token(&["backend"]).await, site.token(&[&["remover"], scope].concat()).await];
@@ -81,7 +81,7 @@ async fn removes_beside_the_host(scope: &[&str]) {
     let mut host = connection.begin().await.unwrap();
     sqlx::query("update postrider.webhook_endpoints set description = 'paid'").execute(&mut *host).await.unwrap();
     let removal = remover.begin(&format!("DELETE /endpoints/{id}"), "", "").await;
-    eventually(PATIENCE, "the removal waits for the host", async || site.sql(WAITING).await == "1").await;
+    eventually(TIMEOUT, "the removal waits for the host", async || site.sql(WAITING).await == "1").await;
     let left = "select concat(count(*), ' up to ', max(ordinal)) from postrider.deliveries where status = 'pending'";
     assert_eq!(site.sql(left).await, "500 up to 500");
     let limit = sized("60s", "900ms");

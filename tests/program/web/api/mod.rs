@@ -21,20 +21,20 @@ use tokio::net::TcpStream;
 
 use support::http::{Request, Response};
 use support::outbound::dns::{Dns, Found};
-use support::program::{Done, Serve, run, secret};
+use support::program::{ProgramOutput, Serve, run, secret};
 use support::{TestDatabase, temp_dir};
 
 /// A rate that no test reaches by chance.
 pub const UNLIMITED: [&str; 2] = ["--api-per-second", "100000"];
 
-pub struct Site {
+pub struct ApiServer {
     pub scratch: TempDir,
     pub database: TestDatabase,
     pub dns: Dns,
     pub key: String,
 }
 
-impl Site {
+impl ApiServer {
     pub async fn new() -> Self {
         let (scratch, database) = (temp_dir(), support::granted_database().await);
         let key = secret(&scratch, "webhook.key");
@@ -52,7 +52,7 @@ impl Site {
         self.serve(&[&["--send", "off"], &UNLIMITED[..], further].concat()).await
     }
 
-    pub async fn run(&self, words: &[&str]) -> Done {
+    pub async fn run(&self, words: &[&str]) -> ProgramOutput {
         run(&[words, &["--database-url", &self.database.url()]].concat()).await
     }
 

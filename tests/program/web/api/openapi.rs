@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 
 async fn served() -> Value {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     Client { serve: &serve, token: &site.token(&["backend"]).await }.ask("GET /openapi.json").await.is(200)
 }

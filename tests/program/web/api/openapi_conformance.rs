@@ -3,10 +3,10 @@
 use serde_json::json;
 use tokio::process::Command;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 use support::TempDirExt;
 use support::peer::installed;
-use support::program::Done;
+use support::program::ProgramOutput;
 
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,\
                       response_schema_conformance";
@@ -15,7 +15,7 @@ const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_co
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
 async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["schemathesis", "--allow", "events,mail,tokens"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -65,8 +65,8 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
         .current_dir(site.scratch.join("."))
         .env("no_proxy", "*")
         .kill_on_drop(true);
-    let Done { code, stdout, stderr } =
-        Done::of(schemathesis.output().await.expect("run scripts/install-test-peers.sh"));
+    let ProgramOutput { code, stdout, stderr } =
+        ProgramOutput::of(schemathesis.output().await.expect("run scripts/install-test-peers.sh"));
     println!("{stdout}");
     assert_eq!(code, Some(0), "{stderr}\n{}", serve.stderr());
     assert_eq!(site.sql("select count(*) from postrider.deliveries where attempt > 0").await, "1", "nothing was sent");

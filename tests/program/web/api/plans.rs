@@ -13,14 +13,14 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 use crate::web::admin::served::{self, header, plan_in};
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 use support::{eventually, sized};
 
 /// Two replicas that send nothing. The first makes each plan, and the second carries it out.
 struct Desk {
-    site: Site,
+    site: ApiServer,
     replicas: [Serve; 2],
     token: String,
 }
@@ -56,14 +56,14 @@ fn number_after(text: &str, words: &str) -> usize {
 async fn read_until(terminal: &mut Child, end: &str) -> String {
     let (mut shown, mut more) = (Vec::new(), [0; 4096]);
     while !String::from_utf8_lossy(&shown).contains(end) {
-        let read = timeout(PATIENCE, terminal.stdout.as_mut().unwrap().read(&mut more)).await.unwrap().unwrap();
+        let read = timeout(TIMEOUT, terminal.stdout.as_mut().unwrap().read(&mut more)).await.unwrap().unwrap();
         assert!(read > 0, "{end} is missing in {}", String::from_utf8_lossy(&shown));
         shown.extend(&more[..read]);
     }
     String::from_utf8_lossy(&shown).into_owned()
 }
 
-impl Site {
+impl ApiServer {
     /// Runs a command on a terminal, up to its question.
     pub async fn prompt(&self, words: &str) -> (String, Child) {
         let (program, url) = (env!("CARGO_BIN_EXE_postrider"), self.database.url());
@@ -79,13 +79,13 @@ impl Site {
 pub async fn answer(mut terminal: Child, word: &str) -> (bool, String) {
     let mut keys = terminal.stdin.take().unwrap();
     keys.write_all(format!("{word}\n").as_bytes()).await.unwrap();
-    let output = timeout(PATIENCE, terminal.wait_with_output()).await.unwrap().unwrap();
+    let output = timeout(TIMEOUT, terminal.wait_with_output()).await.unwrap().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
 impl Desk {
     async fn new() -> Self {
-        let site = Site::new().await;
+        let site = ApiServer::new().await;
         let replicas = [site.serve_idle(&[]).await, site.serve_idle(&[]).await];
         Self { token: site.token(&["support"]).await, replicas, site }
     }
@@ -156,7 +156,7 @@ impl Desk {
                 let answer = self.post("/operations", &format!("plan={id}&typed={count}")).await;
                 assert!(answer.0 == 200 || header(&answer, "location").ends_with(&id), "{answer:?}");
                 let mut page = String::new();
-                eventually(PATIENCE, "the other replica shows the end", async || {
+                eventually(TIMEOUT, "the other replica shows the end", async || {
                     page = self.replicas[0].get(&format!("/admin/operations/{id}")).await.2;
                     page.contains("Done.")
                 })
@@ -165,7 +165,7 @@ impl Desk {
             }
             Way::Api => {
                 let mut result = Value::Null;
-                eventually(PATIENCE, "the plan is done", async || {
+                eventually(TIMEOUT, "the plan is done", async || {
                     result = self.api(1).ask(&format!("POST /plans/{id}/run")).await.is(200);
                     result["state"] == "done"
                 })
@@ -399,7 +399,7 @@ async fn a_retry_leaves_out_a_failed_code_that_has_a_successor_also_after_that_o
 
 #[tokio::test]
 async fn a_plan_that_runs_out_of_time_has_no_code_that_it_has_not_checked() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     for status in ["failed", "succeeded"] {
         site.sql(&format!(
             "select postrider.send_mail(array[n || '@rcpt.example'], 'Code', '1', dedup_key => 'code') from generate_series(1, 700) n;
@@ -408,7 +408,7 @@ async fn a_plan_that_runs_out_of_time_has_no_code_that_it_has_not_checked() {
         .await;
     }
     let connection = &mut site.database.connect().await;
-    for (within, replaced, more) in [(PATIENCE, 700, false), (Duration::ZERO, 500, true)] {
+    for (within, replaced, more) in [(TIMEOUT, 700, false), (Duration::ZERO, 500, true)] {
         let planning = PlanRequest { action: BulkAction::Retry, include: &[], time_budget: within };
         let plan = planning.plan_matches(connection, &Criteria::default()).await.unwrap();
         assert_eq!((plan.ids.len(), plan.left_out[0].count, plan.more), (0, replaced, more));
@@ -493,7 +493,7 @@ async fn an_interrupted_plan_goes_on_where_it_was_and_a_stopped_or_expired_one_c
 
     for (typed, batches, retried) in [("&typed=1200", "2", "500"), ("", "4", "1000")] {
         desk.post("/operations", &format!("plan={id}{typed}")).await;
-        eventually(PATIENCE, "a batch fails", async || {
+        eventually(TIMEOUT, "a batch fails", async || {
             desk.site.sql("select last_value from public.batches").await == batches
         })
         .await;
@@ -565,7 +565,7 @@ async fn the_form_of_an_earlier_release_works_unless_more_match_than_it_confirms
     assert!(status == 409 && page.contains("4 deliveries match now, and you confirmed 3"), "{page}");
     assert_eq!(desk.owners("pending").await, "");
     desk.post("/operations", &format!("act=retry-all&channel=email&count=5&at={at}")).await;
-    eventually(PATIENCE, "they are retried", async || desk.owners("failed").await == "erased late").await;
+    eventually(TIMEOUT, "they are retried", async || desk.owners("failed").await == "erased late").await;
 }
 
 #[tokio::test]

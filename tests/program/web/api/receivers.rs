@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 
 #[tokio::test]
 async fn two_replicas_agree_on_tokens_and_on_repeated_requests_and_store_no_secret() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let (first, second) = tokio::join!(site.serve_idle(&[]), site.serve_idle(&[]));
     let nobody = Client { serve: &first, token: "" };
     nobody.ask("GET /openapi.json").await.refused(404, "postrider tokens add");
@@ -60,7 +60,7 @@ async fn two_replicas_agree_on_tokens_and_on_repeated_requests_and_store_no_secr
 
 #[tokio::test]
 async fn receivers_of_all_kinds_have_the_same_life() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
     let api = Client { serve: &serve, token: &token };

@@ -2,15 +2,15 @@
 
 use serde_json::json;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 use crate::web::admin::served;
 use support::eventually;
-use support::program::{PATIENCE, Serve};
+use support::program::{Serve, TIMEOUT};
 use support::relay::Relay;
 
 #[tokio::test]
 async fn the_server_ends_a_stalled_request_within_a_second_and_the_request_starts_over() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let relay = Relay::start(&site.database.options()).await;
     let (url, dns) = (relay.url(), site.dns.address().to_string());
     let flags = ["--database-url", &url, "--webhook-key", &site.key, "--name-server", &dns, "--send", "off"];
@@ -40,13 +40,13 @@ async fn the_server_ends_a_stalled_request_within_a_second_and_the_request_start
 
     let acts = "select string_agg(kind, ' ' order by kind collate \"C\") from postrider.events where silence between '1ms' and '999ms'";
     let expected = "deliveries_cancelled delivery_cancelled delivery_retried";
-    eventually(PATIENCE, "each act is done once", async || site.sql(acts).await == expected).await;
+    eventually(TIMEOUT, "each act is done once", async || site.sql(acts).await == expected).await;
 }
 
 /// The endpoint's name has no address, so each test message is cancelled. The first cancel of each request is cut off.
 #[tokio::test]
 async fn a_test_message_is_recorded_once_although_its_cancel_stalls() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let (serve, token) = (site.serve(&[]).await, site.token(&["operator"]).await);
     let api = Client { serve: &serve, token: &token };
     api.add("/endpoints", json!({ "customer": "acme", "url": "https://acme.example.com/in" })).await;

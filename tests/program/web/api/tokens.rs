@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 
 #[tokio::test]
 async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_the_databases_clock() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["portal", "--allow", "tokens", "--expires-in", "2d"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -69,7 +69,7 @@ async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_th
 
 #[tokio::test]
 async fn a_token_that_only_sends_is_refused_at_every_other_route() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let (token, full) = (
         site.token(&["mailer", "--allow", "mail", "--send-only"]).await,

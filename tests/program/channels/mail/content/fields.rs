@@ -8,7 +8,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::channels::mail::content::folder::write;
 use crate::channels::mail::custom::{Post, read, refusal};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{Cases, SeededRng, TempDirExt, eventually, sized, temp_dir};
 
 const EXAMPLE: &str = r#"{
@@ -115,7 +115,7 @@ async fn all_fields_that_the_call_accepts_are_rendered() {
         let read = "select concat(last_error, ' ', payload) from postrider.deliveries where status = $1";
         sqlx::query_scalar(read).bind(status).fetch_all(post.database.pool()).await.unwrap()
     };
-    eventually(3 * PATIENCE, "nothing is pending", async || with("pending").await.is_empty()).await;
+    eventually(3 * TIMEOUT, "nothing is pending", async || with("pending").await.is_empty()).await;
     assert_eq!(with("failed").await, [""; 0]);
     assert_eq!(post.mailbox.received().len(), accepted);
     post.serve.terminate().await;

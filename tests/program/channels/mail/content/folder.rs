@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::channels::mail::custom::{Post, read, refusal};
-use support::program::{PATIENCE, command, run, run_command};
+use support::program::{TIMEOUT, command, run, run_command};
 use support::{TempDirExt, eventually, temp_dir};
 
 const FILES: [(&str, &str); 9] = [
@@ -67,7 +67,7 @@ async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates
 
     write(&post.scratch, &[("de/invitation.txt.hbs", "Subject: Neu\n\nHallo\n{{taem}}")]);
     post.serve.signal("HUP");
-    eventually(PATIENCE, "the fault is logged", async || post.serve.stderr().contains("de/invitation.txt.hbs:4")).await;
+    eventually(TIMEOUT, "the fault is logged", async || post.serve.stderr().contains("de/invitation.txt.hbs:4")).await;
     assert_eq!(sent(invitation, "de").await[1], "Hallo\nGrüße");
     run(&["mail", "preview", "--mail-templates", &folder]).await.failed(2, &["de/invitation.txt.hbs:4", "taem"]);
     write(&post.scratch, &FILES);

@@ -9,7 +9,7 @@ use postrider_actors::{Queue, Retention};
 use serde_json::json;
 
 use crate::channels::mail::custom::{Post, read, refusal, seal_key};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TempDirExt, eventually, sized, temp_dir};
 
 const BODIES: &str = "select count(*)::text from postrider.bodies";
@@ -134,7 +134,7 @@ async fn a_compressed_body_of_several_parts_is_unpacked_once() {
     let reads = "select round(s.idx_tup_fetch / (pg_column_size(b.content) / 2000.0))::text
                    from postrider.bodies b, pg_stat_all_tables s join pg_class c on c.reltoastrelid = s.relid
                   where c.oid = 'postrider.bodies'::regclass";
-    eventually(PATIENCE, "the counts", async || database.scalar::<String>(reads).await != "0").await;
+    eventually(TIMEOUT, "the counts", async || database.scalar::<String>(reads).await != "0").await;
     assert_eq!(database.scalar::<String>(reads).await, "1");
 }
 
@@ -151,14 +151,14 @@ async fn large_mail_leaves_a_slot_to_a_reset() {
     let post = Post::start(temp_dir(), "POSTRIDER_SLOTS_PER_SENDER=1").await;
     let (connection, email) = (&mut post.database.connect().await, "email".parse().unwrap());
     let by = Operator::new("kim").unwrap();
-    post.mailbox.answer_after(PATIENCE);
+    post.mailbox.answer_after(TIMEOUT);
     queue::hold_channel(connection, &email, &by).await.unwrap();
     post.database.scalar::<String>(&large("'{ada@rcpt.example,bob@rcpt.example,eve@rcpt.example}'")).await;
     post.send(Mail::new("Reset", "Link").to("eve@rcpt.example")).await;
     queue::release_channel(connection, &email, &by).await.unwrap();
     let begun = "select concat(string_agg(coalesce(payload #>> '{message,subject}', 'large'), ' ' order by created_at))
                    from postrider.deliveries where attempt > 0";
-    eventually(PATIENCE, "two attempts", async || post.database.scalar::<String>(begun).await.contains(' ')).await;
+    eventually(TIMEOUT, "two attempts", async || post.database.scalar::<String>(begun).await.contains(' ')).await;
     assert_eq!(post.database.scalar::<String>(begun).await, "large Reset");
 }
 
@@ -173,7 +173,7 @@ async fn cancelling_a_newsletter_leaves_out_the_large_mail_of_an_earlier_release
     Mail::new("News", "Text").to("eve@rcpt.example").bulk().send(connection).await.unwrap();
 
     let all = Criteria::default().with([(Criterion::Channel, Some("announcement"))]);
-    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: PATIENCE };
+    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: TIMEOUT };
     let plan = planning.plan_matches(connection, &all).await.unwrap();
     assert!(plan.ids.len() == 2 && plan.ids.iter().all(|id| id.to_string() != invoice), "{plan:?}");
     assert!(plan.left_out[0].to_string().starts_with("Large mails: 1."));

@@ -18,7 +18,7 @@ use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection};
 use tempfile::TempDir;
 
-use support::program::{PATIENCE, Serve, run};
+use support::program::{Serve, TIMEOUT, run};
 use support::{TempDirExt, TestDatabase, eventually, is_full, temp_dir};
 
 /// A `serve` that has only a relay and a sender.
@@ -61,14 +61,14 @@ impl Post {
     }
 
     pub async fn arrived(&self, address: &str) -> Received {
-        eventually(PATIENCE, address, async || !self.mailbox.received_by(address).is_empty()).await;
+        eventually(TIMEOUT, address, async || !self.mailbox.received_by(address).is_empty()).await;
         self.mailbox.received_by(address).remove(0)
     }
 
     /// Waits until the delivery has this status and error.
     pub async fn becomes(&self, id: DeliveryId, state: &str) {
         let read = format!("select concat_ws(' ', status, last_error) from postrider.deliveries where id = '{id}'");
-        eventually(PATIENCE, state, async || self.database.scalar::<String>(&read).await == state).await;
+        eventually(TIMEOUT, state, async || self.database.scalar::<String>(&read).await == state).await;
     }
 }
 
@@ -153,7 +153,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     post.becomes(id, "succeeded").await;
     let again = "update postrider.deliveries set status = 'pending', due_at = now(), ready_at = now() where id = $1";
     sqlx::query(again).bind(id.as_uuid()).execute(&mut connection).await.unwrap();
-    eventually(PATIENCE, "the repeat", async || post.mailbox.received_by("hidden@rcpt.example").len() == 2).await;
+    eventually(TIMEOUT, "the repeat", async || post.mailbox.received_by("hidden@rcpt.example").len() == 2).await;
     assert!(post.mailbox.received_by("hidden@rcpt.example")[1].bytes == hidden.bytes, "each attempt sends the same");
 
     for content in ["'s', 't', sender => 'a@bank.example'", r"mime => E'From: A <a@bank.example>\n\nt'"] {
@@ -318,7 +318,7 @@ async fn a_relay_without_starttls_is_named_at_the_start_and_no_certificate_is_bl
     let flags = ["--database-url", &url, "--name-server", "127.0.0.1:9", "--smtp-url", &relay];
     run(&[&["serve"], &flags[..]].concat()).await.failed(2, &["e-mail needs --mail-from"]);
     let serve = Serve::start(&scratch, &[&flags[..], &["--mail-from", "post@mill.example"]].concat()).await;
-    eventually(PATIENCE, "the relay is tried", async || serve.stderr().contains("does not offer STARTTLS")).await;
+    eventually(TIMEOUT, "the relay is tried", async || serve.stderr().contains("does not offer STARTTLS")).await;
     let log = serve.terminate().await;
     assert!(log.contains("smtp+plain://") && !log.contains("certificate"), "{log}");
 }

@@ -7,7 +7,7 @@ use postrider::queue::{self, Operator};
 use sqlx::{AssertSqlSafe, Connection, Row};
 
 use crate::channels::mail::custom::{Post, read, refusal, seal_key};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{eventually, sized, temp_dir};
 
 /// Many times the slots of [`start`].
@@ -43,7 +43,7 @@ async fn a_mail_passes_the_batch_before_it_and_the_batch_arrives_too() {
     let before = arrived_before_a_reset(&post).await;
     assert!(before < batch_size() / 3, "{before} arrived first");
     post.mailbox.answer_after(Duration::ZERO);
-    eventually(PATIENCE, "the batch", async || post.mailbox.received().len() == batch_size() + 1).await;
+    eventually(TIMEOUT, "the batch", async || post.mailbox.received().len() == batch_size() + 1).await;
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn each_person_gets_her_mails_in_order_after_a_hold() {
         let all = post.mailbox.received().len() + 3 * people.len();
         let released = std::time::Instant::now();
         queue::release_channel(connection, &email, &by).await.unwrap();
-        eventually(PATIENCE, "all mails", async || post.mailbox.received().len() == all).await;
+        eventually(TIMEOUT, "all mails", async || post.mailbox.received().len() == all).await;
         // On a stalled machine, a mail rightly passes one that has been under way for 2 s.
         let may_pass = !support::is_full() && released.elapsed().as_secs() >= 2;
         let received = post.mailbox.received();

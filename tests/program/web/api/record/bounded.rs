@@ -3,8 +3,8 @@
 use postrider::local::mailbox::Mailbox;
 use serde_json::{Map, json};
 
-use crate::web::api::{Client, Site};
-use support::program::{PATIENCE, Serve, secret};
+use crate::web::api::{ApiServer, Client};
+use support::program::{Serve, TIMEOUT, secret};
 use support::{TempDirExt, eventually, sized};
 
 const JSON: &str = "Content-Type: application/json\r\n";
@@ -28,7 +28,7 @@ fn peak_bytes(serve: &Serve) -> usize {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_long_list_in_a_mail_takes_little_memory_and_cannot_render_without_end() {
-    let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
+    let (site, mailbox) = (ApiServer::new().await, Mailbox::start(None).await.unwrap());
     let folder = site.scratch.join("templates");
     std::fs::create_dir(&folder).unwrap();
     let row =
@@ -44,7 +44,7 @@ async fn a_long_list_in_a_mail_takes_little_memory_and_cannot_render_without_end
     let send = async |row: &str, count: usize, seal: bool| {
         api.raw("POST /mail", JSON, &report(&list(row, count), seal)).await.is(202);
         let pending = "select count(*) from postrider.deliveries where status = 'pending'";
-        eventually(PATIENCE, "the mail ends", async || site.sql(pending).await == "0").await;
+        eventually(TIMEOUT, "the mail ends", async || site.sql(pending).await == "0").await;
     };
 
     send(r#"{"n":1}"#, 3, true).await;
@@ -67,7 +67,7 @@ async fn a_long_list_in_a_mail_takes_little_memory_and_cannot_render_without_end
 
 #[tokio::test]
 async fn the_api_names_the_limit_that_a_request_would_pass() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend", "--allow", "mail", "--allow", "events"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -124,5 +124,5 @@ async fn long_fields_get_the_same_verdict_as_short_ones() {
                unnest('{value,list,object,NULL}'::text[]) kind, unnest('{true,false}'::boolean[]) required,
                format('{"kind": "object", "within": {"rows": {"kind": "list", "within": {"": {"kind": "object",
                         "within": {"n\"": %s}}}}}}', jsonb_build_object('kind', kind, 'is_required', required)) shape"#;
-    assert_eq!(Site::new().await.sql(differences).await, "0");
+    assert_eq!(ApiServer::new().await.sql(differences).await, "0");
 }

@@ -9,16 +9,16 @@ use postrider::local::mailbox::Mailbox;
 use serde_json::{Value, json};
 use sqlx::Connection;
 
-use super::{Client, Site};
+use super::{ApiServer, Client};
 use support::eventually;
-use support::program::{PATIENCE, secret};
+use support::program::{TIMEOUT, secret};
 
 const COUNT: &str = "select count(*) from postrider.deliveries";
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
 async fn an_event_is_recorded_once_however_its_request_is_repeated() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let (first, second) = tokio::join!(site.serve_idle(&[]), site.serve_idle(&[]));
     let token = site.token(&["backend", "--allow", "events"]).await;
     let [one, other] = [&first, &second].map(|serve| Client { serve, token: &token });
@@ -56,7 +56,7 @@ async fn an_event_is_recorded_once_however_its_request_is_repeated() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn an_event_gives_way_to_a_host_that_locks_its_keys_in_another_order() {
-    let site = Site::new().await;
+    let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend", "--allow", "events"]).await;
     let api = Client { serve: &serve, token: &token };
@@ -81,7 +81,7 @@ async fn an_event_gives_way_to_a_host_that_locks_its_keys_in_another_order() {
 
 #[tokio::test]
 async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
-    let (site, mailbox) = (Site::new().await, Mailbox::start(None).await.unwrap());
+    let (site, mailbox) = (ApiServer::new().await, Mailbox::start(None).await.unwrap());
     let (relay, key) = (format!("smtp+plain://{}", mailbox.address()), secret(&site.scratch, "seal.key"));
     let flags = ["--smtp-url", &relay, "--mail-from", "post@mill.example", "--seal-key", &key];
     let (serve, keyless) = tokio::join!(site.serve(&flags), site.serve_idle(&[]));
@@ -104,7 +104,7 @@ async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
     assert!(stored.contains("sign-in") && !stored.contains("hush"), "{stored}");
     site.sql("update postrider.channels set held_since = null, held_by = null").await;
     let statuses = "select string_agg(status, ' ' order by id) from postrider.deliveries";
-    eventually(PATIENCE, "the newest code arrives", async || site.sql(statuses).await == "cancelled succeeded").await;
+    eventually(TIMEOUT, "the newest code arrives", async || site.sql(statuses).await == "cancelled succeeded").await;
     assert_eq!((send().await, site.sql(COUNT).await), (recorded, "2".to_owned()));
     assert!(mailbox.take()[0].text().contains("hush-2"));
 
@@ -114,7 +114,7 @@ async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
         json!([{ "filename": "7.pdf", "content": BASE64_STANDARD.encode(&file), "content_type": "application/pdf" }]);
     let invoice = json!({ "recipients": ["ada@rcpt.example"], "subject": "Invoice", "text": "Thanks", "attachments": attachments });
     api.send("POST /mail", invoice).await.is(202);
-    eventually(PATIENCE, "the invoice arrives", async || !mailbox.received().is_empty()).await;
+    eventually(TIMEOUT, "the invoice arrives", async || !mailbox.received().is_empty()).await;
     let text = mailbox.take()[0].text();
     assert!(MessageParser::default().parse(&text).unwrap().attachment(0).unwrap().contents() == file);
 

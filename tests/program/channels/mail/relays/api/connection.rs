@@ -9,13 +9,13 @@ use uuid::Uuid;
 
 use super::mock::{Behavior, KEY, MockApi, Provider};
 use support::outbound::receiver::{Receiver, Step, http};
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 use support::{TempDirExt, temp_dir};
 
 fn client(ca: &Ca, urls: &[String]) -> Smtp {
     let mut config = SmtpConfig::new(urls.iter().map(|url| Relay::parse(url).unwrap()).collect(), "mill.example");
     config.extra_roots = Some(ca.path().into());
-    config.total_timeout = PATIENCE;
+    config.total_timeout = TIMEOUT;
     Smtp::new(config).unwrap()
 }
 

@@ -16,8 +16,8 @@ use serde_json::json;
 use super::mock::{Behavior, KEY, MockApi, Provider, body_of};
 use super::service::Service;
 use crate::channels::mail::email::{account_at, announce};
-use crate::world::name_server;
-use support::program::PATIENCE;
+use crate::fixtures::name_server;
+use support::program::TIMEOUT;
 use support::{TempDirExt, eventually};
 
 for_each_provider!(each_recipient_gets_one_copy_of_each_kind_of_mail);
@@ -95,7 +95,7 @@ async fn mail_that_fields_cannot_express_goes_to_the_next_relay_or_fails() {
             service.send(mail.to("ada@rcpt.example")).await;
         }
         service.wait_for(states).await;
-        eventually(PATIENCE, "the log names the part", async || {
+        eventually(TIMEOUT, "the log names the part", async || {
             service.serve.stderr().contains("has signed or encrypted content")
         })
         .await;
@@ -124,9 +124,9 @@ async fn a_silent_api_gets_more_than_the_send_timeout_and_then_a_repeat() {
     let service = Service::start(&api, &[]).await;
     api.set(Behavior::Silence);
     let id = service.send(Mail::new("Reset", "Link").to("ada@rcpt.example")).await;
-    eventually(PATIENCE, "the first request", async || !api.sends().is_empty()).await;
+    eventually(TIMEOUT, "the first request", async || !api.sends().is_empty()).await;
     api.set(Behavior::Normal);
-    eventually(PATIENCE * 2, "the repeat", async || service.states().await == "1 succeeded").await;
+    eventually(TIMEOUT * 2, "the repeat", async || service.states().await == "1 succeeded").await;
     let first = attempt_log(&mut service.database.connect().await, id).await.unwrap().remove(0);
     assert!(first.error.as_deref() == Some("timeout") && first.duration_ms >= Some(30_000), "{first:?}");
 }
@@ -147,11 +147,11 @@ async fn a_sender_that_is_killed_in_mid_request_is_followed_by_the_same_idempote
     api.set(Behavior::Silence);
     let ids =
         post.send(&mut database.connect().await, Mail::new("Reset", "Link").to("ada@rcpt.example")).await.unwrap();
-    eventually(PATIENCE, "the first request", async || !api.sends().is_empty()).await;
+    eventually(TIMEOUT, "the first request", async || !api.sends().is_empty()).await;
     api.set(Behavior::Normal);
     Chaos::new(post.subsystem()).kill("email/sender").await.unwrap();
     let read = "select status || ' ' || coalesce(array_to_string(history, ' '), '') from postrider.deliveries";
-    eventually(PATIENCE, "the repeat", async || database.scalar::<String>(read).await.starts_with("succeeded")).await;
+    eventually(TIMEOUT, "the repeat", async || database.scalar::<String>(read).await.starts_with("succeeded")).await;
     post.shut_down().await;
 
     assert!(database.scalar::<String>(read).await.contains("sender_died"));

@@ -6,10 +6,10 @@ use postrider::queue::attempt_log;
 use super::mock::{Behavior, KEY, MockApi, Provider};
 use super::service::Service;
 use crate::doctor::doctor;
-use crate::world::name_server;
+use crate::fixtures::name_server;
 use support::eventually;
 use support::outbound::Unanswering;
-use support::program::{PATIENCE, command, run, run_command};
+use support::program::{TIMEOUT, command, run, run_command};
 
 for_each_provider!(a_fault_of_the_account_keeps_the_mail_and_is_named);
 async fn a_fault_of_the_account_keeps_the_mail_and_is_named(provider: Provider) {
@@ -22,7 +22,7 @@ async fn a_fault_of_the_account_keeps_the_mail_and_is_named(provider: Provider) 
         ids.push(service.send(Mail::new("Reset", "Link").to(format!("p{number}@rcpt.example"))).await);
     }
     let retry_until = async |states: &str| {
-        eventually(PATIENCE, states, async || {
+        eventually(TIMEOUT, states, async || {
             let is_reached = service.states().await == states;
             if !is_reached {
                 service.deliveries(&["make-due", "--channel", "email"]).await;

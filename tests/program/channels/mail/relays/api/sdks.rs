@@ -9,7 +9,7 @@ use super::mock::{KEY, MockApi, Provider, body_of, parse_body};
 use super::service::Service;
 use support::eventually;
 use support::peer::Peer;
-use support::program::PATIENCE;
+use support::program::TIMEOUT;
 
 for_each_provider!(
     #[ignore = "needs third-party programs: make test-peers"]
@@ -58,7 +58,7 @@ async fn botocore_computes_the_same_signature_for_a_send_and_for_the_check() {
     let api = MockApi::start(Provider::Ses).await;
     let service = Service::start(&api, &[]).await;
     service.send(Mail::new("Reset", "Link").to("ada@rcpt.example")).await;
-    eventually(PATIENCE, "the check and the mail", async || api.requests().len() == 2).await;
+    eventually(TIMEOUT, "the check and the mail", async || api.requests().len() == 2).await;
     for request in api.requests() {
         let signed = ["content-type", "host", "x-amz-date"].into_iter();
         let headers: BTreeMap<_, _> = signed.filter_map(|name| Some((name, request.header(name)?))).collect();

@@ -5,8 +5,8 @@ use postrider_actors::DeliveryId;
 use tempfile::TempDir;
 
 use super::mock::MockApi;
-use crate::world::{RSA_KEY, name_server};
-use support::program::{PATIENCE, Serve, command, run, secret};
+use crate::fixtures::{RSA_KEY, name_server};
+use support::program::{Serve, TIMEOUT, command, run, secret};
 use support::{TestDatabase, eventually, temp_dir};
 
 pub struct Service {
@@ -44,7 +44,7 @@ impl Service {
     }
 
     pub async fn wait_for(&self, states: &str) {
-        eventually(PATIENCE, states, async || self.states().await == states).await;
+        eventually(TIMEOUT, states, async || self.states().await == states).await;
     }
 
     /// The output of `postrider deliveries ...`, in one line.

@@ -40,7 +40,7 @@ impl Secrets for OneSecret {
     }
 }
 
-pub struct World {
+pub struct ScimFixture {
     pub database: TestDatabase,
     pub ca: Ca,
     pub recorder: Recorder,
@@ -48,7 +48,7 @@ pub struct World {
     pub linking_by_name: Vec<DestinationId>,
 }
 
-impl World {
+impl ScimFixture {
     pub async fn new() -> Self {
         let channel: Arc<dyn Channel> = Arc::new(Scim::recording(Arc::new(ReferenceDirectory)));
         let recorder = Recorder::new(Channels::new(vec![channel]).unwrap());
@@ -261,7 +261,7 @@ impl World {
 
 /// An identity provider, with an imitated destination.
 pub struct Imitated {
-    pub world: World,
+    pub world: ScimFixture,
     pub mock: Mock,
     pub front: Front,
     pub destination: DestinationId,
@@ -275,7 +275,7 @@ impl Imitated {
 
     /// `behind` passes requests on to `mock`.
     pub async fn behind(behind: Behind, mock: Mock) -> Self {
-        let world = World::new().await;
+        let world = ScimFixture::new().await;
         let front = world.front(behind).await;
         let destination = world.destination("app", &front.url()).await;
         Self { world, mock, front, destination }
@@ -299,26 +299,26 @@ impl Imitated {
 }
 
 /// An identity provider, with scim2-server as its destination.
-pub struct Site {
-    pub world: World,
+pub struct ScimServerFixture {
+    pub world: ScimFixture,
     pub server: ScimServer,
     pub front: Front,
     pub destination: DestinationId,
 }
 
-impl Site {
+impl ScimServerFixture {
     pub async fn with(server: ScimServer) -> Self {
-        Self::of(World::new().await, server).await
+        Self::of(ScimFixture::new().await, server).await
     }
 
     /// Runs `before`, then adds the destination.
-    pub async fn before(before: impl AsyncFnOnce(&World)) -> Self {
-        let world = World::new().await;
+    pub async fn before(before: impl AsyncFnOnce(&ScimFixture)) -> Self {
+        let world = ScimFixture::new().await;
         before(&world).await;
         Self::of(world, ScimServer::start(None)).await
     }
 
-    async fn of(world: World, server: ScimServer) -> Self {
+    async fn of(world: ScimFixture, server: ScimServer) -> Self {
         let front = world.front(Behind::Server(server.port)).await;
         let destination = world.destination("app", &front.url()).await;
         Self { world, server, front, destination }

@@ -11,7 +11,7 @@ use postrider::outbound::header::{CONTENT_TYPE, HeaderValue};
 
 use crate::interop::browser::{Browser, Page};
 use crate::interop::provider::{CLIENT_ID, Provider, SESSION_COOKIE};
-use crate::logout::world::World;
+use crate::logout::fixture::LogoutFixture;
 use support::outbound::{Ca, Receiver, Step, client, destination, http, loopback};
 
 /// The page at `/protected`, which only signed-in users see.
@@ -30,16 +30,16 @@ pub trait RelyingParty: Sized {
 }
 
 /// The provider and the application.
-pub struct Site<R> {
-    pub world: World,
+pub struct RelyingPartyFixture<R> {
+    pub world: LogoutFixture,
     provider: Provider,
     pub application: R,
 }
 
-impl<R: RelyingParty> Site<R> {
+impl<R: RelyingParty> RelyingPartyFixture<R> {
     /// The provider signs tokens with this algorithm. It also publishes a key of every other one.
     pub async fn new(algorithm: SigningAlgorithm) -> Self {
-        let mut world = World::new().await;
+        let mut world = LogoutFixture::new().await;
         world.keys = SigningKeys::new(SigningAlgorithm::ALL.map(generate).into()).unwrap();
         let provider = Provider::start(&world.ca, world.database.pool().clone(), world.keys.clone(), algorithm).await;
         provider.issuer().clone_into(&mut world.issuer);
@@ -98,7 +98,7 @@ pub fn generate(algorithm: SigningAlgorithm) -> SigningKey {
 }
 
 /// A gateway that passes each logout on to the application, and loses the first answer.
-pub async fn losing_the_first_answer<R: RelyingParty>(site: &Site<R>) -> Receiver {
+pub async fn losing_the_first_answer<R: RelyingParty>(site: &RelyingPartyFixture<R>) -> Receiver {
     let (client, uri) = (client(&site.world.ca), destination(&site.application.backchannel_logout_uri()));
     let is_lost = AtomicBool::new(false);
     let answer = Step::Answer(Arc::new(move |request| {

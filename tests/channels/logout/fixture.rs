@@ -23,7 +23,7 @@ use support::{TestDatabase, eventually};
 pub const ISSUER: &str = "https://idp.example";
 pub const SOON: Duration = Duration::from_secs(60);
 
-pub struct World {
+pub struct LogoutFixture {
     /// The issuer of ID tokens and logout tokens.
     pub issuer: String,
     pub database: TestDatabase,
@@ -32,7 +32,7 @@ pub struct World {
     pub account: AccountId,
 }
 
-impl World {
+impl LogoutFixture {
     pub async fn new() -> Self {
         let database = support::database().await;
         let key = |algorithm| SigningKey::generate(algorithm).unwrap();

@@ -19,14 +19,14 @@ use sqlx::{PgConnection, PgPool};
 use crate::identity::link_keys::token::keys;
 use support::TestDatabase;
 
-pub struct World {
+pub struct IdentityFixture {
     pub database: TestDatabase,
     pub keys: LinkKeys,
     pub recorder: Recorder,
     mails: Arc<Mutex<Vec<NotificationMail>>>,
 }
 
-impl World {
+impl IdentityFixture {
     pub async fn new() -> Self {
         let mails = Arc::default();
         let announcement: Arc<dyn Channel> = Arc::new(Announcements { page: 1000 });

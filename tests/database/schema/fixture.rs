@@ -15,12 +15,12 @@ pub enum Way {
 pub const WAYS: [Way; 2] = [Way::Migrate, Way::PrintedSql];
 
 /// In statements, `:owner`, `:app`, `:member` (of the owner) and `:database` stand for their names. `none` is the superuser.
-pub struct Site {
+pub struct SchemaFixture {
     pub database: TestDatabase,
     pub connection: PgConnection,
 }
 
-impl Site {
+impl SchemaFixture {
     pub async fn of(database: TestDatabase) -> Self {
         let mut site = Self { connection: database.connect().await, database };
         let roles = "create role :owner; create role :app; create role :member in role :owner;

@@ -34,8 +34,8 @@ pub enum Message {
     Mail,
 }
 
-pub struct Site {
-    /// `None` between [`Site::stop`] and [`Site::resume`].
+pub struct ServeFixture {
+    /// `None` between [`ServeFixture::stop`] and [`ServeFixture::resume`].
     serve: Option<Serve>,
     flags: Vec<String>,
     pub database: TestDatabase,
@@ -46,7 +46,7 @@ pub struct Site {
     scratch: TempDir,
 }
 
-impl Site {
+impl ServeFixture {
     /// Starts `serve` with all three channels. The flags only name keys and the receivers on this machine.
     pub async fn start(message: Message) -> Self {
         let relay = Mailbox::start(None).await.unwrap();
@@ -55,13 +55,13 @@ impl Site {
         Self::start_with(message, database, relay.address(), relay).await
     }
 
-    /// Like [`Site::start`], beside a million finished deliveries.
+    /// Like [`ServeFixture::start`], beside a million finished deliveries.
     pub async fn after_a_week(message: Message) -> Self {
         let relay = Mailbox::start(None).await.unwrap();
         Self::start_with(message, rows::database_after_a_week().await, relay.address(), relay).await
     }
 
-    /// Like [`Site::start`], with a relay that `serve` reaches through `address`.
+    /// Like [`ServeFixture::start`], with a relay that `serve` reaches through `address`.
     pub async fn start_with(message: Message, database: TestDatabase, address: SocketAddr, relay: Mailbox) -> Self {
         let scratch = temp_dir();
         let (receiver, listening) = receiver::start().await;
@@ -170,7 +170,7 @@ impl Site {
         }
     }
 
-    /// Like [`Site::latency`], for messages that are already recorded. `count` of them must succeed.
+    /// Like [`ServeFixture::latency`], for messages that are already recorded. `count` of them must succeed.
     pub async fn latency_of_recorded(&mut self, count: usize) -> Latency {
         self.until(&format!("count(*) = {count} from {SUCCESSES}")).await;
         let answered = match self.message {

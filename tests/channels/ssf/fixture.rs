@@ -30,7 +30,7 @@ use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 pub const ISSUER: &str = "https://idp.example/tenant";
 pub const SOON: Duration = Duration::from_secs(60);
 
-pub struct World {
+pub struct SsfFixture {
     pub database: TestDatabase,
     pub ca: Ca,
     pub keys: SigningKeys,
@@ -38,7 +38,7 @@ pub struct World {
     secrets: TempDir,
 }
 
-impl World {
+impl SsfFixture {
     pub async fn new() -> Self {
         let database = support::database().await;
         let key = |name: &str| {

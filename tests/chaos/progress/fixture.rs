@@ -36,7 +36,7 @@ const AT_A_LIMIT: Duration = Duration::from_secs(5);
 
 pub type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-pub struct World {
+pub struct ProgressFixture {
     pub plan: Plan,
     pub timing: Timing,
     /// Connects as the role with the manual's grants.
@@ -106,7 +106,7 @@ async fn run_as(pool: PgPool, superuser: PgConnectOptions, plan: Plan, timing: T
     services.extend(plan.readers().map(|_| Service { each: mail.each * 2, allowance: Duration::ZERO, ..mail }));
     let history = RefCell::new(History { receivers: services, ..History::default() });
     let for_probes = PgConnection::connect_with(&superuser).await.unwrap();
-    let world = Rc::new(World { plan, timing, pool, superuser, receivers, people, replicas, log, history });
+    let world = Rc::new(ProgressFixture { plan, timing, pool, superuser, receivers, people, replicas, log, history });
     tokio::select! {
         history = play(&world) => history,
         () = receivers::watch(&mailbox, &world.log) => unreachable!(),
@@ -162,7 +162,7 @@ async fn register(connection: &mut PgConnection, ca: &Ca, log: &Arc<Log>, index:
     Registered { owner: owner.get_or_init(|| added.unwrap()).clone(), generation, _server: Some(server) }
 }
 
-async fn play(world: &Rc<World>) -> History {
+async fn play(world: &Rc<ProgressFixture>) -> History {
     if let Some(readers) = world.plan.readers() {
         hosts::send_newsletter(world, readers).await;
     }
@@ -195,7 +195,7 @@ async fn play(world: &Rc<World>) -> History {
 
 /// Waits until nothing is pending, or until the queue has stood still for longer than anything excuses. With the
 /// strict bound, a message that a busy machine delays would count as lost.
-async fn drain(world: &World) {
+async fn drain(world: &ProgressFixture) {
     let (mut least, mut since) = (i64::MAX, world.log.now());
     while least > 0 && world.log.now() < since + world.timing.lease + Timing::GENEROUS.bound {
         let count = sqlx::query_scalar("select count(*) from postrider.deliveries where status = 'pending'");
@@ -207,7 +207,7 @@ async fn drain(world: &World) {
     }
 }
 
-async fn rows(world: &World) -> Vec<Row> {
+async fn rows(world: &ProgressFixture) -> Vec<Row> {
     let all = sqlx::query_as("select id, owner, status, last_error from postrider.deliveries order by id");
     let all: Vec<(Uuid, String, String, Option<String>)> = all.fetch_all(&world.pool).await.unwrap();
     let row = |(delivery, owner, status, last_error): (_, String, _, _)| {

@@ -23,7 +23,7 @@ use support::{TestDatabase, eventually};
 pub const SOON: Duration = Duration::from_secs(60);
 pub const PAGES: &str = "https://id.example";
 
-pub struct World {
+pub struct MailFixture {
     pub database: TestDatabase,
     pub mailbox: Mailbox,
     pub links: Links,
@@ -41,7 +41,7 @@ pub fn keys(bytes: &[u8]) -> LinkKeys {
     LinkKeys::new(&bytes.iter().copied().map(key).collect::<Vec<_>>()).unwrap()
 }
 
-impl World {
+impl MailFixture {
     pub async fn new(directory: Arc<dyn Directory>) -> Self {
         let links = Links { pages: Pages::new(PAGES).unwrap(), keys: keys(&[1]) };
         let (database, mailbox) = (support::database().await, Mailbox::start(None).await.unwrap());

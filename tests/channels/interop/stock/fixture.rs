@@ -9,13 +9,13 @@ use super::server::{Kind, Limit, Server};
 use super::table::{add_row, is_long};
 use super::transcript::Transcript;
 use support::outbound::without_names;
-use support::program::{PATIENCE, Serve, command, run};
+use support::program::{Serve, TIMEOUT, command, run};
 use support::{TestDatabase, eventually, temp_dir};
 use tempfile::TempDir;
 
 /// From this many errors on a connection, Postfix delays each reply by a second (`smtpd_soft_error_limit`).
 const POSTFIX_SLOWS_DOWN: usize = 10;
-const LONG_PATIENCE: Duration = Duration::from_secs(360);
+const LONG_TIMEOUT: Duration = Duration::from_secs(360);
 
 #[derive(Default)]
 pub struct Setup {
@@ -42,7 +42,7 @@ struct Sent {
     is_bulk: bool,
 }
 
-pub struct Site {
+pub struct MailServerFixture {
     pub situation: &'static str,
     serve: Serve,
     pub transcript: Transcript,
@@ -55,7 +55,7 @@ pub struct Site {
     _scratch: TempDir,
 }
 
-impl Site {
+impl MailServerFixture {
     pub async fn start(kind: Kind, situation: &'static str, setup: Setup) -> Self {
         let (mailbox, spare) = (Inbox::start().await, Inbox::start().await);
         let server = Server::new(kind, mailbox.address.port(), setup.limit).await;
@@ -181,7 +181,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for MailServerFixture {
     fn drop(&mut self) {
         add_row(self);
         if std::thread::panicking() {
@@ -191,5 +191,5 @@ impl Drop for Site {
 }
 
 fn patience() -> Duration {
-    if is_long() { LONG_PATIENCE } else { PATIENCE }
+    if is_long() { LONG_TIMEOUT } else { TIMEOUT }
 }

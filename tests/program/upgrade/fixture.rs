@@ -36,7 +36,7 @@ const LEASE: Duration = Duration::from_secs(130);
 const AUTHORIZATION: &str = "Bearer of-the-tests";
 pub const ISSUER: &str = "https://id.example";
 
-pub struct World {
+pub struct UpgradeFixture {
     pub receivers: Receivers,
     pub mailbox: Mailbox,
     pub letters: Letters,
@@ -65,7 +65,7 @@ impl Observer for Listener {
     }
 }
 
-impl World {
+impl UpgradeFixture {
     pub async fn new(mood: Mood) -> Self {
         let ca = Ca::new();
         let receivers = Receivers::start(&ca, mood).await;
