@@ -64,7 +64,7 @@ async fn start(model: &Model) -> Engine {
 /// Ten minutes without a database cause no busy loop, no restart and no flood of log lines. Work resumes at once when
 /// the database is back.
 #[tokio::test(start_paused = true)]
-async fn a_queue_that_is_away_is_asked_seldom_and_found_again_soon() {
+async fn an_unreachable_queue_is_polled_slowly_and_recovery_is_quick() {
     let loud = Loud::default();
     // With only one subscriber, tracing disables a log line for good if a thread without it reaches the line first.
     let _second = tracing::Dispatch::new(tracing_subscriber::registry());
@@ -93,7 +93,7 @@ async fn a_queue_that_is_away_is_asked_seldom_and_found_again_soon() {
 
 /// An idle channel costs about one query a second, and the shared actors almost none.
 #[tokio::test(start_paused = true)]
-async fn an_idle_channel_asks_once_a_second() {
+async fn an_idle_channel_polls_once_a_second() {
     let model = model().await;
     let engine = start(&model).await;
     tokio::time::sleep(Duration::from_secs(10)).await;

@@ -231,7 +231,7 @@ async fn is_claimed_for_the_first_time(queue: &PgQueue) {
 }
 
 #[tokio::test]
-async fn a_lease_that_could_not_be_given_back_is_given_back_later() {
+async fn a_failed_lease_release_is_retried_later() {
     let mut server = Server::start().await;
     let queue = interrupt_a_claim(&mut server, |proxy| proxy.lead_to("/nowhere".into())).await;
     commits_wait_for(&mut server.operator, "").await;
@@ -251,7 +251,7 @@ async fn claims_go_on_after_the_primary_vanished_while_it_waited_for_its_standby
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn silent_connections_cost_no_call_and_no_place_in_the_pool() {
+async fn silently_dead_connections_fail_no_call_and_leak_no_pool_slot() {
     let server = Server::start().await;
     let pool = queue::pool(&server.options().into(), SOON, 1);
     drop(pool.acquire().await.unwrap());

@@ -65,7 +65,7 @@ fn a_failover_to_a_synchronous_standby_loses_nothing_acknowledged_and_keeps_orde
 }
 
 #[tokio::test]
-async fn a_claim_of_what_has_an_order_outlives_a_crash() {
+async fn a_claim_of_an_ordered_delivery_survives_a_crash() {
     commits::outlive_a_crash().await;
 }
 

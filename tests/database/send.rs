@@ -106,7 +106,7 @@ async fn a_logout_takes_numbers_as_ids_and_the_algorithm_of_the_first_key() {
 }
 
 #[tokio::test]
-async fn a_refusal_records_nothing_shows_no_content_and_keeps_the_sign_up() {
+async fn a_refusal_records_nothing_hides_content_and_lets_the_host_commit() {
     let (_database, mut connection) = host().await;
     let (outbox, key, mut tx) = (Outbox::new(), seal_key(), connection.begin().await.unwrap());
     execute(&mut tx, SIGN_UP).await;
@@ -135,7 +135,7 @@ async fn a_refusal_records_nothing_shows_no_content_and_keeps_the_sign_up() {
 }
 
 #[tokio::test]
-async fn the_calls_that_return_errors_of_sqlx_return_those_of_the_function_and_keep_the_sign_up() {
+async fn sqlx_calls_return_the_sql_error_and_let_the_host_commit() {
     let (database, mut connection) = host().await;
     let parts = |error: sqlx::Error| {
         let error = error.into_database_error().unwrap().downcast::<PgDatabaseError>();
@@ -176,7 +176,7 @@ async fn the_calls_that_return_errors_of_sqlx_return_those_of_the_function_and_k
 }
 
 #[tokio::test]
-async fn a_refused_call_whose_future_is_dropped_keeps_the_sign_up() {
+async fn dropping_a_refused_call_keeps_the_transaction_usable() {
     let (_database, mut connection) = host().await;
     let (outbox, mut tx) = (Outbox::new(), connection.begin().await.unwrap());
     // With the statement prepared, the first poll sends the call itself.

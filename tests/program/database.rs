@@ -21,7 +21,7 @@ async fn is_listed(data: &str, id: Uuid, status: &str) -> bool {
 }
 
 #[tokio::test]
-async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
+async fn the_private_database_is_created_and_survives_restarts() {
     let scratch = temp_dir();
     let (data, folder) = (scratch.arg("data"), scratch.join("data"));
     let receiving = Receiving::content(&scratch).await;
@@ -54,7 +54,7 @@ async fn it_is_made_migrated_and_kept_across_runs_and_kills() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn its_end_ends_serve_with_the_reason() {
+async fn serve_exits_with_the_reason_if_its_private_database_dies() {
     let scratch = temp_dir();
     let (data, folder) = (scratch.arg("data"), scratch.join("data"));
     let receiving = Receiving::content(&scratch).await;
@@ -71,7 +71,7 @@ async fn its_end_ends_serve_with_the_reason() {
 }
 
 #[tokio::test]
-async fn only_serve_makes_one_and_a_foreign_folder_is_left_alone() {
+async fn only_serve_creates_a_database_and_never_in_a_foreign_folder() {
     let scratch = temp_dir();
     let absent = scratch.arg("absent");
     for command in [&["migrate"][..], &["deliveries", "list"]] {

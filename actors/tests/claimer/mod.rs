@@ -63,7 +63,7 @@ async fn start(queue: WithoutHandover) -> Engine {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claim_that_succeeds_gives_no_all_clear_while_outcomes_cannot_be_recorded() {
+async fn a_channel_stays_unhealthy_while_outcomes_cannot_be_recorded() {
     let model = model().await;
     model.record(wishes(1, None)).await;
     let engine = start(WithoutHandover { queue: model.queue(), can_record: false }).await;

@@ -12,7 +12,7 @@ use support::outbound::Ca;
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn postfix_ends_with_its_value_and_so_does_its_folder() {
+async fn dropping_postfix_stops_it_and_removes_its_folder() {
     let mut postfix = Postfix::start(&Ca::new()).await;
     postfix.restart().await;
     let (folder, master) = (postfix.folder().to_owned(), postfix.master());
@@ -25,7 +25,7 @@ async fn postfix_ends_with_its_value_and_so_does_its_folder() {
 /// This happens when the tests are ended from outside.
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn postfix_ends_when_the_process_that_started_it_is_gone_without_a_word() {
+async fn postfix_stops_when_its_parent_process_dies() {
     let mut postfix = Postfix::start(&Ca::new()).await;
     let (folder, master) = (postfix.folder().to_owned(), postfix.master());
     postfix.abandon();

@@ -35,7 +35,7 @@ async fn nothing_is_taken_before_the_right_login() {
 }
 
 #[tokio::test]
-async fn what_is_refused_once_is_taken_the_next_time_and_what_is_refused_never() {
+async fn refuse_once_rejects_one_attempt_and_refuse_rejects_all() {
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.refuse_once("b@example.com", 450);
     mailbox.refuse("c@example.com", 550);

@@ -185,7 +185,7 @@ async fn a_client_whose_algorithm_has_no_key_waits_for_one() {
 
 /// A code is redeemed while its session is being revoked: either the client is notified, or it gets no token.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redeem_that_races_a_revocation_leaves_no_client_untold() {
+async fn a_redeem_that_races_a_revocation_gets_a_logout_or_is_refused() {
     use postrider::identity::{issue_code, redeem_code};
 
     let world = LogoutFixture::new().await;

@@ -51,7 +51,7 @@ async fn explained(world: &LogoutFixture, row: &DeliveryRow) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn spring_security_ends_the_session_whatever_happens_on_the_way() {
+async fn spring_security_logs_out_despite_faults_if_options_are_set() {
     let world = issuer().await;
     let usual = LogoutOptions::default();
     let clients = [

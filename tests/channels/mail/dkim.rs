@@ -182,7 +182,7 @@ fn a_signature_is_the_same_in_every_attempt_and_changes_nothing_else() {
 }
 
 #[test]
-fn what_cannot_sign_is_refused() {
+fn an_invalid_dkim_key_domain_or_selector_is_refused() {
     let with = |domain: &str, selector: &str, file: &str| DkimSigner::new(domain, selector, key(file)).map(drop);
     assert_eq!(with(DOMAIN, SELECTOR, "p256_pkcs8.pem"), Err(DkimError::Algorithm));
     for wrong in ["", "a b", "a;b", "a\r\nX: 1", ".", "a.", "a_b", "[192.0.2.1]", "a\u{2028}"] {

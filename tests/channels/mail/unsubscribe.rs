@@ -67,7 +67,7 @@ impl Drop for UnsubscribeServer {
 /// 14, 18, 20 and 23: a POST is enough, without cookie or referrer. A repeat gets the same answer and changes nothing
 /// more.
 #[tokio::test]
-async fn a_post_unsubscribes_the_one_recipient_and_again_the_same() {
+async fn a_post_unsubscribes_one_recipient_and_is_idempotent() {
     let site = UnsubscribeServer::open().await;
     let first = site.post(&site.token()).await;
     assert_eq!((first.0, site.subscribed().await), (200, 1));
@@ -175,7 +175,7 @@ async fn a_post_that_does_not_say_one_click_changes_nothing_and_gets_400() {
 
 /// The page reports success only after the change is stored.
 #[tokio::test]
-async fn while_the_database_fails_it_asks_to_try_again() {
+async fn unsubscribe_returns_503_while_the_database_fails() {
     let site = UnsubscribeServer::open().await;
     sqlx::query("alter table members rename to elsewhere").execute(site.world.database.pool()).await.unwrap();
     let (status, head, body) = site.post(&site.token()).await;

@@ -62,7 +62,7 @@ fn the_stored_form_is_the_normal_one() {
 }
 
 #[test]
-fn a_normal_form_is_not_longer_than_what_is_taken() {
+fn the_length_limit_applies_to_the_normalized_url() {
     let grows_when_encoded = format!("https://example.com/{}", "\u{e9}".repeat(3000));
     assert!(grows_when_encoded.len() < 8192);
     assert_eq!(Destination::parse(&grows_when_encoded), Err(DestinationError::TooLong));

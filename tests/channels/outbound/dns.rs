@@ -59,7 +59,7 @@ async fn the_next_name_server_is_asked_unless_one_answers() {
 }
 
 #[tokio::test]
-async fn a_name_server_that_ignores_questions_for_ipv6_costs_a_moment() {
+async fn unanswered_aaaa_queries_delay_a_request_only_briefly() {
     clock::simulate();
     let ca = Ca::new();
     let dns = Dns::saying(Found::at(&["127.0.0.1"]).ignoring(AAAA)).await;

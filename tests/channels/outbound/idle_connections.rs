@@ -79,7 +79,7 @@ async fn two_attempts_at_a_time_have_two_connections() {
 }
 
 #[tokio::test]
-async fn a_name_that_leads_elsewhere_by_now_has_no_use_for_the_old_connection() {
+async fn a_connection_is_not_reused_after_its_dns_record_changes() {
     clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::start(ca.certify(&["rp.example"]), answers(9, &whole())).await;
@@ -100,7 +100,7 @@ async fn a_name_that_leads_elsewhere_by_now_has_no_use_for_the_old_connection() 
 
 /// C45: the receiver closed the connection, or sent bytes without a request, such as a 408 after a long wait.
 #[tokio::test]
-async fn c45_a_connection_that_ended_or_spoke_meanwhile_is_left_and_the_attempt_made_over_another() {
+async fn c45_a_closed_or_dirty_idle_connection_is_replaced() {
     let ca = Ca::new();
     let timeout = http("408 Request Timeout", &["Content-Length: 0"], "");
     let closes = http("200 OK", &["Content-Length: 0", "Connection: close"], "");
@@ -152,7 +152,7 @@ async fn what_is_read_is_limited_for_each_answer_and_not_for_a_connection() {
 }
 
 #[tokio::test]
-async fn a_connection_is_closed_when_it_was_kept_for_long_enough_and_one_of_a_client_that_keeps_none_at_once() {
+async fn an_idle_connection_is_closed_after_its_idle_timeout() {
     let ca = Ca::new();
     for keep_for in [Duration::from_millis(100), Duration::ZERO] {
         let receiver = Receiver::start(ca.certify(&["127.0.0.1"]), answers(1, &whole())).await;

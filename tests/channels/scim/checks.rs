@@ -52,7 +52,7 @@ async fn check_08_nothing_but_the_id_is_taken_from_a_location() {
 }
 
 #[tokio::test]
-async fn check_09_a_resource_whose_id_was_not_told_is_looked_for_and_neither_created_again_nor_done() {
+async fn check_09_a_create_that_returns_no_id_searches_and_then_fails() {
     let played = Played::new(&[("POST", "200 OK", "{}")]).await;
     let subsystem = played.world.start().await;
     played.world.settled().await;
@@ -117,7 +117,7 @@ async fn check_21_a_deletion_has_no_body_and_one_that_is_gone_is_deleted() {
 }
 
 #[tokio::test]
-async fn checks_23_to_25_a_version_is_sent_as_it_was_told_and_a_stale_one_never_again() {
+async fn checks_23_to_25_if_match_echoes_the_latest_version() {
     let version = r#"{"id":"7","meta":{"version":"W/\"of the body\""}}"#;
     let played = Played::new(&[
         ("POST", "201 Created\r\nETag: W/\"a, b\"", version),

@@ -12,7 +12,7 @@ use support::outbound::{Captured, without_refusals};
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
+async fn a_paused_destination_waits_without_blocking_others() {
     let site = ScimServerFixture::new().await;
     let (world, paused) = (&site.world, site.destination);
     let other = world.front(Behind::Server(site.server.port)).await;
@@ -39,7 +39,7 @@ async fn what_happens_at_a_paused_destination_waits_and_others_go_on() {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn what_waits_for_a_destination_that_is_removed_is_called_off_and_so_is_what_comes_later() {
+async fn removing_a_destination_cancels_pending_and_late_deliveries() {
     let site = ScimServerFixture::new().await;
     let (world, id) = (&site.world, site.destination);
     let ada = world.account("ada").await;

@@ -103,14 +103,14 @@ async fn whatever_is_interrupted_a_repeat_ends_in_the_same_state_and_nothing_is_
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn so_it_does_at_a_destination_that_takes_no_patch() {
+async fn an_interrupted_sync_converges_without_patch() {
     interrupted(ScimServer::without_patch(), 2).await;
 }
 
 /// Each attempt has time for one request, or for one and a half.
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_slow_destination_gets_there_step_by_step() {
+async fn a_slow_destination_converges_over_several_attempts() {
     let site = ScimServerFixture::new().await;
     let (world, front) = (&site.world, &site.front);
     let ada = world.account("ada").await;

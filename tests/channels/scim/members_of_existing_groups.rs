@@ -144,7 +144,7 @@ async fn groups_that_share_a_name_are_left_alone_by_the_sync_and_by_a_delivery()
 }
 
 #[tokio::test]
-async fn a_name_proves_nothing_if_a_linked_group_has_it_too() {
+async fn a_group_is_not_adopted_by_a_name_that_a_linked_group_shares() {
     let site = Imitated::new(NAMESAKES).await;
     let (world, mock) = (&site.world, &site.mock);
     mock.put("Groups", &json!({ "displayName": "Crew" }));

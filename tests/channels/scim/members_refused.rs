@@ -130,7 +130,7 @@ async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
 }
 
 #[tokio::test]
-async fn a_new_member_who_is_not_found_is_created_again_and_teaches_no_limit() {
+async fn a_missing_new_member_is_recreated_and_sets_no_batch_limit() {
     let site = Imitated::new(STRICT).await;
     let (([ada, ben, eve], staff), world) = (site.staff().await, &site.world);
     let zoe = world.account("zoe").await;
@@ -260,7 +260,7 @@ async fn users_get_patch_again_where_put_was_stored_and_groups_do_after_a_releas
 }
 
 #[tokio::test]
-async fn a_destination_that_needs_the_stored_put_is_asked_and_tried_only_once() {
+async fn a_destination_that_needs_put_is_probed_for_patch_only_once() {
     for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed", "422 Unprocessable"] {
         let site = refusing(PLAIN, |request| request.method == "PATCH", head, "").await;
         let (world, ada) = (&site.world, site.world.account("ada").await);

@@ -1,26 +1,26 @@
 //! The channel scim end to end: reference domain, PostgreSQL, actors, and scim2-server behind TLS.
 
-mod answer;
-mod arrival;
 mod checks;
 mod comparison;
+mod conflicts;
 mod destinations;
 mod django;
 mod fixture;
-mod foreign;
 mod front;
+mod group_refresh;
 mod interruptions;
 mod members_of_existing_groups;
 mod members_of_large_groups;
 mod members_refused;
 mod mock;
-mod names;
 mod order;
+mod other_directory;
 mod played;
 mod profiles;
 mod provision;
 mod proxies;
 mod quirks;
+mod response;
 mod row_security;
 mod scimmy;
 mod server;

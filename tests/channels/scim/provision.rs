@@ -167,7 +167,7 @@ async fn a_user_that_is_somebody_elses_is_left_alone() {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn what_was_deleted_there_is_created_again_and_what_was_changed_there_is_put_right() {
+async fn an_update_repairs_remote_deletions_and_changes() {
     let site = ScimServerFixture::new().await;
     let (world, server) = (&site.world, &site.server);
     let (ada, bob) = (world.account("ada").await, world.account("bob").await);

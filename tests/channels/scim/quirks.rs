@@ -62,7 +62,7 @@ pub const HABITS: &[(&str, Profile)] = &[
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn accounts_and_groups_arrive_change_and_go_whatever_a_server_is_used_to() {
+async fn provisioning_converges_under_every_server_quirk() {
     let world = ScimFixture::new().await;
     let (ada, ben, eve) = (world.account("ada").await, world.account("ben").await, world.account("eve").await);
     let (staff, temps) = (world.group("Staff").await, world.group("Temps").await);

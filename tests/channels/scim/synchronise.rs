@@ -19,7 +19,7 @@ async fn populated(world: &ScimFixture) {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
+async fn a_first_sync_sends_everything_and_a_second_sends_nothing() {
     let site = ScimServerFixture::before(populated).await;
     assert_eq!(sync(&site).await, Synchronised { compared: 4, recorded: 4, superseded: 0 });
     let subsystem = site.world.start().await;
@@ -31,7 +31,7 @@ async fn a_new_destination_gets_all_that_there_is_and_then_nothing_more() {
 /// This happens after an outage of more than MAX_AGE, when each delivery fails in its turn.
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn what_failed_is_superseded() {
+async fn a_sync_supersedes_failed_deliveries() {
     let site = ScimServerFixture::new().await;
     let schemas = json!(["urn:ietf:params:scim:schemas:core:2.0:User"]);
     let taken = json!({ "schemas": schemas, "userName": "ada", "externalId": "somebody else" });
@@ -50,7 +50,7 @@ async fn what_failed_is_superseded() {
 /// The destination does not know of this purge, because its delivery was cancelled.
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn what_is_gone_here_is_deleted_there() {
+async fn a_sync_deletes_resources_that_the_host_has_deleted() {
     let site = ScimServerFixture::new().await;
     populated(&site.world).await;
     let subsystem = site.world.start().await;

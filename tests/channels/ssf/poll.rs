@@ -185,7 +185,7 @@ async fn a_receiver_that_waits_is_answered_when_something_happens_and_holds_no_c
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn check_27_a_receiver_that_fetches_is_told_of_its_streams_status_and_of_nothing_else() {
+async fn check_27_a_stopped_poll_stream_returns_only_status_events() {
     let site = PollServer::open().await;
     site.world.sign_out().await;
     site.world.set(site.one, StreamStatus::Paused).await;

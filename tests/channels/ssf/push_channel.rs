@@ -55,7 +55,7 @@ async fn checks_28_to_33_a_post_of_the_token_alone_with_the_streams_authorizatio
 /// joserfc reads each token. The peer refuses every claim or member that the specifications do not have.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
+async fn checks_01_to_27_each_event_conforms_to_the_specifications() {
     let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
@@ -100,7 +100,7 @@ async fn checks_01_to_27_each_event_is_told_as_the_specifications_have_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn check_07_a_receiver_is_told_whom_it_is_about_as_it_asked_and_of_what_it_asked_for() {
+async fn check_07_a_stream_gets_its_subject_format_and_event_types() {
     let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let endpoint = || push(&receiver, "/");
@@ -155,7 +155,7 @@ async fn c56_every_attempt_sends_the_same_bytes() {
 /// Check 27: the receiver is told before its stream is paused and after it is enabled again.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn check_27_a_receiver_is_told_of_its_streams_status_while_everything_else_waits() {
+async fn check_27_a_paused_push_stream_sends_only_status_events() {
     let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
@@ -178,7 +178,7 @@ async fn check_27_a_receiver_is_told_of_its_streams_status_while_everything_else
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accounts_return_recovery_and_end_are_told_under_the_address_that_it_had() {
+async fn account_lifecycle_events_keep_the_address_after_deletion() {
     let world = SsfFixture::new().await;
     let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.telling_all("rp", push(&receiver, "/events"), SubjectClaim::Both).await;

@@ -44,7 +44,7 @@ async fn a_stream_that_could_never_be_delivered_to_or_that_anybody_could_read_is
 }
 
 #[tokio::test]
-async fn what_is_asked_of_a_stream_that_is_not_there_changes_nothing() {
+async fn actions_on_an_unknown_stream_fail_and_record_nothing() {
     let world = SsfFixture::new().await;
     let mut connection = world.database.connect().await;
     let (recorder, nowhere) = (world.recorder(), StreamId(uuid::Uuid::new_v4()));

@@ -150,7 +150,7 @@ async fn a_key_goes_on_after_an_erasure_but_not_before_the_lease_of_an_erased_at
 }
 
 #[tokio::test]
-async fn who_has_signed_up_with_the_address_of_another_person_cannot_erase_her() {
+async fn erasing_an_impostor_spares_the_real_owner_of_the_address() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
     let both = "select postrider.put_account('1', 'countess', 'lovelace@rcpt.example');

@@ -228,7 +228,7 @@ async fn an_address_that_was_never_verified_is_not_written_to_when_it_goes() {
 }
 
 #[tokio::test]
-async fn an_account_with_an_address_is_told_there_of_one_that_is_added() {
+async fn adding_an_address_notifies_the_verified_address() {
     let world = IdentityFixture::new().await;
     let account = world.account("alice").await;
     world.unverified(account, "one@a.example").await;
@@ -241,7 +241,7 @@ async fn an_account_with_an_address_is_told_there_of_one_that_is_added() {
 }
 
 #[tokio::test]
-async fn an_act_that_is_rolled_back_leaves_nothing() {
+async fn a_rolled_back_address_change_leaves_no_trace() {
     let world = IdentityFixture::new().await;
     let (account, primary) = world.account_at("one@a.example").await;
     let before = world.count("postrider.events").await;

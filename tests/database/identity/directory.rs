@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::identity::fixture::IdentityFixture;
 
 #[tokio::test]
-async fn what_does_not_exist_has_nobody_to_go_to() {
+async fn directory_lookups_of_unknown_ids_find_no_recipient() {
     let world = IdentityFixture::new().await;
     let mut connection = world.connect().await;
     let id = Uuid::now_v7();

@@ -244,7 +244,7 @@ async fn an_e_mail_from_each_template_is_stored_as_the_channel_reads_it() {
 }
 
 #[tokio::test]
-async fn streams_are_told_of_an_event_in_the_form_that_each_wants() {
+async fn each_stream_gets_an_event_in_its_own_format() {
     let database = database().await;
     let mut connection = database.connect().await;
     let push = StreamDelivery::Push { endpoint: "https://rp.example/events".to_owned() };

@@ -117,7 +117,7 @@ async fn a_recovery_link_has_a_recipient_only_while_the_recovery_is_open() {
 }
 
 #[tokio::test]
-async fn a_recovery_is_used_once_ends_every_session_and_tells_every_verified_address() {
+async fn a_recovery_works_once_ends_sessions_and_sends_a_notice() {
     let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("one@a.example").await;
     world.verified(account, "two@a.example").await;
@@ -180,7 +180,7 @@ async fn no_token_recovers_what_was_cancelled_expired_or_is_not_active() {
 }
 
 #[tokio::test]
-async fn two_who_use_one_recovery_at_once_are_one_who_uses_it() {
+async fn only_one_of_two_concurrent_uses_of_a_recovery_succeeds() {
     let world = IdentityFixture::new().await;
     let (account, _) = world.account_at("alice@a.example").await;
     let recovery = world.recovery(account).await;

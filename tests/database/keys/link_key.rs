@@ -15,7 +15,7 @@ fn token_with(keys: &LinkKeys) -> String {
 }
 
 #[test]
-fn a_generated_key_is_read_again_from_a_file_of_its_owners_alone() {
+fn a_generated_link_key_round_trips_through_a_private_file() {
     let folder = temp_dir();
     let (one, two) = (folder.join("one"), folder.join("two"));
     let key = LinkKey::generate().unwrap();

@@ -332,7 +332,7 @@ async fn counting_and_cleanup_go_through_an_index() {
 
 /// Thousands of deliveries wait for twenty owners, and as many were fetched.
 #[tokio::test]
-async fn what_an_owner_fetches_and_settles_is_found_without_a_walk() {
+async fn fetching_and_settling_for_an_owner_need_no_table_scan() {
     use postrider::channels::SsfPoll;
     use postrider::queue::fetch::{Which, settle, waiting};
 

@@ -53,7 +53,7 @@ async fn an_interrupted_upgrade_leaves_no_table_to_the_administrator() {
 }
 
 #[tokio::test]
-async fn an_administrator_repairs_what_an_earlier_upgrade_left_and_the_owner_is_told_so() {
+async fn migrate_asks_for_an_administrator_who_then_repairs_ownership() {
     let damage =
         "alter table postrider.bodies owner to session_user; alter type postrider.new_delivery owner to session_user;
                   alter function postrider.forget_bodies owner to session_user";

@@ -25,7 +25,7 @@ async fn migrated_beside_an_old_replica(way: Way) -> SchemaFixture {
 }
 
 #[tokio::test]
-async fn the_owners_next_migrate_drops_them_once_the_old_replicas_have_gone() {
+async fn migrate_drops_retired_indexes_once_old_replicas_are_gone() {
     for way in WAYS {
         let mut site = migrated_beside_an_old_replica(way).await;
         site.migrate(":owner", way).await.unwrap();
@@ -42,7 +42,7 @@ async fn the_owners_next_migrate_drops_them_once_the_old_replicas_have_gone() {
 }
 
 #[tokio::test]
-async fn migrate_leaves_them_and_succeeds_while_a_host_uses_the_table() {
+async fn migrate_keeps_retired_indexes_while_a_host_uses_the_table() {
     let mut site = migrated_beside_an_old_replica(Way::Migrate).await;
     site.run(":owner", ONLY_A_NEW_REPLICA).await;
     let mut host = site.database.connect().await;

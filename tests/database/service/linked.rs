@@ -109,7 +109,7 @@ impl Actor for Strict {
 }
 
 #[tokio::test]
-async fn the_parent_hears_of_a_death_but_of_no_reload_and_no_shutdown() -> Done {
+async fn the_parent_is_notified_of_a_crash_but_not_a_reload_or_shutdown() -> Done {
     let database = support::database().await;
     let (settings, relay, _dns) = with_relay(&database).await;
     let (parent, parent_ends) = Actor::spawn(None, Strict, ()).await?;

@@ -70,19 +70,19 @@ async fn works_with_a_short(limit: &str) {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn with_short_statements() {
+async fn the_queue_works_with_a_short_statement_timeout() {
     works_with_a_short("statement_timeout").await;
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn with_short_transactions() {
+async fn the_queue_works_with_a_short_idle_in_transaction_timeout() {
     works_with_a_short("idle_in_transaction_session_timeout").await;
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn with_short_idle_sessions() {
+async fn the_queue_works_with_a_short_idle_session_timeout() {
     works_with_a_short("idle_session_timeout").await;
 }
 
@@ -90,7 +90,7 @@ async fn with_short_idle_sessions() {
 /// has no such collation. It gets the nearest one, where case only breaks ties.
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn with_a_collation_that_ignores_case() {
+async fn the_queue_works_with_a_case_insensitive_collation() {
     let database = support::empty_database().await;
     let connection = &mut database.options().database("postgres").connect().await.unwrap();
     let has_icu = sqlx::query_scalar("select exists (select from pg_collation where collname = 'und-x-icu')");

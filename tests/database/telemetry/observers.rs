@@ -87,7 +87,7 @@ async fn succeeded(postgres: &Postgres, ids: &[DeliveryId]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_observer_hears_what_became_of_each_attempt_once_it_is_committed() {
+async fn each_observer_receives_every_committed_outcome() {
     let postgres = postgres().await;
     let before = AtomicUsize::new(0);
     let script = Script::new(move |_| {
@@ -139,7 +139,7 @@ async fn an_observer_that_fails_panics_or_hangs_delays_nobody_and_undoes_nothing
 }
 
 #[tokio::test]
-async fn an_observer_that_is_too_slow_misses_what_does_not_fit_and_holds_up_nobody() {
+async fn a_slow_observer_drops_overflow_and_blocks_nothing() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     let shown = recorder.handle();
     let _guard = metrics::set_default_local_recorder(&recorder);

@@ -27,7 +27,7 @@ const INBOXES: &str = "select count(*) from postrider_identity.notifications whe
 const ANNOUNCEMENTS: &str = "select count(*) from postrider_identity.announcements";
 
 #[tokio::test]
-async fn it_reaches_every_account_and_a_dry_run_says_whom_and_writes_nothing() {
+async fn announce_reaches_every_account_and_a_dry_run_only_counts() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let many = sized(45, 4500);
     let mailed = many - 2;

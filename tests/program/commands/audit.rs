@@ -39,7 +39,7 @@ async fn exit_8_names_what_was_found_and_says_what_to_do() {
 }
 
 #[tokio::test]
-async fn an_audit_tells_ids_and_nothing_of_whom_or_where() {
+async fn audit_output_hides_owners_destinations_keys_and_payloads() {
     let database = support::granted_database().await;
     waiting(&database).await;
     database.execute("update postrider.deliveries set owner = 's3cret', destination = 's3cret', ordering_key = 's3cret', ordinal = 1,
@@ -54,7 +54,7 @@ async fn an_audit_tells_ids_and_nothing_of_whom_or_where() {
 }
 
 #[tokio::test]
-async fn a_part_is_called_a_part() {
+async fn audit_says_when_its_limit_truncated_the_check() {
     let database = support::granted_database().await;
     for _ in 0..3 {
         waiting(&database).await;
@@ -68,7 +68,7 @@ async fn a_part_is_called_a_part() {
 }
 
 #[tokio::test]
-async fn its_json_has_the_documented_fields_and_kinds() {
+async fn audit_json_has_the_documented_fields_and_kinds() {
     let database = support::granted_database().await;
     let id = waiting(&database).await;
     database.execute(LATE).await;
@@ -91,7 +91,7 @@ async fn its_json_has_the_documented_fields_and_kinds() {
 }
 
 #[tokio::test]
-async fn its_json_suggests_the_same_whole_command_as_its_text() {
+async fn audit_json_and_text_suggest_the_same_complete_command() {
     let database = support::granted_database().await;
     waiting(&database).await;
     database.execute(&format!("{LATE}, channel = 'sms'")).await;
@@ -113,7 +113,7 @@ async fn exit_7_is_an_audit_without_a_database() {
 
 /// Cleanup has the failure first and is abandoning its key: the operator waits for it and then finds the failure gone.
 #[tokio::test]
-async fn who_retries_or_cancels_a_failure_that_is_being_abandoned_finds_it_gone() {
+async fn a_retry_or_cancel_that_races_cleanup_reports_not_found() {
     for wish in ["retry", "cancel"] {
         let database = support::granted_database().await;
         let id = waiting(&database).await;

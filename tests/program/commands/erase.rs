@@ -20,7 +20,7 @@ impl ApiServer {
 }
 
 #[tokio::test]
-async fn every_name_that_a_list_shows_finds_her_and_a_second_call_records_nothing() {
+async fn erase_accepts_every_listed_identifier_and_is_idempotent() {
     let site = ApiServer::new().await;
     let owner = site.sql("select postrider.account_id('42')::text").await;
     let by_address = site.sql("select postrider.mail_owner(null, 'ada@rcpt.example')::text").await;
@@ -84,7 +84,7 @@ async fn an_id_that_is_another_persons_handle_never_erases_that_person() {
 }
 
 #[tokio::test]
-async fn the_question_names_her_and_the_answer_counts_for_no_other_account() {
+async fn confirming_an_erase_applies_only_to_the_account_shown() {
     let site = ApiServer::new().await;
     site.sql(ADA).await;
     let (question, terminal) = site.prompt("erase --address ada@rcpt.example").await;

@@ -20,7 +20,7 @@ async fn exit_0_says_what_it_was_asked_for_on_stdout() {
 }
 
 #[tokio::test]
-async fn exit_1_is_a_failure_of_its_own() {
+async fn exit_1_is_a_general_failure() {
     let scratch = temp_dir();
     run(&["keys", "generate", &scratch.arg("no/such/folder")])
         .await
@@ -52,7 +52,7 @@ async fn exit_3_is_a_delivery_that_is_not_there() {
 }
 
 #[tokio::test]
-async fn exit_5_is_a_status_that_does_not_allow_it() {
+async fn exit_5_is_an_action_that_the_delivery_status_forbids() {
     let database = support::granted_database().await;
     let delivery = fixtures::waiting(&database).await;
     let id = delivery.to_string();
@@ -66,7 +66,7 @@ async fn exit_5_is_a_status_that_does_not_allow_it() {
 }
 
 #[tokio::test]
-async fn exit_7_is_a_database_out_of_reach_within_a_bounded_time_and_no_password_is_told() {
+async fn exit_7_is_an_unreachable_database_and_hides_the_password() {
     let closed = ([127, 0, 0, 1], support::outbound::vacant().await).into();
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let scratch = temp_dir();

@@ -27,7 +27,7 @@ async fn health_asks_a_running_serve_and_exits_by_its_answer() {
 
 /// A failed liveness probe would get the process killed in the middle of a migration.
 #[tokio::test]
-async fn while_it_starts_it_is_alive_and_not_ready() {
+async fn serve_is_live_but_not_ready_during_startup() {
     let scratch = temp_dir();
     let key = key(&scratch).await;
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -6,7 +6,7 @@ use support::program::run;
 use support::{TempDirExt, temp_dir};
 
 #[tokio::test]
-async fn a_key_is_its_owners_alone_and_never_overwritten() {
+async fn a_generated_key_file_is_private_and_never_overwritten() {
     let scratch = temp_dir();
     for algorithm in ["ES256", "RS256", "EdDSA"] {
         let file = scratch.arg(algorithm);

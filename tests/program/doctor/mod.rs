@@ -63,7 +63,7 @@ async fn a_sound_set_up_passes_every_check() {
 }
 
 #[tokio::test]
-async fn a_broken_set_up_fails_by_name_with_how_to_mend_it_and_exit_8() {
+async fn doctor_names_each_failed_check_with_a_fix_and_exits_with_8() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     crate::fixtures::waiting(&database).await;
     database
@@ -148,7 +148,7 @@ async fn published(issuer: &Issuer, further: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_key_that_clients_cannot_find_at_the_issuer_is_named_with_the_way_out() {
+async fn doctor_suggests_a_fix_for_a_key_missing_from_the_issuers_jwks() {
     let scratch = temp_dir();
     let files = ["old.pem", "new.pem", "other.pem"].map(|name| scratch.arg(name));
     for file in &files {

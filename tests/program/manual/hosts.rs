@@ -69,7 +69,7 @@ impl Login {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_service_in_python_tells_everyone_in_its_own_transaction() {
+async fn a_service_in_python_notifies_all_receivers_of_a_logout() {
     let login = Login::new().await;
     // Ended once, and then no more.
     let delete = "import login; c = login.app.test_client()
@@ -83,7 +83,7 @@ print([c.delete('/sessions/s1').status_code for _ in range(2)])";
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
+async fn a_service_in_node_notifies_all_receivers_of_a_logout() {
     let login = Login::new().await;
     let mut service = Command::from(support::peer::command("node"));
     service.arg(example("login.js")).env("NODE_PATH", installed().join("node_modules")).env("PORT", "0");
@@ -100,7 +100,7 @@ async fn a_service_in_node_tells_everyone_in_its_own_transaction() {
 }
 
 #[tokio::test]
-async fn a_trigger_tells_everyone_whatever_ends_the_session() {
+async fn the_trigger_example_notifies_all_receivers_of_a_logout() {
     let login = Login::new().await;
     let trigger = std::fs::read_to_string(example("login.sql")).unwrap();
     sqlx::raw_sql(sqlx::AssertSqlSafe(trigger)).execute(login.database.pool()).await.unwrap();

@@ -52,7 +52,7 @@ fn printed(dev: &Serve, start: &str) -> String {
 }
 
 #[tokio::test]
-async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_and_keeps_its_keys() {
+async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     let (scratch, relay) = (temp_dir(), Mailbox::start(None).await.unwrap());
     let mut first = dev(&scratch, &[]);
     first.env("POSTRIDER_SMTP_URLS", format!("smtp+plain://{}", relay.address()));
@@ -162,7 +162,7 @@ async fn without_settings_it_catches_everything_by_the_commands_that_it_prints_a
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives() {
+async fn dev_shows_each_failure_once_until_the_delivery_succeeds() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let [own, other] = [1, 2].map(|byte| LinkKey::from_bytes(&[byte; 32]).unwrap());
     let mut start = in_folder(&scratch, &["dev", "--listen", "127.0.0.2:0", "--in-container"]);
@@ -229,7 +229,7 @@ async fn it_shows_each_failure_once_with_its_reason_until_the_delivery_arrives()
 }
 
 #[tokio::test]
-async fn it_gives_way_to_a_real_service_which_stays_strict_on_the_same_database() {
+async fn dev_yields_to_a_real_service_and_does_not_loosen_its_policy() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let here = ["--database-url", url.as_str()];
@@ -274,7 +274,7 @@ async fn it_gives_way_to_a_real_service_which_stays_strict_on_the_same_database(
 }
 
 #[tokio::test]
-async fn its_policy_admits_only_this_machine_and_asks_no_name_server() {
+async fn the_dev_policy_admits_only_loopback_and_makes_no_dns_query() {
     let policy = AddressPolicy::default().confined_to_this_machine();
     for url in ["http://localhost/", "http://app.localhost:3000/a", "http://127.0.0.1:443/", "http://[::1]:8000/"] {
         assert_eq!(Destination::parse_with(url, &policy).unwrap().as_str(), url);

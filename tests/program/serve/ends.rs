@@ -99,7 +99,7 @@ async fn sigterm_during_the_start_exits_with_0_and_leaves_no_replica_behind() {
 }
 
 #[tokio::test]
-async fn a_second_signal_ends_it_at_once() {
+async fn a_second_signal_stops_serve_immediately() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::answering(&scratch, vec![Step::AwaitClose]).await;
     let url = database.url();
@@ -115,8 +115,8 @@ async fn a_second_signal_ends_it_at_once() {
     assert_eq!(status(&database, id).await, "pending");
 }
 
-in_serve_and_host!(a_database_that_is_away_does_not_hold_up_the_end);
-async fn a_database_that_is_away_does_not_hold_up_the_end(process: Process) {
+in_serve_and_host!(an_unreachable_database_does_not_block_shutdown);
+async fn an_unreachable_database_does_not_block_shutdown(process: Process) {
     let scratch = temp_dir();
     let database = support::granted_database().await;
     let receiving = Receiving::content(&scratch).await;

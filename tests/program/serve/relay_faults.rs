@@ -50,7 +50,7 @@ async fn says(replies: &'static [&'static str], advice: &str, doctor_sees_it: bo
 }
 
 #[tokio::test]
-async fn a_refused_password_is_told_from_a_relay_that_wants_a_token() {
+async fn advice_distinguishes_a_wrong_password_from_a_required_token() {
     says(&["220 r", "250-r\r\n250 AUTH PLAIN", "550 no"], "correct the user, password or token", true).await;
     says(&["220 r", "250-r\r\n250 AUTH PLAIN XOAUTH2", "550 5.7.30 no"], "token-file", true).await;
     says(&["220 r", "250-r\r\n250 AUTH XOAUTH2"], "token-file", true).await;
@@ -63,6 +63,6 @@ async fn a_full_disk_is_not_blamed_on_the_recipient() {
 }
 
 #[tokio::test]
-async fn a_relay_that_does_not_greet_is_told_from_one_that_is_away() {
+async fn a_missing_relay_greeting_is_reported_as_a_greeting_timeout() {
     says(&[], "did not greet in time", true).await;
 }

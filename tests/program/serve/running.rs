@@ -11,7 +11,7 @@ use support::program::{Serve, TIMEOUT, command, key, run};
 use support::{TempDirExt, eventually, is_full, sized, temp_dir};
 
 #[tokio::test]
-async fn it_delivers_and_publishes_keys_metrics_and_health() {
+async fn serve_delivers_and_publishes_keys_metrics_and_health() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url()]).await;
@@ -45,7 +45,7 @@ async fn it_delivers_and_publishes_keys_metrics_and_health() {
 }
 
 #[tokio::test]
-async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
+async fn trace_logs_reveal_no_destination_or_payload() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = receiving.serve(&scratch, &["--database-url", &database.url(), "--log", "trace"]).await;
@@ -68,8 +68,8 @@ async fn no_log_however_loud_tells_where_a_delivery_goes_or_what_it_holds() {
     }
 }
 
-in_serve_and_host!(the_health_of_every_actor_is_told);
-async fn the_health_of_every_actor_is_told(process: Process) {
+in_serve_and_host!(the_health_of_every_actor_is_reported);
+async fn the_health_of_every_actor_is_reported(process: Process) {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve = process.start(&scratch, &receiving, &["--database-url", &database.url()]).await;
@@ -102,8 +102,8 @@ async fn the_health_of_every_actor_is_told(process: Process) {
     serve.terminate().await;
 }
 
-in_serve_and_host!(it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after);
-async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_after(process: Process) {
+in_serve_and_host!(readiness_fails_during_a_database_outage_and_recovers);
+async fn readiness_fails_during_a_database_outage_and_recovers(process: Process) {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let serve =
@@ -131,7 +131,7 @@ async fn it_is_not_ready_while_the_database_is_out_of_reach_and_ready_again_afte
 }
 
 #[tokio::test]
-async fn killed_in_the_middle_of_a_send_it_sends_again_under_the_same_jti() {
+async fn serve_resends_with_the_same_jti_after_a_kill_in_mid_send() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving =
         Receiving::scripted(&scratch, vec![vec![Step::AwaitClose], vec![Step::Send(empty_answer("200 OK"))]]).await;

@@ -51,7 +51,7 @@ async fn pages(serve: &Serve, query: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn every_act_can_be_reached_once_and_a_portals_sign_ins_stand_apart() {
+async fn history_lists_each_action_once_and_portal_sign_ins_separately() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let portal = site.token(&["portal", "--allow", "tokens", "--by", "nightshift"]).await;
@@ -94,7 +94,7 @@ async fn every_act_can_be_reached_once_and_a_portals_sign_ins_stand_apart() {
 }
 
 #[tokio::test]
-async fn a_bulk_act_is_one_entry_with_its_filter_its_result_and_its_receivers() {
+async fn a_bulk_action_is_one_entry_with_filter_result_and_receivers() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
@@ -139,7 +139,7 @@ async fn a_bulk_act_is_one_entry_with_its_filter_its_result_and_its_receivers() 
 }
 
 #[tokio::test]
-async fn an_entry_keeps_the_name_of_its_time_and_those_of_earlier_releases_read_as_before() {
+async fn history_keeps_former_names_and_reads_entries_of_old_releases() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;
@@ -180,7 +180,7 @@ async fn after_erase_no_filter_names_the_person() {
 }
 
 #[tokio::test]
-async fn an_act_says_what_it_changed_and_stores_no_secret() {
+async fn an_action_records_its_changes_but_no_secret() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["acme-ci", "--customer", "acme"]).await;

@@ -59,7 +59,7 @@ async fn typed(serve: &Serve, text: &str) -> String {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn the_box_takes_whatever_the_page_shows_in_any_letter_case() {
+async fn search_accepts_any_displayed_value_in_any_letter_case() {
     let (site, serve) = site().await;
     let reset = site.id_of("reset").await;
     let short = format!("{}…{}", &reset[..8], &reset[24..]);

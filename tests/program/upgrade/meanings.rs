@@ -80,7 +80,7 @@ async fn a_rate_without_a_channel_holds_up_no_code_and_the_start_says_so() {
 }
 
 #[tokio::test]
-async fn a_later_language_counts_only_if_that_of_the_default_templates_is_named() {
+async fn fallback_languages_apply_only_if_the_default_language_is_named() {
     let site = SettingsFixture::new().await;
     write(
         &site.scratch,

@@ -59,7 +59,7 @@ fn a_signer_is_found_by_algorithm_or_not_at_all() {
 }
 
 #[test]
-fn no_key_and_the_same_key_twice_are_no_set() {
+fn an_empty_key_set_and_a_duplicate_key_are_refused() {
     assert_eq!(SigningKeys::new(vec![]).unwrap_err(), SigningKeysError::Empty);
     assert_eq!(SigningKeys::from_pem_files(&[]).unwrap_err(), SigningKeysError::Empty);
     let kid = key(OLD).kid().to_owned();

@@ -43,7 +43,7 @@ fn holds_no_secret(said: &str, whence: &str) {
 }
 
 #[test]
-fn the_search_finds_a_secret_where_there_is_one() {
+fn the_leak_check_detects_the_secrets_in_a_private_pem() {
     for (algorithm, file) in KEY_FILES {
         let pem = key(file).to_pkcs8_pem().unwrap();
         let found = secrets(file, algorithm).iter().filter(|secret| pem.contains(secret.as_str())).count();

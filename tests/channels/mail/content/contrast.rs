@@ -34,7 +34,7 @@ fn every_text_has_contrast_enough_in_light_and_dark_mode() {
 }
 
 #[test]
-fn contrast_is_that_of_the_recommendation() {
+fn the_contrast_ratio_matches_wcag_reference_values() {
     assert!((contrast("#000000", "#ffffff") - 21.0).abs() < 0.01);
     assert!((contrast("#777777", "#ffffff") - 4.48).abs() < 0.01);
 }

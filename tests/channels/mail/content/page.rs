@@ -191,7 +191,7 @@ fn a_page_loads_nothing() {
 }
 
 #[test]
-fn a_page_is_for_dark_mode_narrow_screens_and_readers() {
+fn html_supports_dark_mode_narrow_screens_and_screen_readers() {
     for (content, _, page) in pages() {
         for tag in [
             "html lang=\"en\" dir=\"ltr\"",

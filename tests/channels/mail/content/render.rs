@@ -61,7 +61,7 @@ fn every_content_has_samples_and_they_render() {
 }
 
 #[test]
-fn a_text_is_as_it_is_to_be() {
+fn a_recovery_mail_renders_the_expected_subject_and_text() {
     let content = RecoveryLink { handle: "ada".into(), link: "https://id.example.com/r#x".into(), expires_at: at() };
     let rendered = renderer().render(&content.into()).unwrap();
     assert_eq!(rendered.subject, "Recover your Example ID account");
@@ -125,7 +125,7 @@ fn subjects_say_what_happened_and_no_two_contents_share_one() {
 }
 
 #[test]
-fn the_same_content_gives_the_same_words() {
+fn rendering_the_same_content_is_deterministic() {
     let (one, other) = (renderer(), new_renderer());
     for content in Content::samples() {
         assert!(one.render(&content) == other.render(&content), "{content:?}");
@@ -192,7 +192,7 @@ fn a_passkeys_name_stays_within_its_sentence() {
 }
 
 #[test]
-fn a_link_that_is_none_is_refused_and_not_shown() {
+fn an_invalid_link_or_letterhead_is_refused() {
     for link in ["", "javascript:alert(1)", "/verify", "https://id.example.com/a b", "https://id.example.com/\r\nx"] {
         let content = VerificationLink { handle: "ada".into(), link: link.into() };
         assert_eq!(renderer().render(&content.into()), Err(RenderError::Link { field: "link" }), "{link}");

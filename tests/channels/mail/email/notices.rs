@@ -20,7 +20,7 @@ fn once(addresses: &[&str]) -> BTreeMap<String, usize> {
 }
 
 #[tokio::test]
-async fn that_an_account_was_secured_goes_to_every_verified_address_once() {
+async fn the_secured_notice_goes_to_every_verified_address_once() {
     let idp = Idp::new().await;
     let (account, _) = idp.account_with_address("ada").await;
     idp.verified(account, "second@rcpt.example").await;
@@ -37,7 +37,7 @@ async fn that_an_account_was_secured_goes_to_every_verified_address_once() {
 }
 
 #[tokio::test]
-async fn that_an_account_was_recovered_tells_how_to_undo_it_while_that_is_possible() {
+async fn the_recovered_notice_has_an_undo_link_only_if_undoable() {
     for undoable_for in [None, Some(Duration::from_secs(3600))] {
         let idp = Idp::new().await;
         let (account, _) = idp.account_with_address("ada").await;
@@ -54,7 +54,7 @@ async fn that_an_account_was_recovered_tells_how_to_undo_it_while_that_is_possib
 }
 
 #[tokio::test]
-async fn that_an_address_was_replaced_or_removed_goes_to_that_address() {
+async fn a_replaced_or_removed_address_is_notified() {
     let idp = Idp::new().await;
     let (account, primary) = idp.account_with_address("ada").await;
     let second = idp.verified(account, "second@rcpt.example").await;
@@ -111,7 +111,7 @@ async fn self_contained_later_changes_alter_no_notice() {
 
 /// Guarantee 1 for mail: after a rollback there is nothing to send.
 #[tokio::test]
-async fn created_with_the_event_or_not_at_all() {
+async fn a_rolled_back_notice_leaves_no_delivery() {
     let idp = Idp::new().await;
     let (account, _) = idp.account_with_address("ada").await;
     let mut transaction = idp.database.pool().begin().await.unwrap();

@@ -26,7 +26,7 @@ type Elsewhere = (u8, &'static str, &'static str);
 const SMTP_ELSEWHERE: &[Elsewhere] = &[
     (17, "channels/mail/content/escape.rs", "hostile_names_and_texts_are_shown_as_they_are"),
     (25, "channels/mail/relays/session.rs", "smtp_message_25_the_client_names_itself_and_again_under_tls"),
-    (26, "channels/mail/relays/session.rs", "smtp_message_26_what_was_learnt_in_clear_is_forgotten"),
+    (26, "channels/mail/relays/session.rs", "smtp_message_26_starttls_discards_earlier_capabilities"),
     (27, "channels/mail/relays/session.rs", "smtp_message_27_without_tls_there_is_no_login_and_no_mail"),
     (28, "channels/mail/relays/session.rs", "smtp_message_28_the_certificate_is_of_the_relays_name_which_is_the_sni"),
     (29, "channels/mail/relays/session.rs", "smtp_message_29_a_login_goes_by_an_offered_mechanism_only"),
@@ -35,10 +35,10 @@ const SMTP_ELSEWHERE: &[Elsewhere] = &[
     (33, "channels/mail/relays/session.rs", "smtp_message_33_the_body_waits_for_354"),
     (34, "channels/mail/relays/session.rs", "smtp_message_34_dots_are_doubled_and_the_end_comes_once"),
     (35, "channels/mail/relays/session.rs", "smtp_message_35_no_lone_cr_or_lf_is_ever_sent"),
-    (36, "channels/mail/relays/judge.rs", "every_row_of_smtp_replies_comes_to_what_it_says"),
-    (37, "channels/mail/relays/judge.rs", "every_row_of_smtp_replies_comes_to_what_it_says"),
-    (38, "channels/mail/relays/session.rs", "smtp_message_38_a_connection_that_has_done_its_share_is_ended_by_quit"),
-    (39, "channels/mail/relays/session.rs", "smtp_message_39_each_step_has_its_time_and_all_have_one_together"),
+    (36, "channels/mail/relays/judge.rs", "every_smtp_reply_vector_has_its_expected_outcome"),
+    (37, "channels/mail/relays/judge.rs", "every_smtp_reply_vector_has_its_expected_outcome"),
+    (38, "channels/mail/relays/session.rs", "smtp_message_38_a_connection_quits_at_its_message_limit"),
+    (39, "channels/mail/relays/session.rs", "smtp_message_39_the_total_timeout_ends_a_stalled_send"),
     (40, "channels/mail/relays/session.rs", "smtp_message_40_a_parameter_is_used_only_where_it_is_offered"),
     (41, "channels/mail/relays/pool.rs", "smtp_message_41_a_connection_carries_one_transaction_at_a_time"),
     (42, "channels/mail/relays/secrecy.rs", "smtp_message_42_only_the_log_of_refusals_has_more_than_codes_and_kinds"),
@@ -46,25 +46,25 @@ const SMTP_ELSEWHERE: &[Elsewhere] = &[
 
 /// Numbers of `unsubscribe.md` that are checked in other files.
 const UNSUBSCRIBE_ELSEWHERE: &[Elsewhere] = &[
-    (7, "database/identity/link_keys/unsubscribe.rs", "any_changed_character_makes_it_none"),
-    (8, "database/identity/link_keys/unsubscribe.rs", "it_shows_no_id"),
+    (7, "database/identity/link_keys/unsubscribe.rs", "changing_any_character_invalidates_an_unsubscribe_token"),
+    (8, "database/identity/link_keys/unsubscribe.rs", "an_unsubscribe_token_does_not_reveal_the_account_id"),
     (9, "channels/mail/dkim.rs", "unsubscribe_09_a_signature_covers_both_fields_and_lists_them"),
     (12, "channels/mail/unsubscribe.rs", "a_wrong_token_changes_nothing_and_is_answered_as_a_right_one"),
     (13, "channels/mail/unsubscribe.rs", "a_token_of_an_older_key_is_good_while_the_key_is_there"),
-    (14, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_the_one_recipient_and_again_the_same"),
+    (14, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_one_recipient_and_is_idempotent"),
     (15, "channels/mail/unsubscribe.rs", "a_multipart_body_is_taken_too"),
     (16, "channels/mail/unsubscribe.rs", "c22_a_get_changes_nothing_and_shows_a_form_that_posts"),
     (17, "channels/mail/unsubscribe.rs", "c22_a_get_changes_nothing_and_shows_a_form_that_posts"),
-    (18, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_the_one_recipient_and_again_the_same"),
+    (18, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_one_recipient_and_is_idempotent"),
     (19, "channels/mail/unsubscribe.rs", "a_wrong_token_changes_nothing_and_is_answered_as_a_right_one"),
-    (20, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_the_one_recipient_and_again_the_same"),
+    (20, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_one_recipient_and_is_idempotent"),
     (21, "channels/mail/unsubscribe.rs", "a_post_that_does_not_say_one_click_changes_nothing_and_gets_400"),
     (
         22,
         "database/identity/announcements.rs",
         "an_announcement_has_a_mail_only_while_its_recipient_can_and_wants_to_have_it",
     ),
-    (23, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_the_one_recipient_and_again_the_same"),
+    (23, "channels/mail/unsubscribe.rs", "a_post_unsubscribes_one_recipient_and_is_idempotent"),
 ];
 
 fn numbers(list: &str) -> Vec<u8> {

@@ -37,7 +37,7 @@ fn elsewhere(row: &Row) -> Option<&'static str> {
 }
 
 #[tokio::test]
-async fn every_row_of_smtp_replies_comes_to_what_it_says() {
+async fn every_smtp_reply_vector_has_its_expected_outcome() {
     clock::simulate();
     let rows = rows("smtp_replies.csv");
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -226,7 +226,7 @@ async fn send_this(settings: SmtpConfig, message: &Message) -> Outcome {
 }
 
 #[tokio::test]
-async fn c25_the_class_of_a_code_and_its_place_decide() {
+async fn c25_reply_class_and_smtp_stage_decide_the_outcome() {
     let failed = |number| Outcome::failed(code(number));
     let retried = |number| Outcome::retry(code(number));
     let protocol = Outcome::retry(Reason::Protocol);
@@ -255,7 +255,7 @@ async fn c25_the_class_of_a_code_and_its_place_decide() {
 /// Replies as the providers document them: "Gmail SMTP errors and codes", "Email non-delivery reports in Exchange
 /// Online", "Continuous Error Throttling for SMTP AUTH Submissions" (Microsoft Learn), "Amazon SES email sending errors".
 #[tokio::test]
-async fn an_enhanced_code_tells_what_passes_from_what_does_not() {
+async fn enhanced_codes_separate_transient_from_permanent_failures() {
     let (failed, retried) = ("failed", "retry");
     let table = [
         (

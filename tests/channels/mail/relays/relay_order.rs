@@ -83,7 +83,7 @@ async fn to_five(smtp: &Smtp) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_5xx_for_one_recipient_after_another_is_the_relays_and_no_longer_fails_mail() {
+async fn a_5xx_for_consecutive_recipients_is_retried_as_a_relay_fault() {
     for point in [Point::Rcpt, Point::Data, Point::DataEnd] {
         let server = Server::like(Script::clear().on(point, say("554 that is enough for this hour"))).await;
         let outcomes = to_five(&Smtp::new(server.config()).unwrap()).await;
@@ -103,7 +103,7 @@ async fn refusals_in_a_row_go_to_the_spare_unless_they_name_the_mailbox() {
 }
 
 #[tokio::test]
-async fn a_refusal_that_is_the_relays_sends_the_message_to_the_next_one() {
+async fn a_relay_level_refusal_fails_over_to_the_next_relay() {
     for (point, reply) in [
         (Point::Mail, "550 no"),
         (Point::Mail, "452 4.3.1 Insufficient system storage"),
@@ -127,7 +127,7 @@ async fn a_refusal_that_is_the_relays_sends_the_message_to_the_next_one() {
 }
 
 #[tokio::test]
-async fn where_no_relay_can_be_used_the_reason_is_the_first_ones() {
+async fn the_first_relays_error_is_reported_if_all_relays_fail() {
     let busy = Server::like(Script::clear().on(Point::Greeting, say("421 busy"))).await;
     let odd = Server::like(Script::clear().on(Point::Greeting, say("hello"))).await;
     let smtp = Smtp::new(config(vec![busy.relay(), odd.relay(), nobody().await])).unwrap();
@@ -140,7 +140,7 @@ async fn where_no_relay_can_be_used_the_reason_is_the_first_ones() {
 /// A relay that refuses the login or cannot set up TLS is passed over. If no other relay can be used, that reason is
 /// recorded, and not one that may pass by itself.
 #[tokio::test]
-async fn a_refused_login_or_broken_tls_is_passed_over_and_told_before_what_may_pass() {
+async fn login_and_tls_errors_fail_over_and_outrank_transient_errors() {
     let trusted = Trusted::start(vec![Script::tls().on(Point::Auth, say("535 5.7.8 no"))]).await;
     let refuses = trusted.server.relay_by("smtps://mailer:secret@127.0.0.1");
     let untrusted = Server::like(Script::start_tls()).await;
@@ -193,7 +193,7 @@ async fn a_relay_that_stalls_leaves_the_next_one_its_share_of_the_time() {
 
 /// A missing extension is no reason to fail while another relay may have it.
 #[tokio::test]
-async fn a_message_fails_unsent_only_where_every_relay_was_heard() {
+async fn unsupported_mail_fails_only_if_every_relay_was_reached() {
     let without = Server::like(Script::clear().offering(&[])).await;
     let small = Server::like(Script::clear().offering(&["SIZE 10"])).await;
     let with = Server::like(Script::clear().offering(&["SMTPUTF8", "8BITMIME"])).await;

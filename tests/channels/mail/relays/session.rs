@@ -34,7 +34,7 @@ async fn smtp_message_25_the_client_names_itself_and_again_under_tls() {
 
 /// In clear, the relay announces a limit of 10 octets and two extensions. Under TLS it announces none of them.
 #[tokio::test]
-async fn smtp_message_26_what_was_learnt_in_clear_is_forgotten() {
+async fn smtp_message_26_starttls_discards_earlier_capabilities() {
     let lies = say("250-relay.example\r\n250-STARTTLS\r\n250-SMTPUTF8\r\n250-8BITMIME\r\n250 SIZE 10");
     let script = Script::start_tls().on(Point::EhloInClear, lies).offering(&[]);
     let trusted = Trusted::start(vec![script.clone()]).await;
@@ -221,7 +221,7 @@ async fn smtp_message_35_no_lone_cr_or_lf_is_ever_sent() {
 }
 
 #[tokio::test]
-async fn smtp_message_38_a_connection_that_has_done_its_share_is_ended_by_quit() {
+async fn smtp_message_38_a_connection_quits_at_its_message_limit() {
     for quit in [say("221 bye"), say("500 no"), vec![Act::Stall], vec![Act::Reset]] {
         let server = Server::like(Script::clear().on(Point::Quit, quit)).await;
         let mut settings = server.config();
@@ -245,7 +245,7 @@ async fn smtp_message_38_idle_connections_are_ended_by_quit_at_the_close() {
 }
 
 #[tokio::test]
-async fn smtp_message_39_each_step_has_its_time_and_all_have_one_together() {
+async fn smtp_message_39_the_total_timeout_ends_a_stalled_send() {
     let short = Duration::from_millis(500);
     let server = Server::like(Script::clear().on(Point::DataEnd, vec![Act::Stall])).await;
     let settings = SmtpConfig { total_timeout: short, ..server.config() };

@@ -146,7 +146,7 @@ impl Actor for Parent {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_parent_actor_hears_of_the_subsystems_end_and_ends_it_with_its_own() {
+async fn a_linked_subsystem_notifies_its_parent_and_stops_with_it() {
     let postgres = postgres().await;
     let heard = Arc::new(Mutex::new(Vec::new()));
     let (parent, _) = Actor::spawn(None, Parent(Arc::clone(&heard)), ()).await.unwrap();
@@ -166,7 +166,7 @@ async fn a_parent_actor_hears_of_the_subsystems_end_and_ends_it_with_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_tree_is_as_drawn_and_every_actors_health_is_there() {
+async fn health_lists_every_actor_of_the_supervision_tree() {
     let postgres = postgres().await;
     let here = subsystem(&postgres, SubsystemConfig::default()).await;
     eventually(SOON, "all is well", async || here.health().tree.actors.len() == 9 && here.health().tree.is_well())

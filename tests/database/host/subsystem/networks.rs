@@ -131,7 +131,7 @@ async fn c42_a_listening_connection_that_is_silently_dead_is_noticed_and_polling
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn c42_a_listener_that_was_ended_listens_again_and_looks_at_once_for_what_it_missed() {
+async fn c42_a_killed_listener_reconnects_and_polls_for_missed_work() {
     let world = world(rarely_polling()).await;
     // End the listening session and cut every new one, so that no notification of the next delivery arrives.
     let (began, before) = (Instant::now(), world.relay.listens());

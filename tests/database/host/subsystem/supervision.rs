@@ -225,7 +225,7 @@ impl<S: tracing::Subscriber> Layer<S> for Loud {
 }
 
 #[tokio::test]
-async fn a_database_that_is_away_for_seconds_restarts_nothing_and_is_said_once() {
+async fn a_short_database_outage_restarts_nothing_and_logs_little() {
     let postgres = postgres().await;
     let loud = Loud::default();
     let _logging = subscribe(loud.clone());
@@ -253,7 +253,7 @@ async fn a_database_that_is_away_for_seconds_restarts_nothing_and_is_said_once()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_under_load_finishes_what_is_under_way_and_a_successor_sends_the_rest_once_each() {
+async fn a_shutdown_drains_attempts_and_a_successor_sends_the_rest_once() {
     let postgres = postgres().await;
     let mut all = wishes(200, None);
     for key in ["a", "b", "c", "d"] {

@@ -100,7 +100,7 @@ fn debug_shows_neither_keys_nor_tokens() {
 }
 
 #[test]
-fn a_secret_has_32_bytes_and_there_is_one() {
+fn link_keys_need_at_least_one_secret_of_32_to_1024_bytes() {
     for (length, taken) in [(0, false), (31, false), (32, true), (1024, true), (1025, false)] {
         assert_eq!(LinkKey::from_bytes(&vec![1; length]).is_some(), taken, "{length}");
     }

@@ -8,7 +8,7 @@ use crate::identity::link_keys::token::keys;
 const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 #[test]
-fn a_token_alone_tells_whose_it_is() {
+fn an_unsubscribe_token_identifies_its_account() {
     let keys = keys(&[1]);
     let account = AccountId(Uuid::now_v7());
     let token = keys.unsubscribe_token(account);
@@ -20,7 +20,7 @@ fn a_token_alone_tells_whose_it_is() {
 /// Tries every other character of the alphabet in each of the 43 places. This covers the two spare bits of the last
 /// one.
 #[test]
-fn any_changed_character_makes_it_none() {
+fn changing_any_character_invalidates_an_unsubscribe_token() {
     let keys = keys(&[1]);
     let token = keys.unsubscribe_token(AccountId(Uuid::now_v7())).into_bytes();
     for place in 0..token.len() {
@@ -34,7 +34,7 @@ fn any_changed_character_makes_it_none() {
 }
 
 #[test]
-fn no_other_text_is_one() {
+fn malformed_tokens_and_tokens_for_other_purposes_are_rejected() {
     let keys = keys(&[1]);
     let id = Uuid::now_v7();
     let token = keys.unsubscribe_token(AccountId(id));
@@ -59,7 +59,7 @@ fn no_other_text_is_one() {
 }
 
 #[test]
-fn it_outlives_a_change_of_keys_for_as_long_as_the_old_key_is_configured() {
+fn an_unsubscribe_token_is_valid_while_its_key_is_configured() {
     let account = AccountId(Uuid::now_v7());
     let token = keys(&[1]).unsubscribe_token(account);
     assert_eq!(keys(&[2, 1]).read_unsubscribe_token(&token), Some(account));
@@ -72,7 +72,7 @@ fn it_outlives_a_change_of_keys_for_as_long_as_the_old_key_is_configured() {
 }
 
 #[test]
-fn it_shows_no_id() {
+fn an_unsubscribe_token_does_not_reveal_the_account_id() {
     use base64::Engine;
     let account = AccountId(Uuid::now_v7());
     let token = keys(&[1]).unsubscribe_token(account);

@@ -73,7 +73,7 @@ async fn a_postponed_cancel_is_explained_and_does_not_undo_a_later_retry() {
 }
 
 #[tokio::test]
-async fn a_locked_code_stands_for_no_later_mail_and_leaves_nothing_behind_if_it_is_deleted() {
+async fn a_locked_replaced_code_deduplicates_nothing_and_purges_cleanly() {
     let postgres = postgres().await;
     let host = &mut impatient(&postgres).await;
     code(host, true).await;

@@ -64,7 +64,7 @@ async fn the_next_suspect_waits_until_the_outcome_of_the_last_one_is_written() {
 
 /// A supervisor that backs off starts each process only when the guilty delivery is due again.
 #[tokio::test]
-async fn the_guilty_delivery_does_not_come_first_each_time() {
+async fn a_poison_delivery_is_not_claimed_first_after_every_crash() {
     for slots in [1, 11] {
         let postgres = postgres().await;
         let ids = postgres.record(wishes(11, None)).await;
@@ -86,7 +86,7 @@ async fn the_guilty_delivery_does_not_come_first_each_time() {
 
 /// One delivery ends each process that sends it. The others are still delivered.
 #[tokio::test]
-async fn only_the_guilty_delivery_is_set_aside() {
+async fn only_the_poison_delivery_is_set_aside() {
     let postgres = postgres().await;
     let guilty = postgres.record(wishes(4, None)).await[0];
     let mut crashes = 0;

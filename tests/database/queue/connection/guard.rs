@@ -100,7 +100,7 @@ async fn survives_with_the_same_process_id(call: Call, name: &str, server: &str,
 }
 
 #[tokio::test]
-async fn a_process_id_that_means_another_session_by_now_ends_nothing() {
+async fn a_session_that_reuses_a_backend_pid_is_not_terminated() {
     for call in [Call::Claim, Call::Read] {
         tokio::join!(
             // After a failover.

@@ -4,7 +4,7 @@ mod acquire;
 mod guard;
 mod plans;
 mod pool;
+mod privileges;
 mod reads;
 mod retry_on_deadlock;
-mod rights;
 pub mod session;

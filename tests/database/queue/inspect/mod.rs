@@ -1,4 +1,4 @@
 //! Tests of `src/queue/inspect`.
 
+mod problems;
 mod search;
-mod trouble;

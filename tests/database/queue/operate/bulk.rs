@@ -24,7 +24,7 @@ async fn events(postgres: &Postgres, kind: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn many_are_chosen_by_what_they_have_in_common() {
+async fn filters_select_list_and_count_the_same_deliveries() {
     let postgres = postgres().await;
     let failed = postgres.ask("laws", vec![delivery("ann", "one"), delivery("ann", "two"), ordered("key")]).await;
     postgres.end_all("laws", DOWN).await;
@@ -62,7 +62,7 @@ async fn many_are_chosen_by_what_they_have_in_common() {
 }
 
 #[tokio::test]
-async fn many_are_retried_at_once_and_it_is_recorded_once_who_did_it() {
+async fn a_bulk_retry_records_one_event_with_its_operator() {
     let postgres = postgres().await;
     let unordered = postgres.ask("laws", vec![delivery("ann", "one"), delivery("ann", "two")]).await;
     let key = postgres.ask("laws", vec![ordered("key"), ordered("key"), ordered("gone")]).await;
@@ -88,7 +88,7 @@ async fn many_are_retried_at_once_and_it_is_recorded_once_who_did_it() {
 }
 
 #[tokio::test]
-async fn many_are_cancelled_at_once_and_what_waits_behind_them_goes_on() {
+async fn a_bulk_cancel_unblocks_later_deliveries_of_each_key() {
     let postgres = postgres().await;
     let free = postgres.ask("laws", vec![delivery("ann", "one")]).await[0];
     let one = postgres.ask("laws", vec![ordered("one"), ordered("one"), ordered("one")]).await;
@@ -111,7 +111,7 @@ async fn many_are_cancelled_at_once_and_what_waits_behind_them_goes_on() {
 /// A bulk retry skips deliveries that changed after they were selected or that another session has locked. It waits for
 /// neither.
 #[tokio::test]
-async fn what_was_done_to_many_spares_what_others_have_done_or_are_doing() {
+async fn a_bulk_retry_skips_changed_and_locked_deliveries() {
     let postgres = postgres().await;
     let ids =
         postgres.ask("laws", vec![delivery("ann", "one"), delivery("ann", "two"), delivery("ann", "three")]).await;

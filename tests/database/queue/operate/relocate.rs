@@ -44,7 +44,7 @@ async fn sent_in_order(postgres: &Postgres, channel: &str) -> Vec<DeliveryId> {
 }
 
 #[tokio::test]
-async fn what_is_unfinished_moves_with_its_order_and_what_has_ended_stays() {
+async fn a_move_takes_only_unfinished_deliveries_and_keeps_their_order() {
     let postgres = postgres().await;
     let ended = postgres.ask("laws", vec![delivery("owner", "subject"), ordered("key")]).await;
     postgres.end_all("laws", Verdict::Succeeded).await;
@@ -85,7 +85,7 @@ async fn a_key_that_is_moved_back_was_not_overtaken_by_its_earlier_successes() {
 }
 
 #[tokio::test]
-async fn a_failure_moves_with_all_that_it_holds_back_but_never_behind_others() {
+async fn a_failed_key_moves_whole_but_only_if_the_target_key_is_idle() {
     let postgres = postgres().await;
     let one = postgres.ask("laws", vec![ordered("one"), ordered("one")]).await;
     let two = postgres.ask("laws", vec![ordered("two"), ordered("two")]).await;
@@ -125,7 +125,7 @@ async fn a_move_leaves_what_is_being_attempted_or_recorded_and_waits_for_nobody(
 
 /// The move waits for the host only for a moment at a time, so that the host is never the victim of a deadlock.
 #[tokio::test]
-async fn a_host_that_is_just_making_a_key_where_it_moves_delays_a_move_and_does_not_end_it() {
+async fn a_move_retries_while_a_host_is_creating_the_target_key() {
     let postgres = postgres().await;
     let moving = postgres.ask("laws", vec![ordered("key")]).await;
     let mut host = postgres.database.pool().begin().await.unwrap();

@@ -13,7 +13,7 @@ use crate::queue::upkeep::audit::nothing_is_found;
 use support::sized;
 
 #[tokio::test]
-async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_no_attempt_is_under_way() {
+async fn a_key_resumes_after_cancel_through_once_the_lease_ends() {
     let postgres = postgres().await;
     let recorded = postgres.record(wishes(5, Some("key"))).await;
     let (name, one) = (channel().name, 1.try_into().unwrap());
@@ -37,7 +37,7 @@ async fn what_is_called_off_of_a_key_ends_and_what_comes_after_it_goes_on_once_n
 
 /// The key of each subject has a hundred deliveries.
 #[tokio::test]
-async fn whether_a_newer_one_waits_is_found_without_a_walk() {
+async fn the_check_for_a_newer_pending_delivery_needs_no_scan() {
     let postgres = postgres().await;
     let keys = sized(40, 200);
     let fill = format!("insert into postrider.deliveries

@@ -30,7 +30,7 @@ async fn begin(postgres: &Postgres) -> sqlx::Transaction<'static, sqlx::Postgres
 }
 
 #[tokio::test]
-async fn created_with_the_event_commit_all_of_them_roll_back_none() {
+async fn deliveries_commit_and_roll_back_with_their_event() {
     let postgres = postgres().await;
     let mut kept = begin(&postgres).await;
     let committed = record(&mut kept, 3, None).await;

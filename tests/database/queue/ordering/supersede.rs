@@ -21,7 +21,7 @@ async fn supersede(postgres: &Postgres, newer: DeliveryId) -> u64 {
 }
 
 #[tokio::test]
-async fn a_newer_delivery_supersedes_the_older_ones_that_wait_about_the_same() {
+async fn a_delivery_supersedes_older_waiting_ones_of_its_subject() {
     let postgres = postgres().await;
     let under_way = postgres.ask("laws", vec![delivery("owner", "alice")]).await[0];
     let attempt = postgres.claim("laws").await.remove(0);

@@ -226,7 +226,7 @@ async fn unanswered(postgres: &Postgres, id: DeliveryId, call: impl Future) {
 }
 
 #[tokio::test]
-async fn the_leases_of_a_claim_or_handover_whose_answer_is_lost_are_given_back() {
+async fn leases_are_released_if_a_claim_or_handover_response_is_lost() {
     for hands_over in [false, true] {
         let postgres = postgres().await;
         let ids = postgres.ask("laws", vec![ordered("key"); 2]).await;

@@ -33,7 +33,7 @@ async fn attempt(postgres: &Postgres, verdict: Verdict) {
 }
 
 #[tokio::test]
-async fn each_attempt_is_told_with_its_times_its_error_and_its_replica() {
+async fn history_lists_each_attempt_with_times_error_and_replica() {
     let postgres = postgres().await;
     let id = postgres.ask("laws", vec![delivery("ann", "one")]).await[0];
     for verdict in [BUSY, Verdict::Defer { reason: Reason::SigningKey, wait: MINUTE }, DOWN] {
@@ -120,7 +120,7 @@ async fn nothing_is_written_for_a_first_attempt_that_succeeds_and_no_more_than_t
 }
 
 #[tokio::test]
-async fn whatever_a_delivery_waits_for_is_said() {
+async fn explain_gives_each_reason_why_a_delivery_waits() {
     let postgres = postgres().await;
     let ordered = |subject| delivery("ann", subject).ordered_by("key").unwrap();
     let ids = postgres.ask("laws", vec![ordered("one"), ordered("two"), ordered("three")]).await;

@@ -29,7 +29,7 @@ async fn a_delayed_delivery_waits_its_time_and_says_so() {
 }
 
 #[tokio::test]
-async fn what_waits_for_its_time_is_made_due_for_one_owner_and_nothing_else_changes() {
+async fn make_due_affects_only_the_given_owners_deliveries() {
     let postgres = postgres().await;
     let later = |owner: &str| delivery(owner, "one").after(HOUR / 2);
     let retried = postgres.ask("laws", vec![delivery("ann", "one")]).await[0];
@@ -58,7 +58,7 @@ async fn what_waits_for_its_time_is_made_due_for_one_owner_and_nothing_else_chan
 /// The message of a head that was cancelled during an attempt may still arrive, so the next delivery waits until that
 /// lease ends.
 #[tokio::test]
-async fn what_is_held_back_by_its_key_is_not_made_due() {
+async fn make_due_skips_a_delivery_that_its_ordering_key_blocks() {
     let postgres = postgres().await;
     let key = || delivery("ann", "one").ordered_by("key").unwrap();
     let ids = postgres.ask("laws", vec![key(), key()]).await;
@@ -69,7 +69,7 @@ async fn what_is_held_back_by_its_key_is_not_made_due() {
 }
 
 #[tokio::test]
-async fn owners_are_listed_once_each_with_what_there_is_for_them() {
+async fn owners_are_listed_once_each_with_counts_by_status() {
     let postgres = postgres().await;
     let mut failed = vec![delivery("ann", "one"), delivery("ann", "one"), delivery("ann", "two")];
     failed.push(delivery("dan", "one"));
@@ -122,7 +122,7 @@ async fn what_succeeded_for_an_owner_is_found_at_any_age() {
 }
 
 #[tokio::test]
-async fn what_waits_to_be_fetched_is_cancelled_for_one_owner() {
+async fn cancel_waiting_affects_only_the_given_owner() {
     let postgres = postgres().await;
     let ids = postgres.ask("laws", vec![delivery("ann", "one"), delivery("bob", "one")]).await;
     let (connection, channel) = (&mut postgres.connect().await, name("laws"));

@@ -70,7 +70,7 @@ async fn each_kind_of_hold_is_told_apart() {
 }
 
 #[tokio::test]
-async fn only_the_end_of_an_operators_hold_puts_off_the_cleanup_of_a_customers_backlog() {
+async fn only_an_operators_hold_defers_cleanup_of_a_customers_backlog() {
     for (values, stands) in [(OF_CUSTOMER, "cancelled"), (OF_OPERATOR, "pending")] {
         let postgres = postgres().await;
         let slow = "insert into postrider.channels (name, max_age, errors, declared_at) values ('laws', '1 h', '{}', now());

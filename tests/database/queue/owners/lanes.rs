@@ -194,7 +194,7 @@ async fn seconds_since_resumed(postgres: &Postgres) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn what_one_receiver_asks_for_makes_all_of_its_owner_wait_and_nobody_else() {
+async fn retry_after_pauses_the_whole_owner_and_no_other_owner() {
     let postgres = postgres().await;
     let asking = record(&postgres, "asking", sized(60, 400)).await;
     let first = claim(&postgres.queue, 1).await;
@@ -247,7 +247,7 @@ async fn an_operator_who_makes_deliveries_due_ends_the_wait_that_their_receiver_
 }
 
 #[tokio::test]
-async fn owners_are_served_in_turn_and_none_has_more_under_way_than_it_may() {
+async fn owners_are_served_in_turn_within_their_in_flight_limit() {
     let postgres = postgres().await;
     let limits = Limits { owner_in_flight: NonZeroU32::new(2), ..Limits::default() };
     record(&postgres, "big", sized(300, 1_500)).await;
@@ -284,7 +284,7 @@ async fn a_lane_that_another_replica_is_serving_is_not_forgotten() {
 }
 
 #[tokio::test]
-async fn owners_that_have_as_much_under_way_as_they_may_keep_no_others_from_their_turn() {
+async fn owners_at_their_in_flight_limit_do_not_block_others() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
     // There are many more owners than one claim reads, each with one delivery under way and one waiting.
@@ -404,7 +404,7 @@ async fn order_within_a_key_holds_in_lanes_too() {
 }
 
 #[tokio::test]
-async fn a_lease_from_a_lane_that_runs_out_is_claimed_again_and_what_kills_its_workers_backs_off() {
+async fn an_expired_lane_lease_is_reclaimed_with_growing_backoff() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(1), ..Limits::default() });
     record(&postgres, "owner", 1).await;
@@ -551,7 +551,7 @@ async fn lanes(postgres: &Postgres) -> i64 {
 }
 
 #[tokio::test]
-async fn owners_with_no_more_than_may_be_under_way_need_no_lane() {
+async fn owners_within_their_in_flight_limit_need_no_lane() {
     let postgres = postgres().await;
     let queue = limited(&postgres, Limits { owner_in_flight: NonZeroU32::new(2), ..Limits::default() });
     record(&postgres, "a", 2).await;
@@ -572,7 +572,7 @@ async fn owners_with_no_more_than_may_be_under_way_need_no_lane() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_never_has_more_under_way_than_it_may_whoever_claims() {
+async fn an_owners_in_flight_limit_holds_across_replicas() {
     const MOST: usize = 2;
     let postgres = Arc::new(postgres().await);
     let limits = Limits { owner_in_flight: NonZeroU32::new(MOST as u32), ..Limits::default() };

@@ -69,7 +69,7 @@ async fn a_delivery_goes_through_a_session_pool_and_its_settings_and_wake_ups_wi
 /// Such a pool silently ignores the settings in start-up options.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_session_pool_that_ignores_start_up_options_is_as_good() {
+async fn delivery_works_if_a_session_pool_ignores_startup_options() {
     let more = "ignore_startup_parameters = extra_float_digits,options\nserver_round_robin = 1";
     delivers_and_wakes_up(Settings { more, ..Settings::new(Mode::Session, 20) }).await;
 }

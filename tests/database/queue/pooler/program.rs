@@ -52,7 +52,7 @@ async fn c41_every_command_refuses_a_transaction_pool_and_says_what_to_set() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_refused_start_up_parameter_is_told_and_nothing_else_of_the_url() {
+async fn a_refused_startup_parameter_is_named_without_its_value() {
     let database = support::database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Session, 5)).await;
     let url = format!("{}&options[search_path]=hunter2", bouncer.url(&database));

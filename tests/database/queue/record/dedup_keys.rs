@@ -40,7 +40,7 @@ async fn a_second_record_finds_the_one_that_waits_and_returns_its_id() {
 
 /// So the delivery reads the changes of that transaction when it is sent.
 #[tokio::test]
-async fn what_a_record_finds_is_not_sent_before_its_transaction_ends() {
+async fn a_dedup_match_is_not_claimed_until_the_transaction_ends() {
     let postgres = postgres().await;
     let first = postgres.ask("laws", vec![sync("alice")]).await;
     let mut host = postgres.database.pool().begin().await.unwrap();
@@ -52,7 +52,7 @@ async fn what_a_record_finds_is_not_sent_before_its_transaction_ends() {
 
 /// The attempt may have read its content before the change that is recorded now.
 #[tokio::test]
-async fn one_that_is_being_attempted_stands_for_no_other() {
+async fn an_in_flight_delivery_does_not_deduplicate_new_ones() {
     let postgres = postgres().await;
     let first = postgres.ask("laws", vec![sync("alice")]).await;
     let attempt = postgres.claim("laws").await.remove(0);
@@ -102,7 +102,7 @@ async fn two_hosts_that_record_one_key_at_once_leave_one_delivery_and_good_trans
 /// The second host waits for the first one's "alice". It must find and keep that delivery before it goes on to "bob".
 /// Otherwise a worker could claim it, and a third host could insert a new "alice" and wait for the second one's "bob".
 #[tokio::test]
-async fn who_has_a_later_key_never_waits_for_an_earlier_one() {
+async fn dedup_keys_are_locked_in_order_to_avoid_deadlock() {
     let postgres = postgres().await;
     let gate = "create function public.gate() returns trigger language plpgsql as
                     'begin perform pg_advisory_lock(1), pg_advisory_unlock(1); return new; end';
@@ -172,7 +172,7 @@ async fn many_hosts_and_a_worker_at_once_lose_nothing_and_add_none_while_one_wai
 }
 
 #[tokio::test]
-async fn one_that_an_operator_retries_has_lost_its_key_to_the_one_that_waits() {
+async fn a_manual_retry_drops_a_dedup_key_that_is_in_use() {
     let postgres = postgres().await;
     let first = postgres.ask("laws", vec![sync("alice")]).await[0];
     postgres.end_all("laws", DOWN).await;
@@ -184,7 +184,7 @@ async fn one_that_an_operator_retries_has_lost_its_key_to_the_one_that_waits() {
 }
 
 #[test]
-fn a_delivery_has_a_place_in_an_order_or_stands_for_others_not_both() {
+fn ordering_and_dedup_keys_are_mutually_exclusive() {
     let both = delivery("owner", "subject").ordered_by("key").unwrap().deduplicated_by("alice");
     assert_eq!(both.unwrap_err(), InvalidDelivery::OrderedAndDeduplicated);
     assert_eq!(sync("alice").ordered_by("key").unwrap_err(), InvalidDelivery::OrderedAndDeduplicated);

@@ -114,7 +114,7 @@ async fn a_dedup_key_holds_between_sessions() {
 }
 
 #[tokio::test]
-async fn a_mistake_is_named_with_the_way_out() {
+async fn enqueue_refuses_invalid_arguments_with_a_message_and_hint() {
     let postgres = declared().await;
     let mut connection = postgres.connect().await;
     let long = "x".repeat(501);

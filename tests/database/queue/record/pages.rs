@@ -96,7 +96,7 @@ fn telling() -> (Arc<Telling>, Recorder) {
 }
 
 #[tokio::test]
-async fn created_with_the_event_a_page_at_a_time_or_not_at_all() {
+async fn paged_deliveries_commit_and_roll_back_with_their_event() {
     const MANY: u64 = 3500;
     let database = support::database().await;
     let (telling, recorder) = telling();
@@ -145,7 +145,7 @@ async fn an_ordered_delivery_in_any_page_is_refused_and_nothing_of_its_event_is_
 }
 
 #[tokio::test]
-async fn of_a_dedup_key_in_pages_one_delivery_is_written_and_counted() {
+async fn paged_recording_writes_one_delivery_per_dedup_key() {
     let database = support::database().await;
     let (_, recorder) = telling();
     let mut connection = database.connect().await;
@@ -159,7 +159,7 @@ async fn of_a_dedup_key_in_pages_one_delivery_is_written_and_counted() {
 
 /// However many transports read at once, six of the eight connections stay free for others.
 #[tokio::test]
-async fn what_transports_read_takes_two_connections_at_most() {
+async fn transport_reads_use_at_most_two_connections() {
     let database = support::database().await;
     let pool = pool(database.options());
     let reads = Reads::new(pool.clone());

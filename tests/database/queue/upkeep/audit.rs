@@ -212,7 +212,7 @@ async fn a_healthy_queue_has_no_findings_whatever_state_its_deliveries_are_in() 
 /// Cleanup forgets a finished key, which then starts again at ordinal 1. If another session has locked a row, cleanup
 /// skips it, and an ordinal from before is left. The audit must not report it as out of order.
 #[tokio::test]
-async fn what_is_left_of_a_forgotten_keys_former_life_is_not_out_of_order() {
+async fn a_leftover_row_of_a_reused_key_is_not_reported_out_of_order() {
     let postgres = postgres().await;
     postgres.record(wishes(3, Some("key"))).await;
     for _ in 0..3 {
@@ -230,7 +230,7 @@ async fn what_is_left_of_a_forgotten_keys_former_life_is_not_out_of_order() {
 }
 
 #[tokio::test]
-async fn an_audit_that_looked_at_a_part_only_says_so() {
+async fn an_audit_that_hits_its_row_limit_is_marked_partial() {
     let postgres = postgres().await;
     postgres.record(wishes(10, None)).await;
     postgres.let_pass(2 * MINUTE).await;

@@ -64,7 +64,7 @@ async fn credentials(scratch: &TempDir, database: &TestDatabase, mailbox: &Mailb
 }
 
 #[tokio::test]
-async fn it_sends_mail_and_who_posts_to_the_link_in_it_gets_no_more() {
+async fn serve_sends_an_announcement_whose_unsubscribe_link_works() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "hunter2");
@@ -117,7 +117,7 @@ async fn mail_is_signed_with_the_dkim_key_that_the_flag_names() {
 
 /// Without a relay it drops mail, and says so when it starts.
 #[tokio::test]
-async fn without_a_relay_it_says_that_mail_is_dropped_and_drops_it() {
+async fn serve_without_a_relay_drops_mail_and_logs_that() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let key = key(&scratch).await;
     let url = database.url();

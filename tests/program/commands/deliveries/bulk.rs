@@ -38,7 +38,7 @@ async fn deliveries(database: &TestDatabase, arguments: &str) -> ProgramOutput {
 }
 
 #[tokio::test]
-async fn many_are_retried_by_what_they_have_in_common_after_a_look_and_a_yes() {
+async fn a_bulk_retry_by_filter_has_a_dry_run_and_needs_confirmation() {
     let database = failed(600).await;
     let which = "--channel email --owner ann --error 503 --older-than 30m";
     assert_eq!(deliveries(&database, &format!("retry {which} --dry-run")).await.ok(), "would retry 600 deliveries\n");
@@ -66,7 +66,7 @@ async fn many_are_retried_by_what_they_have_in_common_after_a_look_and_a_yes() {
 }
 
 #[tokio::test]
-async fn several_ids_are_all_fit_for_it_or_nothing_is_done() {
+async fn one_invalid_id_refuses_the_whole_bulk_retry() {
     let database = failed(2).await;
     let ids: Vec<uuid::Uuid> = sqlx::query_scalar("select id from postrider.deliveries order by status, id")
         .fetch_all(database.pool())
@@ -126,7 +126,7 @@ async fn an_interrupt_ends_after_the_batch_says_what_was_done_and_the_next_run_g
 
 /// On a terminal, which `script` makes.
 #[tokio::test]
-async fn on_a_terminal_it_asks_and_does_nothing_without_a_yes() {
+async fn a_bulk_cancel_on_a_terminal_asks_for_confirmation() {
     let database = failed(3).await;
     let program = env!("CARGO_BIN_EXE_postrider");
     let asked = format!("'{program}' deliveries cancel --owner ann --database-url '{}'", database.url());

@@ -208,7 +208,7 @@ async fn recorded(database: &TestDatabase) -> Vec<(String, String, String)> {
 }
 
 #[tokio::test]
-async fn retry_and_cancel_do_it_and_record_who_did() {
+async fn retry_and_cancel_change_the_status_and_record_the_operator() {
     let database = support::granted_database().await;
     let (url, id) = (database.url(), waiting(&database).await);
     database.execute("update postrider.deliveries set status = 'failed', attempt = 3, last_error = '404'").await;

@@ -21,7 +21,7 @@ async fn from_sql(database: &TestDatabase, call: &'static str) {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn each_fault_of_a_night_is_named_at_once_and_ended_by_the_command_beside_it() {
+async fn the_summary_names_each_fault_with_a_command_that_resolves_it() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let deliveries = async |words: &[&str]| run(&[&["deliveries"], words, &["--database-url", &url]].concat()).await;

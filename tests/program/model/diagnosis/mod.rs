@@ -231,7 +231,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[tokio::test]
-async fn no_world_is_green_while_most_is_missing_or_critical_while_it_arrives() {
+async fn headline_severity_matches_delivery_in_random_scenarios() {
     let (stage, mut wrong) = (Stage::new().await, Vec::new());
     for seed in seeds() {
         let world = ChannelScenario::of(seed);
@@ -244,7 +244,7 @@ async fn no_world_is_green_while_most_is_missing_or_critical_while_it_arrives() 
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn a_critical_alert_fires_exactly_in_the_worlds_with_a_critical_headline() {
+async fn a_critical_alert_fires_exactly_when_the_headline_is_critical() {
     let mut tests = Vec::new();
     let mut stage = Stage::new().await;
     for seed in seeds().take(40) {
@@ -327,7 +327,7 @@ async fn the_ordinary_faults_of_a_quiet_night_wake_nobody() {
 }
 
 #[tokio::test]
-async fn an_outage_lasts_until_something_gets_out_or_an_operator_cancels() {
+async fn an_outage_lasts_until_a_delivery_succeeds_or_all_are_cancelled() {
     let stage = Stage::new().await;
     for (channel, messages) in [
         ("email", each("a", 2_000, "expired", "421 smtp_session")),
@@ -374,7 +374,7 @@ async fn mistyped_domains_of_earlier_hours_leave_the_headline_green() {
 }
 
 #[tokio::test]
-async fn green_states_its_evidence() {
+async fn a_green_headline_summarizes_the_last_hours_deliveries() {
     let stage = Stage::new().await;
     stage.set("email", false, &[each("a b", 5, "succeeded", ""), each("c", 9, "failed", "550")].concat()).await;
     assert_eq!(stage.headline().await.text, "The last e-mail was delivered 5m ago; 2 of 3 in the last hour.");
@@ -407,7 +407,7 @@ async fn mail_that_waits_for_the_next_minutes_turn_is_no_outage() {
 }
 
 #[tokio::test]
-async fn ten_people_and_a_fifth_of_the_mail_do_not_bounce_by_chance() {
+async fn bounces_warn_at_ten_recipients_and_a_fifth_of_the_mail() {
     let stage = Stage::new().await;
     for (bounced, delivered, severity) in [
         ("a b c d e f g h i j", 40, Severity::Warning),

@@ -260,7 +260,7 @@ async fn the_scorecard_is_up_to_date() {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn no_healthy_world_raises_an_alert() {
+async fn no_healthy_scenario_raises_an_alert() {
     let stage = Stage::new().await;
     let mut tests = Vec::new();
     for kind in HEALTHY {

@@ -1,3 +1,3 @@
 //! Tests of `src/service/checks`.
 
-mod copy;
+mod database_copy;

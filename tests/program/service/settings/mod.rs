@@ -1,6 +1,6 @@
 //! Tests of `src/service/settings`.
 
+mod invalid_value;
 mod key_variables;
-mod refusal;
-mod secrecy;
+mod redaction;
 mod values;

@@ -31,7 +31,7 @@ impl Page {
 }
 
 #[tokio::test]
-async fn one_act_stops_all_mail_and_one_releases_it() {
+async fn one_action_holds_all_mail_and_one_releases_it() {
     let page = Page::start().await;
     let token = page.backend_token().await;
     let change = async |way: usize, act: &str| match way {

@@ -44,7 +44,7 @@ fn labels(page: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_box_takes_named_filters_and_each_label_removes_one() {
+async fn search_accepts_named_filters_and_each_label_removes_one() {
     let page = in_trouble().await;
     for (text, its_labels, counts) in [
         ("", "", "14 3 0 11 0"),
@@ -75,7 +75,7 @@ async fn the_box_takes_named_filters_and_each_label_removes_one() {
 }
 
 #[tokio::test]
-async fn a_wrong_filter_goes_back_into_the_box_and_nothing_is_listed() {
+async fn an_invalid_filter_stays_in_the_search_box_and_lists_nothing() {
     let page = in_trouble().await;
     for (text, advice) in [
         ("error:Oops", "An error is a status code"),

@@ -134,7 +134,7 @@ fn shows(page: &str, texts: &[&str], absent: &[&str]) {
 }
 
 #[tokio::test]
-async fn a_form_that_is_too_large_is_told_the_limit() {
+async fn an_oversized_form_gets_413_with_the_limit() {
     let (status, _, text) = Page::start().await.post("/channels/webhook", &[("reason", &"x".repeat(65536))]).await;
     assert_eq!(status, 413);
     shows(&text, &["more than 65536 bytes"], &[]);

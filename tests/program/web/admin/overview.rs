@@ -124,7 +124,7 @@ async fn mail(page: &Page, count: u32, status: &str, attempt: &str) {
 }
 
 #[tokio::test]
-async fn a_refused_login_is_critical_and_stands_above_a_customer_until_mail_gets_out() {
+async fn a_refused_login_is_critical_and_first_until_mail_is_delivered() {
     let page = with_endpoints(1).await;
     mail(&page, 7, "failed", "failed a 550").await;
     let overview = page.get("").await;

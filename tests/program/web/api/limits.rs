@@ -10,7 +10,7 @@ use support::program::TIMEOUT;
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
-async fn every_refusal_is_a_problem_and_requests_take_no_connection_from_delivery() {
+async fn refusals_are_problem_details_and_api_connections_are_capped() {
     let site = ApiServer::new().await;
     let (serve, strict) = tokio::join!(site.serve_idle(&[]), site.serve(&["--send", "off", "--api-per-second", "1"]));
     let tokens = [site.token(&["backend"]).await, site.token(&["acme", "--customer", "acme"]).await];

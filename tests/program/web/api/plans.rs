@@ -218,7 +218,7 @@ const ACTS: [(&str, (&str, &str), &str); 4] = [
 ];
 
 #[tokio::test]
-async fn whatever_happens_between_plan_and_act_nothing_outside_the_plan_is_touched() {
+async fn a_confirmed_plan_touches_no_delivery_outside_the_plan() {
     let desk = Desk::new().await;
     let (queue, slow) = (&mut desk.site.database.connect().await, &mut desk.site.database.connect().await);
     for (seed, way) in (0..sized(4, 40)).flat_map(|seed: usize| WAYS.map(|way| (seed, way))) {
@@ -547,7 +547,7 @@ async fn the_api_plans_by_ids_and_only_for_operators() {
 }
 
 #[tokio::test]
-async fn all_three_refuse_a_client_whose_id_is_too_long_for_an_owner() {
+async fn cli_api_and_admin_page_refuse_an_overlong_client_id() {
     let (desk, id) = (Desk::new().await, "x".repeat(501));
     desk.site.run(&["clients", "add", &id]).await.failed(2, &["at most 500 bytes"]);
     desk.api(0).send("POST /clients", json!({ "id": id })).await.refused(422, "at most 500 bytes");
@@ -569,7 +569,7 @@ async fn the_form_of_an_earlier_release_works_unless_more_match_than_it_confirms
 }
 
 #[tokio::test]
-async fn a_move_takes_only_the_deliveries_that_its_question_counted() {
+async fn a_move_takes_only_the_deliveries_that_its_prompt_counted() {
     let desk = Desk::new().await;
     let record = async |owner: &str, key: &str, count: u32| {
         let enqueue = format!("postrider.enqueue('email', '{owner}', 'd', '{{}}', ordering_key => {key})");
@@ -611,7 +611,7 @@ async fn the_page_refuses_a_duplicate_receiver_and_scripts_are_warned_of_it() {
 }
 
 #[tokio::test]
-async fn a_customers_rate_is_recorded_in_the_act_that_sets_it() {
+async fn a_customers_rate_is_recorded_in_the_action_that_sets_it() {
     let desk = Desk::new().await;
     let token = desk.site.token(&["c", "--customer", "acme"]).await;
     let acme = Client { token: &token, ..desk.api(0) };

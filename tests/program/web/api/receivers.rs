@@ -59,7 +59,7 @@ async fn two_replicas_agree_on_tokens_and_on_repeated_requests_and_store_no_secr
 }
 
 #[tokio::test]
-async fn receivers_of_all_kinds_have_the_same_life() {
+async fn all_receiver_kinds_have_the_same_api_lifecycle() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     let token = site.token(&["backend"]).await;

@@ -172,7 +172,7 @@ async fn an_upgrade_lets_a_role_that_may_insert_deliveries_call_the_functions() 
 }
 
 #[tokio::test]
-async fn a_role_that_may_not_even_look_is_refused_with_the_grant() {
+async fn a_role_without_schema_usage_is_refused_with_the_grant() {
     let database = database().await;
     as_role(&database, "", &[], async |options| {
         let refusal = refusal(options).await;

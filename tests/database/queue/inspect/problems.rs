@@ -209,7 +209,7 @@ async fn a_delivery_that_stays_due_is_a_problem_whatever_keeps_it_waiting() {
 }
 
 #[tokio::test]
-async fn a_look_reads_few_buffers_beside_a_backlog_and_still_finds_a_small_problem() {
+async fn a_small_problem_beside_a_backlog_is_found_with_few_reads() {
     let explained = crate::queue::query_plans::explained(declared().await);
     let fill = "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status, last_error, status_since, due_at, ready_at)
                 select postrider.new_id(), gen_random_uuid(), 'laws', coalesce(owner, n::text), 'd', '{}', status, error, t, t, t

@@ -33,7 +33,7 @@ async fn what_serve_needs_is_named() {
 }
 
 #[tokio::test]
-async fn an_unusable_file_is_named_and_nothing_of_it_is_told() {
+async fn an_unusable_key_or_roots_file_is_named_with_its_setting() {
     let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let text = scratch.arg("not-a-key");
@@ -101,7 +101,7 @@ async fn timing_that_cannot_hold_is_refused_with_both_settings() {
 }
 
 #[tokio::test]
-async fn what_no_mail_can_be_sent_with_is_named_and_no_password_repeated() {
+async fn invalid_mail_settings_are_named_without_the_password() {
     let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let link = scratch.arg("link.key");
@@ -169,7 +169,7 @@ async fn a_port_that_is_taken_is_named() {
 }
 
 #[tokio::test]
-async fn an_unmigrated_database_is_refused_by_what_does_not_migrate() {
+async fn serve_and_list_refuse_an_unmigrated_database() {
     let database = support::empty_granted_database().await;
     let scratch = temp_dir();
     let key = key(&scratch).await;
@@ -182,7 +182,7 @@ async fn an_unmigrated_database_is_refused_by_what_does_not_migrate() {
 }
 
 #[tokio::test]
-async fn a_database_url_that_cannot_be_is_refused_and_never_repeated() {
+async fn an_invalid_database_url_is_refused_without_its_password() {
     for url in
         ["mysql://u:hunter2@h/d", "hunter2", "postgresql://u:hunter2@h:port/d", "postgresql://u:hunter2@h/d?port=x"]
     {

@@ -17,7 +17,7 @@ async fn outcome(played: &Played, row: &Row) -> Outcome {
 }
 
 #[tokio::test]
-async fn every_row_of_http_outcomes_about_provisioning_comes_to_what_it_says() {
+async fn every_scim_http_vector_has_its_expected_outcome() {
     let rows: Vec<Row> =
         rows("http_outcomes.csv").into_iter().filter(|row| row["channel"].starts_with("scim")).collect();
     assert!(rows.len() >= 15, "{}", rows.len());
