@@ -4,12 +4,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-/// SplitMix64.
-pub(crate) struct SeededRng(pub(crate) u64);
+/// The test kit's generator, with the draws on which the scorecard's worlds depend.
+pub(crate) struct SeededRng(support::SeededRng);
 
 impl SeededRng {
     pub(crate) fn from_seed(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x2545_f491_4f6c_dd1d))
+        Self::from_state(seed.wrapping_mul(0x2545_f491_4f6c_dd1d))
+    }
+
+    pub(crate) fn from_state(state: u64) -> Self {
+        Self(support::SeededRng::from_state(state))
     }
 
     /// The seeds that this variable names, or else the usual ones.
@@ -20,10 +24,7 @@ impl SeededRng {
     }
 
     pub(crate) fn next_f64(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) >> 11) as f64 / (1u64 << 53) as f64
+        (self.0.next_u64() >> 11) as f64 / (1u64 << 53) as f64
     }
 
     pub(crate) fn one_in(&mut self, denominator: u32) -> bool {

@@ -10,9 +10,13 @@ pub struct SeededRng {
 impl SeededRng {
     /// Each part of a run has a stream of its own.
     pub fn new(seed: u64, stream: u64) -> Self {
-        let mut rng = Self { state: seed ^ stream.wrapping_mul(0x9e37_79b9_7f4a_7c15), serial: 0 };
+        let mut rng = Self::from_state(seed ^ stream.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         rng.next_u64();
         rng
+    }
+
+    pub fn from_state(state: u64) -> Self {
+        Self { state, serial: 0 }
     }
 
     pub fn next_u64(&mut self) -> u64 {

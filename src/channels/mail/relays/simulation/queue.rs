@@ -179,7 +179,7 @@ impl SimulatedQueue {
         let message =
             self.replicas.as_ref().map(|_| model::numbered_message_at(mail, relays.world.recipient_domain(mail)));
         // Both rules draw the same backoffs for this mail.
-        let mut jitter = SeededRng(relays.world.seed << 16 | mail as u64);
+        let mut jitter = SeededRng::from_state(relays.world.seed << 16 | mail as u64);
         let (mut attempts, mut retries, mut wait) = (Vec::<AttemptTrace>::new(), 0, plan.recorded);
         sleep(wait).await;
         let ends = Instant::now() + plan.max_age;
