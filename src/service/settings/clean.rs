@@ -43,7 +43,10 @@ pub fn find_flag<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     let name = flag.strip_prefix("--")?;
     let has_alias = |argument: &Arg| argument.get_all_aliases().is_some_and(|aliases| aliases.contains(&name));
     let here = command.get_arguments().find(|argument| argument.get_long() == Some(name) || has_alias(argument));
-    here.or_else(|| command.get_subcommands().find_map(|inner| find_flag(inner, flag)))
+    // `test email` has hidden copies of the flags of `serve`, without their variables.
+    here.or_else(|| {
+        command.get_subcommands().filter_map(|inner| find_flag(inner, flag)).min_by_key(|found| found.is_hide_set())
+    })
 }
 
 /// Trims a value, or each value of a list, whose empty ones do not count.

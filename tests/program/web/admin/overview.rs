@@ -145,7 +145,7 @@ async fn a_refused_login_is_critical_and_first_until_mail_is_delivered() {
     let overview = page.get("").await;
     assert_eq!(tables(&overview), [["The mail relay: 32 waiting"], ["shop-1: 300 waiting"], ["7 people: 7 failed"]]);
     let words = [
-        "critical\">Resets and other e-mails are not being delivered. No logout was due",
+        "critical\">Resets and other e-mails are not being delivered.<",
         "The mail relay refuses the SMTP credentials (535).",
     ];
     shows(&overview, &words, &["receivers<"]);
