@@ -168,7 +168,7 @@ impl IncidentReason {
     fn from_problems(parts: &[Problem], is_of_one_owner: bool) -> Option<Self> {
         let mut problem = Problem::merge(parts)?;
         problem.error = problem.error.filter(|error| parts.iter().all(|part| part.error.as_ref() == Some(error)));
-        if problem.diagnosis.party == Party::Relay && !is_of_one_owner {
+        if problem.diagnosis.party == Party::Relay && !is_of_one_owner && !problem.is_hold() {
             problem.owner = None;
         }
         let count_message = ChannelNouns::for_channel(&problem.channel).describe_count(&problem);

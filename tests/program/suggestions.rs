@@ -99,7 +99,9 @@ impl Operator {
         let mut seen = BTreeSet::new();
         for suggested in commands(text).into_iter().filter(|command| seen.insert(command.clone())) {
             let done = self.enter(&suggested).await;
-            assert_eq!(done.code, Some(0), "{suggested}\n{done:?}\nsuggested by: {text}");
+            // The tests' PostgreSQL is not durable, and `doctor` says so.
+            let code = if suggested.starts_with("doctor --settings") { 8 } else { 0 };
+            assert_eq!(done.code, Some(code), "{suggested}\n{done:?}\nsuggested by: {text}");
             self.followed.insert(suggested);
             Box::pin(self.copy_from(&done.stderr)).await;
         }

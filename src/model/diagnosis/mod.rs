@@ -330,12 +330,14 @@ impl DeliverySituation {
 fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diagnosis {
     let explanation = fault.explain(channel);
     let (party, is_paused) = (explanation.party, fault.is_receiver_paused() && !has_failed);
-    let is_bounce = has_failed && party == Party::Person;
+    // A mail fails with a temporary refusal if it has no time left. Its address may be right.
+    let is_bounce = has_failed && party == Party::Person && !fault.error.starts_with('4');
     let is_ordinary =
         is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_throttled_bulk_mail(channel);
     let for_status = fault.advice_for_status(channel, has_failed);
     let step = match (explanation.advice.as_deref().or(for_status), party, has_failed) {
         (Some(advice), ..) => advice,
+        (None, Party::Person, true) if !is_bounce => "check the address, and retry if it is right",
         (None, Party::Person, true) => {
             "no action is needed; if a person misses a mail, check the address, and at a new provider that the sender is verified and the account has left its sandbox"
         }

@@ -130,6 +130,8 @@ async fn the_advice_works_under_a_hold_and_with_sealed_content() {
 async fn the_advice_works_for_each_error_of_the_manual_and_each_cause() {
     let errors = [words_in("docs/errors.md", "\n- `", '`'), words_in("docs/errors.md", "\n| `", '`')];
     let mut cases = Vec::from_iter(errors.iter().flatten().map(|error| ("email", *error)));
+    // The page has these words too, but no attempt fails with one.
+    cases.retain(|(_, word)| !["4xx", "5xx", "bulk_limit", "last_error", "step", "text", "unfetched"].contains(word));
     for (prefix, error) in [("smtp_", "554"), ("tls_", "tls")] {
         for cause in words_in("src/model/cause.rs", &format!(" \"{prefix}"), '"') {
             cases.push(("email", format!("{error} {prefix}{cause}").leak()));

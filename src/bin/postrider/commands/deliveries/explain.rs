@@ -12,7 +12,7 @@ use super::{hold, query_failure, single};
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
 use crate::shell::escape_controls;
-use crate::suggestions::database_flags;
+use crate::suggestions::{append_database_flags, database_flags};
 
 /// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this one
 /// waits for, are indented.
@@ -32,8 +32,8 @@ pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Re
             diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(query_failure("explaining the delivery"))?;
         diagnosis = diagnoses.into_values().next().unwrap_or(diagnosis);
     }
-    text.extend(diagnosis.how_to_read_refusal().map(|how| format!("{how}\n")));
-    text.extend(diagnosis.next_step.iter().map(|step| format!("next: {step}\n")));
+    text.extend(diagnosis.how_to_read_refusal().map(|how| append_database_flags(&how) + "\n"));
+    text.extend(diagnosis.next_step.iter().map(|step| format!("next: {}\n", append_database_flags(step))));
     let remedy = suggest_command(connection, &diagnosis, about).await?;
     text.extend(remedy.map(|command| format!("then: {command}{}\n", database_flags())));
     Ok(text)

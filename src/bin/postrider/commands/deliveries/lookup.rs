@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use postrider::channels::webhook::Webhook;
 use postrider::channels::{Email, built_in, holds, owners_meant, receivers_named};
-use postrider::queue::{self, Filter, channels_with_rows, declared};
-use postrider_actors::{ChannelName, Reason};
+use postrider::queue::{self, Filter, channels_with_rows, count, declared};
+use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
 use super::names::render_choices;
@@ -41,6 +41,14 @@ pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter)
     let kinds = declared::error_kinds(connection).await.map_err(super::query_failure("listing error kinds"))?;
     if kinds.iter().any(|known| known == kind.name()) {
         return Ok(());
+    }
+    // A host's channel need not declare its kinds.
+    for status in [Status::Failed, Status::Pending] {
+        let with_error =
+            Filter { channel: filter.channel.clone(), status: Some(status), error: filter.error, ..Filter::default() };
+        if count(connection, &with_error).await.map_err(super::query_failure("looking for the error"))?.least > 0 {
+            return Ok(());
+        }
     }
     Err(Failure::new(Exit::Usage, format!("--error {}: no channel has this kind of error", kind.name()))
         .advise("copy it from `postrider deliveries list --status failed`; docs/errors.md lists all kinds"))

@@ -20,7 +20,7 @@ use crate::failure::Failure;
 use crate::json::to_json;
 use crate::shell::{escape_controls, shell_quote};
 use crate::stderr::print_stderr;
-use crate::suggestions::database_flags;
+use crate::suggestions::{append_database_flags, database_flags};
 
 /// The output of `--json`. docs/cli.md documents its fields.
 #[derive(Serialize)]
@@ -64,7 +64,9 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     );
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
-    blocks.extend(reasons.find_map(|reason| reason.diagnosis.how_to_read_refusal()).map(|how| format!("{how}\n")));
+    blocks.extend(
+        reasons.find_map(|reason| reason.diagnosis.how_to_read_refusal()).map(|how| append_database_flags(&how) + "\n"),
+    );
     blocks.extend(announcements.iter().map(render_announcement));
     Ok(blocks.join("\n"))
 }
@@ -136,7 +138,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         let next = next.map(|next| format!(" The next attempt is {}.", ago(next, now))).unwrap_or_default();
         text += &wrap_indented("", &escape_controls(&diagnosis.sentence));
         text += &wrap_indented("", &format!("{} {event} {}.{next}", reason.count_message, ago(when, now)));
-        text.extend(diagnosis.next_step.iter().map(|step| wrap_indented("next: ", step)));
+        text.extend(diagnosis.next_step.iter().map(|step| wrap_indented("next: ", &append_database_flags(step))));
         if let Some(remedy) = diagnosis.advised_remedy() {
             let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref());
             // A command must take no more than its row counts.
