@@ -148,7 +148,8 @@ impl Provisioner<'_> {
     /// Returns false if no PATCH finds the group.
     ///
     /// If the destination refuses a change that is still needed, all members are set at once, if they are few. If it
-    /// refuses that too, it gets smaller changes. So a single member that it refuses does not keep out the others.
+    /// refuses that too, it gets smaller changes: of 20 members, and then of one. So a single member that it refuses does not
+    /// keep out the others.
     pub(super) async fn reconcile_members(
         &mut self,
         content: &DesiredResource,
@@ -254,6 +255,9 @@ impl Provisioner<'_> {
 
     /// Whether the refused change of the member `id` is not needed. The members that the destination shows decide, and are
     /// read once into `remote_members`. An empty list proves nothing, because some destinations never show members.
+    ///
+    /// Without a list, the refusal decides: `uniqueness` means that an added user is a member already, and `noTarget` or 404
+    /// that a removed one has left already.
     async fn is_already_applied(
         &self,
         link: &ResourceLink,

@@ -279,7 +279,8 @@ impl ScimPeer<'_> {
         Ok(response)
     }
 
-    /// Whether the destination itself answers one of the [`LIVENESS_PROBES`].
+    /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM list
+    /// and a refusal of the query as unsupported all count.
     async fn is_alive(&self) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
             let response = self.exchange(Method::GET, &[endpoint], query, None, None, BodySelection::Nothing).await?;
