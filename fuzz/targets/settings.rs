@@ -27,7 +27,7 @@ fn command() -> Command {
 fuzz_target!(|above: &str| {
     let file = std::env::temp_dir().join(format!("postrider-fuzz-{}", std::process::id()));
     std::fs::write(&file, format!("{above}\n\nPOSTRIDER_SEND=off\n")).expect("a file in the temporary folder");
-    let read = settings::read_again(command(), vec!["postrider".into(), "--settings".into(), file.clone().into()]);
+    let read = settings::reread(command(), vec!["postrider".into(), "--settings".into(), file.clone().into()]);
     _ = std::fs::remove_file(file);
     if let Ok(read) = read {
         assert_eq!(read.matches.get_one::<String>("send").map(String::as_str), Some("off"));

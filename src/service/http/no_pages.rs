@@ -22,7 +22,7 @@ impl PagesPlan {
             (settings.ssf_management.is_some(), "--ssf-management", "the routes at which receivers manage streams"),
         ];
         for (_, flag, routes) in missing.into_iter().filter(|(is_set, ..)| *is_set) {
-            let flag = settings.naming.reword(flag);
+            let flag = settings.naming.rewrite_flags(flag);
             tracing::warn!(next = ADD_FEATURE_HINT, "{flag} is set, but this program was built without {routes}");
         }
         Ok(Self)
