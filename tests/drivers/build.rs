@@ -17,13 +17,16 @@ fn read(page: &str) -> String {
 }
 
 fn main() {
-    let (embedding, lettre) = (read("embedding.md"), read("lettre.md"));
+    let embedding = read("embedding.md");
     for framework in ["actix_web", "rocket"] {
         write(framework, blocks(&embedding).find(|block| block.starts_with(&format!("#[{framework}::"))).unwrap());
     }
-    write("lettre", &["{\n", &String::from_iter(blocks(&lettre)), "}"].concat());
 
     let page = read("rust-drivers.md");
+    let (page, rest) = page.split_once("\n## Move from lettre").expect("the heading");
+    let lettre = rest.split("\n## ").next().unwrap();
+    write("lettre", &["{\n", &String::from_iter(blocks(lettre)), "}"].concat());
+
     let (examples, drivers) = page.split_once("\n## The lines for your driver").expect("the heading");
     write("examples", &["{{\n", &Vec::from_iter(blocks(examples)).join("}\n{\n"), "}}"].concat());
     let names = blocks(drivers).next().unwrap();

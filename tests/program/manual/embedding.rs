@@ -1,12 +1,13 @@
-//! The code of docs/rust-host.md. It compiles here, and `database/service` runs the same calls.
+//! The code of docs/rust-host.md, auth-service.md and monitoring.md that no example contains. It compiles here, and
+//! the tests in `database` run the same calls.
 #![allow(dead_code)]
 
-use postrider::identity::directory::{Directory, SessionClient};
 use postrider::identity::{AccountId, RevokedBy, SessionId, SessionRevoked};
-use postrider::keys::signing::SigningAlgorithm;
 use postrider::{Channel, Key, Postrider, Settings};
-use sqlx::{PgConnection, PgPool};
+use sqlx::PgPool;
 use tokio::signal::unix::{SignalKind, signal};
+
+use super::examples::auth_service::directory::Tables;
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -33,23 +34,6 @@ async fn reloading(post: Postrider, your_settings: fn() -> Anything<Settings>) -
     Ok(())
 }
 
-struct Tables;
-
-#[async_trait::async_trait]
-impl Directory for Tables {
-    async fn session_clients(&self, db: &mut PgConnection, session: SessionId) -> sqlx::Result<Vec<SessionClient>> {
-        let grants = sqlx::query_as("select client, logout_uri, sub, sid from grants where session = $1");
-        let client = |(client_id, backchannel_logout_uri, sub, sid)| SessionClient {
-            client_id,
-            backchannel_logout_uri,
-            sub,
-            sid,
-            algorithm: SigningAlgorithm::Es256,
-        };
-        Ok(grants.bind(session).fetch_all(db).await?.into_iter().map(client).collect())
-    }
-}
-
 async fn with_events(pool: PgPool, own_channel: impl Channel, session: SessionId, account: AccountId) -> Anything<()> {
     let post = Postrider::from_env()?.directory(Tables).channel(own_channel).start().await?;
 
@@ -59,4 +43,28 @@ async fn with_events(pool: PgPool, own_channel: impl Channel, session: SessionId
     transaction.commit().await?;
     recorded.committed(); // wakes the actors; without it they find the deliveries within a second
     Ok(())
+}
+
+use postrider::actors::Status;
+use postrider::telemetry::observers::{Observer, Transition};
+
+struct ReportFailures;
+
+#[async_trait::async_trait]
+impl Observer for ReportFailures {
+    fn name(&self) -> &'static str {
+        "report_failures"
+    }
+
+    async fn settled(&self, transition: &Transition) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        if transition.status == Status::Failed {
+            tracing::error!(id = %transition.delivery, reason = ?transition.reason, "a delivery has failed");
+        }
+        Ok(())
+    }
+}
+
+async fn with_an_observer() -> Anything<Postrider> {
+    let post = Postrider::from_env()?.observer(ReportFailures).start().await?;
+    Ok(post)
 }

@@ -50,7 +50,7 @@ async fn the_service_of_the_example_delivers_as_the_guide_shows() {
 #[allow(dead_code)] // the routes call the rest
 pub mod auth_service {
     mod accounts;
-    mod directory;
+    pub mod directory;
     mod local;
     pub mod sms;
     mod start;

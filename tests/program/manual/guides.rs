@@ -211,12 +211,13 @@ fn the_code_of_each_page_is_compiled() {
     let mut snippets = 0;
     for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
         let name = page.unwrap().file_name().into_string().unwrap();
-        // tests/drivers compiles these pages, and the routes of other frameworks.
-        if !name.ends_with(".md") || ["rust-drivers.md", "lettre.md"].contains(&name.as_str()) {
+        if !name.ends_with(".md") {
             continue;
         }
         let text = read(&format!("docs/{name}"));
-        for snippet in text.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap()) {
+        // tests/drivers compiles the rest of this page, and the routes of other frameworks.
+        let start = if name == "rust-drivers.md" { text.find("\n## Record in Rust").unwrap() } else { 0 };
+        for snippet in text[start..].split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap()) {
             let is_route = snippet.starts_with("#[actix_web::") || snippet.starts_with("#[rocket::");
             assert!(
                 is_route || sources.contains(&bare(snippet)),

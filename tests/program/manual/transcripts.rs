@@ -6,7 +6,8 @@
 //! * A block of `log` has the ends of lines that `serve` or `dev` writes.
 //! * A block of `json` is the last message that the receiver got, or the inbox of `dev`.
 //! * A comment, such as `<!-- the receiver answers 503 -->`, changes the receiver or the [`Scene`]. One that begins with `$`
-//!   runs a command that the guide's reader ran long ago.
+//!   runs a command that the guide's reader ran long ago, or starts `serve` in place of the reader's own service.
+//! * Nothing after `<!-- the transcript ends -->` is followed.
 
 mod reset_mail;
 mod scene;
@@ -110,7 +111,9 @@ impl Reader {
         }
         let program = command(&[]);
         let folder = Path::new(program.as_std().get_program()).parent().unwrap().display();
-        let script = self.outside.with_ports(&format!("{}exec {line} 1>&2", self.exports));
+        // `exec` cannot run a subshell.
+        let exec = if line.starts_with('(') { "" } else { "exec " };
+        let script = self.outside.with_ports(&format!("{}{exec}{line} 1>&2", self.exports));
         let mut shell = Command::new("/bin/sh");
         shell.args(["-ec", &script]).current_dir(self.scratch.join(".")).stdin(std::process::Stdio::null());
         shell.kill_on_drop(true).env_clear().envs([
@@ -209,7 +212,7 @@ async fn follow(page: &str, scene: Scene, outside: Outside) {
     let text = std::fs::read_to_string(support::repository("docs").join(page)).unwrap().replace("\\\n", " ");
     let (scratch, exports, ids) = (temp_dir(), String::new(), Ids::new());
     let mut reader = Reader { serve: None, beside: None, is_dev: false, scratch, scene, outside, exports, ids };
-    let (mut lines, mut compared) = (text.lines(), 0);
+    let (mut lines, mut compared) = (text.lines().take_while(|line| *line != "<!-- the transcript ends -->"), 0);
     while let Some(line) = lines.next() {
         if let Some(direction) = line.strip_prefix("<!-- ").and_then(|rest| rest.strip_suffix(" -->")) {
             reader.play(direction).await;
@@ -256,7 +259,7 @@ async fn the_first_mail_in_sql_arrives_as_shown() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_first_mail_in_rust_arrives_as_shown() {
-    follow_in_an_empty_database("first-mail-rust.md").await;
+    follow_in_an_empty_database("rust-drivers.md").await;
 }
 
 #[tokio::test]
@@ -274,7 +277,7 @@ async fn logout_for_an_existing_provider_works_as_shown() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn webhooks_for_customers_work_as_shown() {
-    follow_in_an_empty_database("customer-webhooks.md").await;
+    follow_in_an_empty_database("webhooks.md").await;
 }
 
 #[tokio::test]
