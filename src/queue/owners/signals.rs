@@ -58,6 +58,8 @@ pub(in crate::queue) async fn apply_to_lanes(
 }
 
 /// Makes owners wait for their `retry_after`, but not until one of their next deliveries has expired.
+///
+/// Only an owner's next 256 deliveries are read, so one that is further back, or is recorded later, can expire during the wait.
 async fn apply_retry_after(
     connection: &mut PgConnection,
     policy: &ChannelPolicy,
