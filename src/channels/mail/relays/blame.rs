@@ -56,6 +56,7 @@ struct RefusalStreak {
 
 impl RefusalStreak {
     /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own domain.
+    /// So its streak ends only with mail to the domain that it refused last, to a second domain, or after [`STREAK_EXPIRY`].
     fn survives_acceptance(&mut self, accepted: &MailProfile, began: Instant) -> bool {
         let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain_hash);
         let may_be_local =
@@ -71,6 +72,7 @@ impl RefusalTracker {
         }
         let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
+        // If the relay has accepted other mail since a retry was recorded, the retry itself may be at fault.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && error.is_permanent());
         let new = RefusalStreak {

@@ -27,6 +27,7 @@ const MAX_ADMISSION_WAIT: Duration = Duration::from_millis(3500);
 /// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
 const MAX_MESSAGES_PER_EXIM_SESSION: u32 = 10;
 /// Postfix slows a session down from its tenth error on, and a refusal in a group of commands counts as up to three.
+/// fail2ban also bans a client for such errors.
 const MAX_REFUSALS_PER_SESSION: u32 = 3;
 /// The wait of a message whose turn did not come.
 const BUSY_RETRY_DELAY: Duration = Duration::from_secs(1);
