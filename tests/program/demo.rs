@@ -3,7 +3,7 @@
 use postrider::queue::{Listing, list};
 use sqlx::Executor;
 
-use support::program::{ProgramOutput, TIMEOUT, command, run};
+use support::program::{ProgramOutput, Serve, TIMEOUT, command, run};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 async fn demo(database: &TestDatabase) -> ProgramOutput {
@@ -27,10 +27,13 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     let scratch = temp_dir();
     let data = scratch.arg("data");
     let output = run(&["demo", "--data", &data]).await.ok();
-    assert_eq!(output.lines().filter(|line| line.ends_with(" ok")).count(), 20, "{output}");
-    for text in
-        ["the supervisor restarts it", "| Subject: ", "Everything went as expected", &format!("list --data {data}")]
-    {
+    assert_eq!(output.lines().filter(|line| line.ends_with(" ok")).count(), 21, "{output}");
+    for text in [
+        "the supervisor restarts it",
+        "| Subject: ",
+        "Everything went as expected",
+        r#""state": "running", "restarts": 1, "last_restart": "killed""#,
+    ] {
         assert!(output.contains(text), "{text:?} is not in:\n{output}");
     }
     // Only a terminal gets the link cut and the commands broken.
@@ -40,7 +43,13 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
         assert_eq!(not_printed(page, &output), [""; 0], "the manual shows these lines, and the demo prints:\n{output}");
     }
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();
-    assert_eq!(listed.as_array().unwrap().len(), 16);
+    assert_eq!(listed.as_array().unwrap().len(), 17);
+
+    let arguments = Vec::from_iter(output.lines().last().unwrap().split_once(" serve ").unwrap().1.split(' '));
+    let serve = Serve::start(&scratch, &[&arguments[..], &["--name-server", "127.0.0.1:9"]].concat()).await;
+    let (status, _, page) = serve.get("/admin").await;
+    assert!(status == 200 && page.contains("impostor"), "{page}");
+    serve.terminate().await;
 }
 
 #[tokio::test]

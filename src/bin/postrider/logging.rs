@@ -1,7 +1,6 @@
-//! Starts the log. It goes to stderr, and is coloured on a terminal unless NO_COLOR is set or TERM is `dumb`.
+//! Starts the log, which goes to stderr.
 
-use std::env;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::sync::OnceLock;
 
 use tracing_subscriber::layer::SubscriberExt;
@@ -33,9 +32,7 @@ static FILTER_RELOAD_HANDLE: OnceLock<reload::Handle<EnvFilter, Registry>> = Onc
 /// Starts logging with `filter`, in the syntax of tracing's `EnvFilter`.
 pub(super) fn init(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let (filter, handle) = reload::Layer::new(parse_filter(filter)?);
-    let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
-    let dumb = env::var_os("TERM").is_some_and(|term| term == "dumb");
-    let colour = io::stderr().is_terminal() && !set("NO_COLOR") && !dumb;
+    let colour = super::colour::is_enabled(&io::stderr());
     // The layer would report a failed write with `eprintln!`, which panics if stderr is full or closed.
     let output = tracing_subscriber::fmt::layer().with_writer(|| redaction::RedactingStderr).log_internal_errors(false);
     let subscriber = tracing_subscriber::registry().with(filter);

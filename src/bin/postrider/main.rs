@@ -4,6 +4,7 @@
 //! exit codes, and `docs/cli.md` documents all of this.
 
 mod arguments;
+mod colour;
 mod commands;
 mod connection;
 mod credentials;

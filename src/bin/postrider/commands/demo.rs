@@ -12,11 +12,14 @@ use crate::demo;
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
 use crate::shell::shell_quote;
+use crate::suggestions::database_flags;
 
 pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
     let mut global = global.clone();
+    let mut default_folder = String::new();
     if global.database_url.is_none() && global.data.is_none() {
-        global.data = Some(demo_data_folder()?);
+        let folder = global.data.insert(demo_data_folder()?);
+        default_folder = format!(" --data {}", shell_quote(&folder.to_string_lossy()));
     }
     let database = CommandDatabase::open_or_create(&global).await?;
     let migrated = postrider::migrate(&mut connect(&database, ConnectAttempts::Once).await?).await;
@@ -29,13 +32,12 @@ pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
     let program = std::env::args().next().unwrap_or_else(|| "postrider".into());
-    let data = global.data.map(|data| format!(" --data {}", shell_quote(&data.to_string_lossy()))).unwrap_or_default();
-    let is_long = terminal_width().is_some_and(|width| format!("  {program} deliveries summary{data}").len() > width);
-    let data = if is_long && !data.is_empty() { format!(" \\\n   {data}") } else { data };
+    let command = format!("  {program} serve --send off");
+    let flags = format!("{}{default_folder}", database_flags());
+    let is_long = terminal_width().is_some_and(|width| command.len() + flags.len() > width);
+    let line_break = if is_long && !flags.is_empty() { " \\\n   " } else { "" };
     Ok(format!(
-        "\nEverything went as expected. The deliveries are still in the database:\n\
-         \x20 {program} deliveries list{data}\n\
-         \x20 {program} deliveries summary{data}\n"
+        "\nEverything went as expected. To see it at http://127.0.0.1:8642/admin, run:\n{command}{line_break}{flags}\n"
     ))
 }
 

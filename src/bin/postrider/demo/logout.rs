@@ -11,7 +11,7 @@ use postrider::identity::{
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::local::https::{Answer, Receiver, Request};
 use postrider::{Key, Settings};
-use postrider_actors::ChildId;
+use postrider_actors::{ActorState, ChildId};
 use serde_json::Value;
 use sqlx::Connection;
 use uuid::Uuid;
@@ -105,6 +105,7 @@ impl LogoutDemo {
         wait_for(|| receivers.iter().find(|(_, receiver)| !receiver.requests().is_empty())).await;
         kill_the_busy_sender(demo).await;
         wait_for(|| receivers.iter().find(|(_, receiver)| receiver.requests().len() > 1)).await;
+        print_health(demo).await?;
         sign_out(demo, "bob", kept, false).await?;
         sign_out(demo, "carol", ended, true).await?;
 
@@ -197,7 +198,7 @@ async fn sign_in(demo: &mut DemoContext, person: &str, clients: &[DemoClient]) -
 
 async fn sign_out(demo: &mut DemoContext, person: &str, session: SessionId, commits: bool) -> Result<()> {
     let mut transaction = demo.connection.begin().await?;
-    let recorder = demo.subsystem.recorder();
+    let recorder = demo.post.recorder();
     let revoked = revoke_sessions(&mut transaction, &recorder, Sessions::One(session), RevokedBy::SignOut).await?;
     let deliveries = match revoked.deliveries() {
         1 => "1 delivery".to_owned(),
@@ -215,13 +216,27 @@ async fn sign_out(demo: &mut DemoContext, person: &str, session: SessionId, comm
 }
 
 async fn kill_the_busy_sender(demo: &DemoContext) {
-    let actors = || demo.subsystem.health().tree.actors.into_iter();
+    let actors = || demo.post.health().tree.actors.into_iter();
     let busy = || actors().find(|actor| matches!(actor.child, ChildId::Sender(..)) && actor.in_flight > 0);
     let Some(sender) = wait_for(busy).await.map(|actor| actor.child) else { return };
-    demo.subsystem.kill(&sender);
+    demo.post.subsystem().kill(&sender);
     demo.narrator.say(format_args!("the demo kills the actor {sender} in that attempt"));
     if wait_for(|| actors().find(|actor| actor.child == sender && actor.restarts > 0)).await.is_some() {
         let lease = Settings::default().lease;
         demo.narrator.say(format_args!("the supervisor restarts it, and ends the delivery's {lease:?} lease early"));
     }
+}
+
+/// Prints some fields of the response to `/health/actors`, for the actor that was killed.
+async fn print_health(demo: &DemoContext) -> Result<()> {
+    let is_restarting = || demo.post.health().tree.actors.iter().any(|actor| actor.state == ActorState::Restarting);
+    wait_for(|| (!is_restarting()).then_some(())).await;
+    let response = demo.post.health_answer("actors", "");
+    let body: Value = serde_json::from_str(&response.body)?;
+    demo.narrator.say(format_args!("/health/actors answers {}, and says of that actor:", response.status));
+    for actor in body["actors"].as_array().into_iter().flatten().filter(|actor| actor["restarts"] != 0) {
+        let fields = ["state", "restarts", "last_restart"].map(|name| format!("{name:?}: {}", actor[name]));
+        print(format_args!("   | {}", fields.join(", ")));
+    }
+    Ok(())
 }

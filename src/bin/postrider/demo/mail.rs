@@ -1,9 +1,12 @@
-//! Part 2: people add addresses, and verification links go to a mail server that misbehaves.
+//! Part 2: people add addresses, and verification links go to a mail server that misbehaves. An announcement follows.
 
 use std::sync::Arc;
 
 use postrider::channels::mail::links::{LinkKey, LinkKeys};
-use postrider::identity::{add_address, create_account, request_verification, verify_address};
+use postrider::identity::{
+    AccountId, AnnouncementDraft, add_address, create_account, draft_announcement, request_verification,
+    send_announcement, set_announcements, verify_address,
+};
 use postrider::local::ca::Ca;
 use postrider::local::mailbox::{Mailbox, Received};
 use postrider::{Key, Settings};
@@ -15,6 +18,7 @@ use super::{DemoContext, LOOPBACK, Result, print};
 use crate::commands::deliveries::table::{terminal_width, truncate};
 
 const DOMAIN: &str = "id.example.com";
+const VERIFY_PATH: &str = "/email/verify/";
 const SERVICE_NAME: &str = "Example ID";
 
 /// Makes the mail server misbehave for an address.
@@ -45,7 +49,7 @@ impl MailDemo {
     }
 
     pub(super) async fn run(&self, demo: &mut DemoContext) -> Result<bool> {
-        print("\n2. E-mail: verification links go to a local relay, with TLS and authentication.\n");
+        print("\n2. E-mail: verification links and an announcement go to a local relay, over TLS.\n");
         let mut results = ResultsTable::default();
         for (name, behaviour, fault, expected) in SCENARIOS {
             let address = format!("{name}@example.com");
@@ -58,22 +62,57 @@ impl MailDemo {
             let arrivals = |delivery: &str| ids.iter().filter(|id| **id == format!("<{delivery}@{DOMAIN}>")).count();
             results.check_delivery((name, behaviour), expected, &found, arrivals);
         }
-        let mut is_verified = false;
         if let Some(message) = self.server.received_by("ada@example.com").first() {
-            demo.narrator.say("ada opens the link in her message:");
-            let text = print_message(message);
-            let token = text.split_once("/email/verify/").and_then(|(_, rest)| rest.split_whitespace().next());
-            let mut transaction = demo.connection.begin().await?;
-            is_verified = verify_address(&mut transaction, token.unwrap_or_default()).await.is_ok();
-            transaction.commit().await?;
+            demo.narrator.say("ada and bob open the links in their messages:");
+            print_message(message);
         }
-        results.check("ada's link verifies her address", is_verified);
+        let ada = self.open_link(demo, "ada@example.com").await?;
+        let bob = self.open_link(demo, "bob@example.com").await?;
+        results.check("the links verify the addresses of ada and bob", ada.is_some() && bob.is_some());
+        if let Some((ada, bob)) = ada.zip(bob) {
+            let is_as_expected = self.announce(demo, ada, bob).await?;
+            results.check("the announcement reaches ada, but not bob, who has opted out", is_as_expected);
+        }
         Ok(results.print())
+    }
+
+    /// Returns the account, if the first message to `address` has a link that verifies it.
+    async fn open_link(&self, demo: &mut DemoContext, address: &str) -> Result<Option<AccountId>> {
+        let text = self.server.received_by(address).first().and_then(Received::plain_text).unwrap_or_default();
+        let token = text.split_once(VERIFY_PATH).and_then(|(_, rest)| rest.split_whitespace().next());
+        let mut transaction = demo.connection.begin().await?;
+        let verified = verify_address(&mut transaction, token.unwrap_or_default()).await.ok();
+        transaction.commit().await?;
+        Ok(verified.map(|verified| verified.account))
+    }
+
+    /// Returns whether only ada gets the announcement.
+    async fn announce(&self, demo: &mut DemoContext, ada: AccountId, bob: AccountId) -> Result<bool> {
+        const SUBJECT: &str = "Passkeys are here";
+        demo.narrator.say("bob opts out of announcements");
+        set_announcements(&mut demo.connection, bob, false).await?;
+
+        demo.narrator.say(format_args!("an operator announces {SUBJECT:?} to every account"));
+        let draft =
+            AnnouncementDraft { subject: SUBJECT, text: "Add one today.", essential: false, created_by: "demo" };
+        let mut transaction = demo.connection.begin().await?;
+        let announcement = draft_announcement(&mut transaction, &draft).await?;
+        let sent = send_announcement(&mut transaction, &demo.post.recorder(), announcement, &mut |_| ()).await?;
+        transaction.commit().await?;
+        sent.committed();
+
+        for account in [ada, bob] {
+            wait_until_settled(&mut demo.connection, &account.to_string(), "succeeded").await?;
+        }
+        let is_announcement =
+            |message: &Received| message.field("Subject").is_some_and(|subject| subject.contains(SUBJECT));
+        let has_received = |address| self.server.received_by(address).iter().any(is_announcement);
+        Ok(has_received("ada@example.com") && !has_received("bob@example.com"))
     }
 
     /// Creates an account with an address and requests its link, in one transaction. Returns the account's id.
     async fn sign_up(&self, demo: &mut DemoContext, name: &str, address: &str) -> Result<String> {
-        let (handle, recorder) = (demo.unique_name(name), demo.subsystem.recorder());
+        let (handle, recorder) = (demo.unique_name(name), demo.post.recorder());
         let mut transaction = demo.connection.begin().await?;
         let account = create_account(&mut transaction, &handle).await?;
         let added = add_address(&mut transaction, &recorder, account, address).await?;
@@ -85,13 +124,15 @@ impl MailDemo {
     }
 }
 
-/// Prints the message, and returns its plain text.
-fn print_message(message: &Received) -> String {
+/// Prints the message up to its link.
+fn print_message(message: &Received) {
     let text = message.plain_text().unwrap_or_default();
     let fields = ["From", "To", "Subject", "Message-ID"];
     let fields = fields.map(|name| format!("{name}: {}", message.field(name).unwrap_or_default()));
     for line in fields.iter().map(String::as_str).chain([""]).chain(text.trim_end().lines()) {
         print(truncate(format!("   | {line}").trim_end(), terminal_width().unwrap_or(usize::MAX)));
+        if line.contains(VERIFY_PATH) {
+            break;
+        }
     }
-    text
 }

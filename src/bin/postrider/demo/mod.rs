@@ -17,7 +17,7 @@ use postrider::local::ca::Ca;
 use postrider::local::https::Receiver;
 use postrider::outbound::AddressPolicy;
 use postrider::primary::Primary;
-use postrider::{Postrider, Settings, Subsystem};
+use postrider::{Postrider, Settings};
 use postrider_actors::{Backoff, ChildId};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -60,17 +60,17 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection) -> Resu
     let webhooks = WebhookDemo::new(&mut settings)?;
     let post = Postrider::builder(settings).following(primary).start().await?;
     let run_id = Uuid::new_v4().simple().to_string()[..8].to_owned();
-    let mut demo = DemoContext { connection, subsystem: post.subsystem(), ca, narrator, receivers: Vec::new(), run_id };
+    let mut demo = DemoContext { connection, post, ca, narrator, receivers: Vec::new(), run_id };
 
     let as_expected = [logouts.run(&mut demo).await?, mail.run(&mut demo).await?, webhooks.run(&mut demo).await?];
-    post.shut_down().await;
+    demo.post.shut_down().await;
     Ok(!as_expected.contains(&false))
 }
 
 /// The state that all parts share.
 struct DemoContext {
     connection: PgConnection,
-    subsystem: Subsystem,
+    post: Postrider,
     ca: Ca,
     narrator: Narrator,
     /// Those of finished parts. A pending delivery keeps its error only while its receiver runs.
@@ -89,7 +89,7 @@ impl DemoContext {
 impl Drop for DemoContext {
     /// After an error or a signal, the actors must end before the private PostgreSQL does.
     fn drop(&mut self) {
-        self.subsystem.kill(&ChildId::Supervisor);
+        self.post.subsystem().kill(&ChildId::Supervisor);
     }
 }
 

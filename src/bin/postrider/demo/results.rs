@@ -1,10 +1,13 @@
 //! Reads how deliveries ended, and prints that beside the expected results.
 
+use std::io::stdout;
 use std::time::{Duration, Instant};
 
+use clap::builder::styling::{AnsiColor, Style};
 use sqlx::PgConnection;
 
 use super::{Result, STEP_TIMEOUT, print};
+use crate::colour;
 
 /// The width of the table, which is that of a common terminal.
 const TABLE_WIDTH: usize = 80;
@@ -98,8 +101,9 @@ impl ResultsTable {
     pub(super) fn print(self) -> bool {
         print(format_args!("\n{:32}attempts arrived  result", ""));
         for (line, is_expected) in &self.0 {
-            let verdict = if *is_expected { "ok" } else { "DIFFERS" };
-            print(format_args!("{line:width$} {verdict}", width = TABLE_WIDTH - 1 - verdict.len()));
+            let (verdict, colour) = if *is_expected { ("ok", AnsiColor::Green) } else { ("DIFFERS", AnsiColor::Red) };
+            let style = if colour::is_enabled(&stdout()) { colour.on_default().bold() } else { Style::new() };
+            print(format_args!("{line:width$} {style}{verdict}{style:#}", width = TABLE_WIDTH - 1 - verdict.len()));
         }
         self.0.iter().all(|(_, is_expected)| *is_expected)
     }
