@@ -23,7 +23,7 @@ tokio::task_local! {
     static LAST_REQUEST: Cell<LastRequest>;
 }
 
-/// Notes how a request ended; `None` if it got no response. Does nothing outside [`with_last_code`].
+/// Notes how a request ended; `None` if it got no response. Does nothing outside [`track_last_request`].
 pub(crate) fn set_last_code(code: Option<ReplyCode>) {
     let _ = LAST_REQUEST.try_with(|last| last.set(LastRequest { code, ..last.get() }));
 }

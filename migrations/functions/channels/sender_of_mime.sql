@@ -1,5 +1,5 @@
 -- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message
--- or the domain in its Sender header. message/finished.rs has the same rules in Rust. The time grows linearly with the size.
+-- or the domain in its Sender header. message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
 create or replace function postrider.sender_of_mime(mime bytea) returns text
     language plpgsql stable strict set search_path = pg_catalog, pg_temp set jit = off
 as $$

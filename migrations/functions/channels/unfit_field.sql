@@ -1,5 +1,5 @@
 -- The first place at which `fields` lack the shape that a template needs, and the kind of value needed. Both are null if
--- the fields fit. src/channels/mail/content/needs.rs defines shapes and has the same rule. Null fits everywhere.
+-- the fields fit. src/channels/mail/content/field_schema.rs defines shapes and has the same rule. Null fits everywhere.
 create or replace function postrider.unfit_field(shape jsonb, fields jsonb, out place text, out kind text)
     language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp set jit = off
 as $$

@@ -1,7 +1,7 @@
 //! Claims the due deliveries of a channel for its senders.
 //!
 //! [`ClaimContext::claim`] has the steps of a claim in their order. It leases deliveries in one *round*, or rarely in two. A round uses
-//! one connection, and runs the statements that the channel's [`Scheduler`](super::with_scheduler::Scheduler) plans. Only one of those
+//! one connection, and runs the statements that the channel's [`Scheduler`](super::scheduler::Scheduler) plans. Only one of those
 //! statements leases deliveries: `claim.sql`, which [`due`] runs.
 //!
 //! An owner that is held, paused or has a rate limit has a *lane*: a row that all replicas share, and that must allow each attempt.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Visitor;
 use crate::model::mutex::IgnorePoison;
 
-/// A queue verifies this many wrong guesses without a wait, and then one in each `INTERVAL`.
+/// A queue verifies this many wrong guesses without a wait, and then one in each `THROTTLE_INTERVAL`.
 const FAILURE_BURST: u32 = 5;
 const THROTTLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum number of attempts in one queue. The last one waits for about half a minute, which proxies allow.

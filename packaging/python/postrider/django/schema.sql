@@ -4808,7 +4808,7 @@ $$;
 $text$;
 
 execute $text$-- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message
--- or the domain in its Sender header. message/finished.rs has the same rules in Rust. The time grows linearly with the size.
+-- or the domain in its Sender header. message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
 create or replace function postrider.sender_of_mime(mime bytea) returns text
     language plpgsql stable strict set search_path = pg_catalog, pg_temp set jit = off
 as $$
@@ -4873,7 +4873,7 @@ $$;
 $text$;
 
 execute $text$-- The first place at which `fields` lack the shape that a template needs, and the kind of value needed. Both are null if
--- the fields fit. src/channels/mail/content/needs.rs defines shapes and has the same rule. Null fits everywhere.
+-- the fields fit. src/channels/mail/content/field_schema.rs defines shapes and has the same rule. Null fits everywhere.
 create or replace function postrider.unfit_field(shape jsonb, fields jsonb, out place text, out kind text)
     language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp set jit = off
 as $$
