@@ -192,7 +192,7 @@ impl Engine {
         self.root.linked.clone()
     }
 
-    /// True once the tree has ended for good: see [`Engine::wait_until_ended`].
+    /// True once the tree has ended for good: see [`Engine::ended`].
     pub fn has_ended(&self) -> bool {
         self.root.has_ended()
     }

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_LENGTH;
 use axum::response::Response;
 
-/// Goes beside a `DefaultBodyLimit` of `most` bytes.
+/// Goes beside a `DefaultBodyLimit` of `max_bytes`.
 pub(crate) async fn add_limit_message(State(max_bytes): State<usize>, mut response: Response) -> Response {
     if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         response.headers_mut().remove(CONTENT_LENGTH);

@@ -104,7 +104,7 @@ async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> 
 }
 
 /// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for the
-/// subject in the reference tables. Call this within the same [`reference_lookups::has_account`] as the directory.
+/// subject in the reference tables. Call this within the same [`reference_lookups::track`] as the directory.
 pub(super) async fn needs_other_directory<T>(
     connection: &mut PgConnection,
     lease: &Lease,

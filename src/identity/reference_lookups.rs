@@ -16,7 +16,7 @@ pub(crate) fn track<F: Future>(reads: F) -> tokio::task::futures::TaskLocalFutur
     HAS_LOOKED.scope(Cell::new(false), reads)
 }
 
-/// Notes a lookup of a delivery's subject in the reference tables. Does nothing outside [`has_account`].
+/// Notes a lookup of a delivery's subject in the reference tables. Does nothing outside [`track`].
 pub(super) fn mark_lookup() {
     let _ = HAS_LOOKED.try_with(|has_looked| has_looked.set(true));
 }

@@ -1,7 +1,7 @@
 //! Notices the end of a receiver's outage. It reads no clock: all times are the database's.
 //!
 //! Backoffs grow during an outage, so its retries would trickle in for up to an hour after the receiver is back. Instead, the first
-//! success brings them forward. `bring_forward` in `queue/operate/make_due.rs` does that for each retry that was scheduled since the
+//! success brings them forward. `bring_retries_forward` in `queue/operate/make_due.rs` does that for each retry scheduled since the
 //! success before the outage and has more than [`MIN_WAIT_TO_BRING_FORWARD`] of its wait left, once in the life of a delivery.
 //!
 //! If the failures were about the messages and not the receiver, the wrong guess costs each of them one try. The same holds if the

@@ -3,7 +3,7 @@
 //! concepts. Functions that serve only the admin page and the command line are hidden from this documentation.
 //!
 //! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. A host that
-//! records holds the key's row for as long as its transaction is open. So only [`Recorder::store_outcomes`](crate::Recorder::store_outcomes) simply
+//! records holds the key's row for as long as its transaction is open. So only [`Recorder::record`](crate::Recorder::record) simply
 //! waits for that row. [`relocate`], cleanup and the repair of keys wait half a second at a time, and all other code locks the row
 //! with SKIP LOCKED.
 //!

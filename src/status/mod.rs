@@ -59,7 +59,7 @@ pub struct Incident {
     pub owner: Option<String>,
     /// The owner's name, such as `acme`, or else words such as `The mail relay` or `7 people`.
     pub affected: String,
-    /// The kind of owner, such as `customer`, if `whom` is a name.
+    /// The kind of owner, such as `customer`, if `affected` is a name.
     pub role: Option<&'static str>,
     /// The severity of the first reason.
     pub severity: Severity,
@@ -171,11 +171,11 @@ impl IncidentReason {
         if problem.diagnosis.party == Party::Relay && !is_of_one_owner && !problem.is_hold() {
             problem.owner = None;
         }
-        let count_message = ChannelNouns::for_channel(&problem.channel).describe_count(&problem);
+        let count_message = ChannelNouns::for_channel(&problem.channel).count_sentences(&problem);
         Some(Self { diagnosis: problem.diagnosis.clone(), problem, count_message })
     }
 
-    /// Whether the deliveries failed before [`StatusReport::recent_since`].
+    /// Whether the deliveries failed before [`StatusReport::recent`].
     pub fn is_old(&self) -> bool {
         self.problem.is_old
     }

@@ -60,7 +60,7 @@ pub enum SynchroniseError {
 /// keeps the last one about a subject that is gone here and was never known to be there.
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
-/// It sends no request, so it does not see changes made at the destination. [`Scim::read_subject_state`](super::Scim::read_subject_state) does.
+/// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare) does.
 ///
 /// Each page is a transaction of its own. If the synchronisation is interrupted, nothing is lost; run it again.
 ///
@@ -77,7 +77,7 @@ pub async fn synchronise(
 }
 
 /// Like [`synchronise`], but sends every account and group again, whatever was sent before. This repairs a destination
-/// that cannot be [compared](super::Scim::read_subject_state), at the cost of at least one request for each.
+/// that cannot be [compared](super::Scim::compare), at the cost of at least one request for each.
 ///
 /// # Errors
 /// See [`SynchroniseError`].

@@ -177,7 +177,7 @@ impl PrivatePostgres {
     }
 
     /// Waits until the server has ended and returns [`Error::Ended`] with its exit status. Use it in a `select!` beside
-    /// work that needs the server. It also completes after [`PrivatePostgres::stop_orphaned_server`].
+    /// work that needs the server. It also completes after [`PrivatePostgres::stop`].
     pub async fn ended(&self) -> Error {
         let status = self.running.server.wait_for_exit().await.to_string();
         let log = self.running.log.clone();

@@ -157,7 +157,7 @@ pub(crate) enum DelayCause {
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct Diagnosis {
-    /// One or two words, such as `retrying` or `diagnose_hold`.
+    /// One or two words, such as `retrying` or `held`.
     #[cfg_attr(feature = "http", schema(value_type = String))]
     pub label: StateLabel,
     /// The reason, such as "The mail relay refuses the SMTP credentials (535)."

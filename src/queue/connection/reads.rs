@@ -98,7 +98,7 @@ impl Reads {
     }
 }
 
-/// A connection for one read, outside any transaction. If it is dropped before [`finish`](Self::finish), it is closed.
+/// A connection for one read, outside any transaction. If it is dropped before [`end`](Self::end), it is closed.
 #[derive(Debug)]
 pub struct Reading {
     guard: ConnectionGuard,

@@ -117,7 +117,7 @@ impl PgQueue {
 
     async fn write_locked_outcomes(&self) {
         while let Some(groups) = self.locked_outcomes.pending_groups() {
-            match self.write_groups(groups).await {
+            match self.retry_writing_groups(groups).await {
                 // None is left. The next one starts a task of its own, perhaps already.
                 Ok(()) => return,
                 Err(_) if self.pool().is_closed() => return,
@@ -130,7 +130,7 @@ impl PgQueue {
     }
 
     /// Tries until all are written, on one connection that holds the locks of their tokens.
-    async fn write_groups(&self, mut groups: Vec<Vec<LockedOutcome>>) -> Result<(), QueueError> {
+    async fn retry_writing_groups(&self, mut groups: Vec<Vec<LockedOutcome>>) -> Result<(), QueueError> {
         let mut guard = self.pool.acquire(None, CallPurpose::urgent(ERROR_CONTEXT)).await?;
         let mut locked = HashSet::new();
         loop {
@@ -140,7 +140,7 @@ impl PgQueue {
             let result = async {
                 lock_tokens(&mut *connection, new).await?;
                 for group in &groups {
-                    self.write_group(&mut *connection, group).await?;
+                    self.retry_writing_group(&mut *connection, group).await?;
                 }
                 Ok::<_, sqlx::Error>(())
             };
@@ -167,7 +167,11 @@ impl PgQueue {
         }
     }
 
-    async fn write_group(&self, connection: &mut PgConnection, group: &[LockedOutcome]) -> Result<(), sqlx::Error> {
+    async fn retry_writing_group(
+        &self,
+        connection: &mut PgConnection,
+        group: &[LockedOutcome],
+    ) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
         let outcomes: Vec<&Ended<Effect>> = group.iter().map(|kept| &kept.ended).collect();
         let settled = if let Some(effect) = transactional_effect(ended) {

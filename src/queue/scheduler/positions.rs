@@ -70,7 +70,7 @@ impl ClaimCursors {
 pub(super) struct OwnerSweep {
     /// Another sweep must follow.
     pub(super) is_wanted: bool,
-    /// The last owner of the sweep in flight.
+    /// The last owner of the sweep in progress.
     after: Option<String>,
     /// The time of its steps so far.
     took: Duration,

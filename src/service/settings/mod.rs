@@ -66,7 +66,7 @@ const TIMING_HEADING: &str = "Timing, sizes and retention";
 #[non_exhaustive]
 pub struct Settings {
     /// The database of your own transactions, as a postgresql:// URL. With several hosts, Postrider follows the primary among
-    /// them. The variable is `LAST_DATABASE_URL_FILE`.
+    /// them. The variable is `DATABASE_URL`.
     #[arg(skip)]
     pub database_url: Option<String>,
 

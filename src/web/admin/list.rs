@@ -40,7 +40,7 @@ enum ListResponse {
 }
 
 /// The other meaning of a text such as `customer:42`, which can be a filter or a value.
-struct AlternativeSearch {
+struct OtherInterpretation {
     link: Value,
     /// Whether the text was taken as a value.
     is_stored: bool,
@@ -81,7 +81,7 @@ async fn build_page(
     context: &RequestContext,
     connection: &mut PgConnection,
     interpretations: &[Interpretation],
-    alternative: Option<AlternativeSearch>,
+    alternative: Option<OtherInterpretation>,
 ) -> Result<Value, PageError> {
     let (now, channels) = (queue::database_now(connection).await?, context.channels(connection).await?);
     // An ending that several ids share has no filter of its own.
@@ -181,7 +181,7 @@ fn delivery_path(interpretation: &Interpretation) -> Option<String> {
 async fn take_named_filters(
     context: &mut RequestContext,
     connection: &mut PgConnection,
-) -> Result<Option<AlternativeSearch>, PageError> {
+) -> Result<Option<OtherInterpretation>, PageError> {
     let text = search_text(context).unwrap_or_default().to_owned();
     let (named, rest) = extract_named_filters(&text);
     if named.is_empty() {
@@ -192,13 +192,13 @@ async fn take_named_filters(
     if is_stored_value(connection, &text).await? {
         let words: Vec<String> = named.iter().map(|(name, value)| format!("{name} “{value}”")).collect();
         let link = json!({ "words": words.join(" and "), "path": list_path_with_search(context, &filtered) });
-        return Ok(Some(AlternativeSearch { link, is_stored: true }));
+        return Ok(Some(OtherInterpretation { link, is_stored: true }));
     }
     let quoted = list_path_with_search(context, &given.with("q", &format!("“{text}”")));
     context.query = filtered;
     let link = json!({ "words": format!("text “{text}”"), "path": quoted });
     // Several filters are hardly one value.
-    Ok((named.len() == 1).then_some(AlternativeSearch { link, is_stored: false }))
+    Ok((named.len() == 1).then_some(OtherInterpretation { link, is_stored: false }))
 }
 
 /// The path that `owner` leads to, if it is the name of a receiver.

@@ -209,7 +209,7 @@ mod tests {
     use crate::queue::Operator;
     use crate::web::admin::Role;
 
-    /// The password of every name is `correct_login`. Also returns the number of hashes.
+    /// The password of every name is `right`. Also returns the number of hashes.
     fn counting_throttle() -> (Arc<LoginThrottle>, Arc<AtomicU32>) {
         let hashes = Arc::<AtomicU32>::default();
         let count = Arc::clone(&hashes);

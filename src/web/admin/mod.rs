@@ -223,7 +223,7 @@ impl Admin {
         self.configure(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
     }
 
-    /// Tells [`Admin::with_login`] which names exist. `password_hash` returns the stored, salted hash of a name's password, or `None`.
+    /// Tells [`Admin::with_login`] which names exist. `hash_of` returns the stored, salted hash of a name's password, or `None`.
     /// It must be quick. Call this before you clone or mount the page.
     ///
     /// Wrong names then delay no login, and every process knows the browsers that have signed in before. Without this, a process

@@ -6,7 +6,7 @@ use crate::channels::webhook::{Endpoint, EndpointSettings};
 
 /// Operators' lists show these texts, and the host's transactions read and copy them.
 const MAX_DESCRIPTION_CHARS: usize = 1000;
-const MAX_URL_CHARS: usize = 2048;
+const MAX_ENDPOINT_URL_CHARS: usize = 2048;
 const MAX_EVENT_TYPE_CHARS: usize = 255;
 
 /// Checks the settings for the endpoint `current`, or for a new one, and takes out those that only operators write. Returns
@@ -16,7 +16,7 @@ pub(super) fn apply_restrictions(
     url: Option<&str>,
     settings: &mut EndpointSettings,
 ) -> Result<Option<u32>, ApiError> {
-    check_length("url", url, current.map(|current| current.url.as_str()), MAX_URL_CHARS)?;
+    check_length("url", url, current.map(|current| current.url.as_str()), MAX_ENDPOINT_URL_CHARS)?;
     let description = current.map(|current| current.description.as_str());
     check_length("description", settings.description.as_deref(), description, MAX_DESCRIPTION_CHARS)?;
 

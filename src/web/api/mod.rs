@@ -127,7 +127,7 @@ impl Api {
         Self { endpoints_per_customer, ..self }
     }
 
-    /// Names the webhook channel's [`owner_per_second`](crate::RequestLimiter::owner_per_second), so that the API refuses a customer's
+    /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a customer's
     /// higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
     pub fn with_owner_per_second(self, per_second: NonZeroU32) -> Self {
         Self { owner_per_second: Some(per_second), ..self }

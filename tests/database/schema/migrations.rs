@@ -212,8 +212,8 @@ fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts
         .collect();
     assert_eq!(readers.len(), 5, "{readers:?}");
     assert!(readers[0].ends_with("src/channels/logout/transport.rs"));
-    assert!(readers[1].ends_with("src/channels/mail/transport.rs"));
-    assert!(readers[2].ends_with("src/channels/mail/relays/api/ses.rs"));
+    assert!(readers[1].ends_with("src/channels/mail/relays/api/ses.rs"));
+    assert!(readers[2].ends_with("src/channels/mail/transport.rs"));
     assert!(readers[3].ends_with("src/channels/scim/conflicts.rs"));
     assert!(readers[4].ends_with("src/outbound/reply.rs"));
 }

@@ -36,7 +36,7 @@ const COLUMNS: [Column; 5] = [
     Column { heading: "URL", min_width: 40 },
 ];
 
-/// The flags of `add` and `change_receiver` for one kind of receiver, and the words of its command.
+/// The flags of `add` and `set` for one kind of receiver, and the words of its command.
 pub(crate) trait ReceiverFlags: Args + Debug {
     type Kind: ReceiverKind + Default;
     /// The arguments that only `add` takes.

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use support::{TempDirExt, TestDatabase, temp_dir};
 
 pub struct Scene {
-    /// The guide's `LAST_DATABASE_URL_FILE`.
+    /// The guide's `DATABASE_URL`.
     pub url: String,
     /// The program's words for this scene, and the guide's words for them.
     pub aliases: Vec<(String, String)>,

@@ -45,7 +45,7 @@ impl Replica {
         self.smtp.send_with_context(message, attempt).await
     }
 
-    /// Does the work of the task in `coordinator`, which needs a database.
+    /// Does the work of the task in `sharing`, which needs a database.
     async fn run_poll_loop(self: Rc<Self>, table: Rc<[RelayBudgetRow]>) {
         let mut goes_on = false;
         loop {
