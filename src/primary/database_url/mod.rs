@@ -161,7 +161,7 @@ mod tests {
         let variable = |asked: &str| (asked == name && !value.is_empty()).then(|| value.to_owned());
         match super::parse(&format!("postgresql://db.example/app?{query}"), variable) {
             Ok(url) => format!("{:?}", url.hosts[0].get_ssl_mode()),
-            Err(error) => error.problem().to_owned(),
+            Err(error) => error.to_string(),
         }
     }
 

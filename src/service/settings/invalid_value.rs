@@ -46,7 +46,7 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
         Some(cause) => match cause.downcast_ref::<ParseIntError>().map(ParseIntError::kind) {
             Some(IntErrorKind::Zero) => failure.advise("use 1 or more, or leave the setting out for its default"),
             Some(IntErrorKind::PosOverflow) => failure.advise("use a smaller number"),
-            Some(_) => failure.advise("use a whole number, without a sign or a unit"),
+            Some(_) => failure.advise("use a whole number, written only in digits"),
             None => failure.because(cause),
         },
         None => failure,

@@ -172,11 +172,11 @@ async fn a_restored_user_gets_her_groups_with_her_old_id_and_after_a_lost_answer
         let (site, ada) = without_ada(repeats_ids).await;
         site.world.change(ada, RENAME).await;
         if loses_answer {
-            // The PATCH and the reading of her id take three requests each. The search follows, and then the creation.
-            site.front.fault(7, Lost::Answer);
+            // The PATCH takes three requests, and the reading of her id one. The search follows, and then the creation.
+            site.front.fault(5, Lost::Answer);
         }
         site.world.deliver().await;
-        assert_eq!(site.front.requests()[7].method, "POST");
+        assert_eq!(site.front.requests()[5].method, "POST");
         assert_eq!(site.mock.members("Staff"), ["ben", "ida"], "{repeats_ids}, {loses_answer}");
         assert_eq!(site.world.sync(site.destination).await.recorded, 0);
     }

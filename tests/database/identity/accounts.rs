@@ -121,7 +121,10 @@ async fn deliver_announcements(world: &IdentityFixture, count: usize) -> Mailbox
     let from = mail::Mailbox { name: None, address: mail::EmailAddress::parse("no-reply@id.example").unwrap() };
     let mailer = mail::Mailer::new(from, renderer.unwrap(), Some(smtp));
     let channel = Announcement::new(Arc::new(ReferenceDirectory), links, mailer);
-    let subsystem = postrider::Subsystem::builder(world.pool()).channel(channel).start().await.unwrap();
+    let channels = postrider::Channels::new(vec![std::sync::Arc::new(channel)]).unwrap();
+    let options = (*world.pool().connect_options()).clone();
+    let subsystem =
+        postrider::Subsystem::spawn(options, channels, postrider::SubsystemConfig::default()).await.unwrap();
     eventually(Duration::from_secs(60), "the announcements arrive", async || mailbox.received().len() == count).await;
     subsystem.shut_down().await;
     mailbox

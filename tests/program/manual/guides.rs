@@ -135,7 +135,9 @@ async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() 
 
     let client = HttpsClient::new(config)?;
     let webhook = Webhook::new(client, WebhookKey::from_file(&key)?);
-    let postrider = Subsystem::builder(pool).channel(webhook).start().await?;
+    postrider::migrate(&mut *pool.acquire().await?).await?;
+    let channels = Channels::new(vec![Arc::new(webhook)])?;
+    let postrider = Subsystem::spawn((*pool.connect_options()).clone(), channels, Default::default()).await?;
 
     let (url, event_types) = ("https://hooks.acme.example/in", &["invoice.*".to_owned()]);
     let endpoint =

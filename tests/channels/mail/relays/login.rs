@@ -80,7 +80,7 @@ async fn an_expired_token_is_a_fault_of_the_login_and_never_logged() {
     file.write("two\nlines");
     assert_eq!(smtp.send(&message()).await, Outcome::retry(Reason::Secret));
     let logged = captured.text();
-    assert!(logged.contains("postrider-login-"), "the file is named: {logged}");
+    assert!(logged.contains(file.0.path().to_str().unwrap()), "the file is named: {logged}");
     for hidden in ["SECRET", "mailer", "two", &STANDARD.encode("SECRETtoken")] {
         assert!(!logged.contains(hidden), "{hidden} in {logged}");
     }

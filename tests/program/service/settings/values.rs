@@ -165,7 +165,7 @@ const VALUES: [(&str, &str, &str, &str); 39] = [
     ("--max-age", "POSTRIDER_MAX_AGE", "email=120M", ""),
     ("--webhook-hold-after", "POSTRIDER_WEBHOOK_HOLD_AFTER", "30M", ""),
     ("--batch", "POSTRIDER_BATCH", " 200 ", ""),
-    ("--batch", "POSTRIDER_BATCH", "1,000", "invalid digit"),
+    ("--batch", "POSTRIDER_BATCH", "1,000", "use a whole number"),
     ("--listen", "POSTRIDER_LISTEN", "localhost:0", ""),
     ("--listen", "POSTRIDER_LISTEN", ":8642", "write 127.0.0.1:8642 for this machine"),
     ("--listen", "POSTRIDER_LISTEN", "http://127.0.0.1:8642", "such as 127.0.0.1:8642"),
