@@ -239,8 +239,8 @@ impl Diagnosis {
             ..self
         };
         let advice = fault.explain(channel).advice;
-        diagnosis
-            .set_next_step(advice.as_deref().or(fault.advice_for_status(channel, false)).unwrap_or("fix the cause"));
+        let fallback = if diagnosis.party == Party::Person { "check the address" } else { "fix the cause" };
+        diagnosis.set_next_step(advice.as_deref().or(fault.advice_for_status(channel, false)).unwrap_or(fallback));
         diagnosis
     }
 

@@ -185,7 +185,7 @@ impl Problem {
     }
 
     /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if no part
-    /// can be retried and all were read, because the command would take all of them.
+    /// can be retried, because the command would take all of them.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
         let first = *parts.iter().min_by_key(|part| {
@@ -194,7 +194,11 @@ impl Problem {
         let mut diagnosis = first.diagnosis.clone();
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
         let is_cut = parts.iter().any(|part| part.is_truncated);
-        diagnosis.remedy.take_if(|remedy| *remedy == Remedy::Cancel && is_cut);
+        if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
+            diagnosis.next_step = diagnosis
+                .next_step
+                .map(|step| step + " Not all were read, so first retry those that are still of use.");
+        }
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
         Some(Self {
