@@ -45,8 +45,8 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();
     assert_eq!(listed.as_array().unwrap().len(), 17);
 
-    let arguments = Vec::from_iter(output.lines().last().unwrap().split_once(" serve ").unwrap().1.split(' '));
-    let serve = Serve::start(&scratch, &[&arguments[..], &["--name-server", "127.0.0.1:9"]].concat()).await;
+    assert!(output.ends_with(&format!(" demo --admin --data {data}\n")), "{output}");
+    let serve = Serve::of(&scratch, command(&["demo", "--admin", "--data", &data, "--listen", "127.0.0.1:0"])).await;
     let (status, _, page) = serve.get("/admin").await;
     assert!(status == 200 && page.contains("impostor"), "{page}");
     serve.terminate().await;
@@ -116,5 +116,13 @@ async fn a_database_of_another_program_is_refused() {
         let database = support::granted_database().await;
         database.pool().execute(insert).await.unwrap();
         demo(&database).await.failed(1, &[what, "use another database"]);
+        let admin = ["demo", "--admin", "--listen", "127.0.0.1:0", "--database-url", &database.url()];
+        run(&admin).await.failed(1, &["no demo has run"]);
+        database
+            .execute(
+                "insert into postrider_identity.accounts (id, handle) values (gen_random_uuid(), 'postrider-demo-a')",
+            )
+            .await;
+        run(&admin).await.failed(1, &[what]);
     }
 }

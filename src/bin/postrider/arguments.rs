@@ -21,6 +21,7 @@ use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
 use crate::commands::clients::ClientFlags;
 use crate::commands::deliveries::DeliveriesCommand;
+use crate::commands::demo::DemoArguments;
 use crate::commands::erase::EraseArguments;
 use crate::commands::health::HealthArguments;
 use crate::commands::history::HistoryArguments;
@@ -123,7 +124,7 @@ pub(super) enum Command {
     /// Catch all e-mail and webhooks, and show them in the browser. Needs no settings.
     Dev(Box<DevArguments>),
     /// Deliver to local receivers that work, fail and hang. Takes about 15 seconds.
-    Demo,
+    Demo(DemoArguments),
     /// See what is wrong (summary); list, explain, retry, cancel, hold.
     #[command(subcommand)]
     Deliveries(Box<DeliveriesCommand>),

@@ -65,7 +65,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let has_usual_log =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
-    if matches!(arguments.command, Command::Demo) && has_usual_log {
+    if matches!(arguments.command, Command::Demo(_)) && has_usual_log {
         // The demo causes faults on purpose, and describes them itself.
         arguments.global.log = "error,postrider_actors::root=off".into();
     }
@@ -127,7 +127,10 @@ async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<Command
         // `serve` handles signals itself: the first one starts an orderly shutdown.
         Command::Serve(arguments) => serve::run(global, arguments, signals).await.map(|()| String::new()),
         Command::Dev(arguments) => serve::dev(global, arguments, signals).await.map(|()| String::new()),
-        Command::Demo => run_until_interrupted(signals, commands::demo::run(global)).await,
+        Command::Demo(arguments) if arguments.admin => {
+            commands::demo::serve_admin_page(global, arguments, signals).await
+        }
+        Command::Demo(_) => run_until_interrupted(signals, commands::demo::run(global)).await,
         Command::Migrate(arguments) => run_until_interrupted(signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, signals).await,
         Command::Clients(command) => run_until_interrupted(signals, receivers::run(global, command)).await,

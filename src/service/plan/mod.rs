@@ -232,8 +232,7 @@ impl TokenIssuer {
 }
 
 fn check_enabled_channels(settings: &Settings, parts: &HostComponents) -> Result<(), Failure> {
-    // A process that sends nothing may be there only for its admin page.
-    if settings.send && !settings.has_enabled_channel() && parts.channels.is_empty() {
+    if !settings.has_enabled_channel() && parts.channels.is_empty() {
         return Err(Failure::new(Exit::Usage, "no channel is switched on")
             .advise("for logout, set --issuer (POSTRIDER_ISSUER) and --signing-key (POSTRIDER_SIGNING_KEYS)")
             .advise("for e-mail, set --smtp-url; for webhooks, --webhook-key; for provisioning, --scim"));

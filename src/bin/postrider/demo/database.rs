@@ -17,6 +17,25 @@ pub(super) async fn lock_and_clean_up(connection: &mut PgConnection) -> Result<u
     if !lock.fetch_one(&mut *connection).await? {
         return Err("another demo is running on this database: wait until it ends, or use another database".into());
     }
+    let pending = pending_of_demos(connection).await?;
+    let demo = Operator::new("demo").ok_or("the operator's name is not valid")?;
+    for id in &pending {
+        cancel(&mut *connection, DeliveryId::from_uuid(*id), &demo).await?;
+    }
+    // Only one account can have verified an address, and each demo uses the same addresses.
+    sqlx::query(
+        "delete from postrider_identity.accounts a
+          where starts_with(a.handle, $1)
+            and not exists (select from postrider_identity.sessions s where s.account_id = a.id)",
+    )
+    .bind(NAME_PREFIX)
+    .execute(connection)
+    .await?;
+    Ok(pending.len())
+}
+
+/// Returns the pending deliveries. Fails if another program uses the database.
+pub(super) async fn pending_of_demos(connection: &mut PgConnection) -> Result<Vec<Uuid>> {
     let pending: Vec<(Uuid, bool)> = sqlx::query_as(
         "select d.id, starts_with(coalesce(a.handle, e.owner, d.owner), $1)
            from postrider.deliveries d
@@ -40,18 +59,5 @@ pub(super) async fn lock_and_clean_up(connection: &mut PgConnection) -> Result<u
         let why = "and the demo would send their messages with its temporary keys";
         return Err(format!("the database has {what} of other programs, {why}: use another database").into());
     }
-    let demo = Operator::new("demo").ok_or("the operator's name is not valid")?;
-    for (id, _) in &pending {
-        cancel(&mut *connection, DeliveryId::from_uuid(*id), &demo).await?;
-    }
-    // Only one account can have verified an address, and each demo uses the same addresses.
-    sqlx::query(
-        "delete from postrider_identity.accounts a
-          where starts_with(a.handle, $1)
-            and not exists (select from postrider_identity.sessions s where s.account_id = a.id)",
-    )
-    .bind(NAME_PREFIX)
-    .execute(connection)
-    .await?;
-    Ok(pending.len())
+    Ok(pending.into_iter().map(|(id, _)| id).collect())
 }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use postrider::channels::mail::links::{LinkKey, LinkKeys};
+use postrider::channels::mail::links::LinkKeys;
 use postrider::identity::{
     AccountId, AnnouncementDraft, add_address, create_account, draft_announcement, request_verification,
     send_announcement, set_announcements, verify_address,
 };
+use postrider::keys::link_key::LinkKey;
 use postrider::local::ca::Ca;
 use postrider::local::mailbox::{Mailbox, Received};
 use postrider::{Key, Settings};

@@ -32,6 +32,8 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 /// The start of the names of all demos' clients, accounts and customers.
 const NAME_PREFIX: &str = "postrider-demo-";
 const LOOPBACK: &str = "127.0.0.1";
+/// Every destination is an address, so the demo also works on a machine without a name server.
+const NO_NAME_SERVER: ([u8; 4], u16) = ([127, 0, 0, 1], 9);
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(500), cap: Duration::from_secs(2) };
@@ -65,6 +67,28 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection) -> Resu
     let as_expected = [logouts.run(&mut demo).await?, mail.run(&mut demo).await?, webhooks.run(&mut demo).await?];
     demo.post.shut_down().await;
     Ok(!as_expected.contains(&false))
+}
+
+/// The settings of a process that only shows the demo's deliveries.
+pub(crate) async fn admin_page_settings(connection: &mut PgConnection) -> Result<Settings> {
+    let has_run = "select exists (select from postrider_identity.accounts where starts_with(handle, $1))";
+    if !sqlx::query_scalar::<_, bool>(has_run).bind(NAME_PREFIX).fetch_one(&mut *connection).await? {
+        return Err("no demo has run on this database: run it first, without --admin".into());
+    }
+    database::pending_of_demos(connection).await?;
+
+    let mut settings = Settings::default();
+    settings.send = false;
+    settings.migrate = false;
+    settings.admin_page = true;
+    // A look must not clean up, in case another program has left its history here.
+    let ten_years = Duration::from_secs(3650 * 86_400);
+    settings.keep_succeeded = ten_years;
+    settings.keep_failed = ten_years;
+    settings.name_server = Some(NO_NAME_SERVER.into());
+    LogoutDemo::new(&mut settings)?;
+    WebhookDemo::new(&mut settings)?;
+    Ok(settings)
 }
 
 /// The state that all parts share.
@@ -102,8 +126,7 @@ fn base_settings(ca: &Ca) -> Settings {
     (settings.backoff_first, settings.backoff_cap) = (BACKOFF.first, BACKOFF.cap);
     settings.networks.allow_network_for_tests_and_demos = vec![IpAddr::from([127, 0, 0, 1]).into()];
     settings.extra_roots = Some(ca.path().to_owned());
-    // Every destination is an address, so the demo also works on a machine without a name server.
-    settings.name_server = Some(([127, 0, 0, 1], 9).into());
+    settings.name_server = Some(NO_NAME_SERVER.into());
     settings
 }
 
