@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::queue::{OperateError, Operator, cancel, retry};
+use postrider::queue::{OperateError, Operator, cancel, retry, retry_all};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::postgres::PgConnectOptions;
@@ -63,9 +63,23 @@ impl Desk {
         }
     }
 
+    /// Takes one call. A long run leaves about a hundred failures, and retrying each alone would use up the time of the drain.
     pub async fn retry_all_failed(&self) {
-        for delivery in self.failed().await {
-            self.act(Kind::Retry, delivery).await;
+        let ids = Vec::from_iter(self.failed().await.into_iter().map(DeliveryId::from_uuid));
+        let Some(mut connection) = self.connect().await else { return };
+        let from = self.clock.now();
+        let retried = tokio::time::timeout(ACTION_TIMEOUT, async {
+            let now = sqlx::query_scalar("select now()").fetch_one(&mut connection).await?;
+            retry_all(&mut connection, &ids, now, &Operator::new("chaos").unwrap()).await
+        })
+        .await;
+        for id in &ids {
+            let result = match &retried {
+                Ok(Ok(retried)) if retried.done.contains(id) => Came::Done,
+                Ok(Ok(_)) => Came::Refused,
+                _ => Came::Unknown,
+            };
+            self.log.act(Act { delivery: id.as_uuid(), kind: Kind::Retry, from, until: self.clock.now(), result });
         }
     }
 
