@@ -40,6 +40,8 @@ pub(crate) struct DeliveryGroup {
     pub(crate) fault: AttemptError,
     /// If they or their links have expired: the error of the attempt before that, and its cause.
     earlier_fault: Option<Vec<String>>,
+    /// The meaning that the channel has declared for that error.
+    earlier_meaning: Option<String>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,
     /// They wait behind no other delivery of their ordering key.
@@ -79,7 +81,7 @@ impl DeliveryGroup {
     pub(super) fn root_cause(&self) -> AttemptError {
         let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
         let cause = cause.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
-        AttemptError { cause, ..AttemptError::new(error) }
+        AttemptError { error: error.clone(), cause, meaning: self.earlier_meaning.clone() }
     }
 }
 

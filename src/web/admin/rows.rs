@@ -11,7 +11,7 @@ use super::names::ReceiverNames;
 use super::problem::PageError;
 use super::view::time_view;
 use crate::channels::{receivers_of, topics};
-use crate::model::diagnosis::{Diagnosis, Party, Severity, StateLabel};
+use crate::model::diagnosis::{Diagnosis, Severity, StateLabel};
 use crate::queue::inspect::messages::when;
 use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
@@ -61,11 +61,11 @@ pub(super) async fn build_delivery_rows(
 
 /// The style of a delivery's label. Only a problem has a warning colour, and a bounce has none.
 fn badge_style<'a>(row: &'a DeliveryRow, diagnosis: &Diagnosis) -> &'a str {
-    match (row.status.as_str(), diagnosis.party) {
-        ("pending", _) if matches!(diagnosis.label, StateLabel::Held | StateLabel::Paused) => "held",
-        ("pending", _) if diagnosis.severity < Severity::Notice => "retrying",
-        ("failed", Party::Person) => "cancelled",
+    match row.status.as_str() {
+        "pending" if matches!(diagnosis.label, StateLabel::Held | StateLabel::Paused) => "held",
+        "pending" if diagnosis.severity < Severity::Notice => "retrying",
+        "failed" if diagnosis.label == StateLabel::Bounced => "cancelled",
         _ if row.not_sent().is_some() => "cancelled",
-        (status, _) => status,
+        status => status,
     }
 }

@@ -86,7 +86,9 @@ select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault,
        coalesce(head.error, a.last_error, '') as error,
        case when head.error is null then a.last_cause else head.cause end as cause,
        (select pg_catalog.jsonb_object_agg(c.name, c.errors) from postrider.channels c)
-           -> a.channel ->> coalesce(head.error, a.last_error) as meaning
+           -> a.channel ->> coalesce(head.error, a.last_error) as meaning,
+       (select pg_catalog.jsonb_object_agg(c.name, c.errors) from postrider.channels c)
+           -> a.channel ->> a.earlier_fault[1] as earlier_meaning
   from alike a
   -- Deliveries that wait behind the head of their key get its error, if the head has failed or has a fault.
   left join lateral (

@@ -176,3 +176,11 @@ async fn the_summary_advises_no_cancel_that_would_take_mail_which_can_be_retried
     let summary = stage.deliveries("summary").await.ok();
     assert!(summary.contains("deliveries retry") && !summary.contains("deliveries cancel"), "{summary}");
 }
+
+#[tokio::test]
+async fn the_fault_before_an_expiry_is_given_in_its_channels_words() {
+    let stage = Stage::new().await;
+    let declare = r#"update postrider.channels set errors = '{"api_key_refused": "the provider refuses the key"}'"#;
+    let summary = stage.advice("summary", "email", "api_key_refused", ("expired", declare, "")).await;
+    assert!(summary.contains("The fault before that: the provider refuses the key."), "{summary}");
+}

@@ -43,7 +43,7 @@ pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter)
         return Ok(());
     }
     // A host's channel need not declare its kinds.
-    for status in [Status::Failed, Status::Pending] {
+    for status in [Status::Failed, Status::Pending, Status::Cancelled] {
         let with_error =
             Filter { channel: filter.channel.clone(), status: Some(status), error: filter.error, ..Filter::default() };
         if count(connection, &with_error).await.map_err(super::query_failure("looking for the error"))?.least > 0 {
