@@ -15,6 +15,8 @@ A new list leaves out every `#[doc(hidden)]` path. If an earlier release offered
 and the comparison sees it because rustdoc runs with `--document-hidden-items`. So keep the list of every release.
 
 cargo-semver-checks cannot replace this script, because it ignores the types of arguments.
+
+Hide a struct or an enum at its `pub use`, because rustdoc leaves out the auto traits of a type that is hidden itself.
 """
 
 import gzip

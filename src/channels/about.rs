@@ -17,7 +17,6 @@ const ENVELOPE_FIELDS: [&str; 8] =
 /// A delivery in a few words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Topic {
     /// The type of the event or the kind of mail, such as `invoice.paid` or `verification_link`. In a host's channel, it
     /// is the payload's member `type`.
@@ -30,7 +29,6 @@ pub struct Topic {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Withheld {
     /// The content is sealed, or was sealed and has been erased.
     Sealed,
@@ -41,7 +39,6 @@ pub enum Withheld {
 /// A delivery's topic and payload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct About {
     /// The event type and the recipient.
     #[serde(flatten)]

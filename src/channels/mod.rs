@@ -24,7 +24,9 @@ use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
-pub use self::about::{About, Topic, Withheld, about, topics};
+#[doc(hidden)]
+pub use self::about::{About, Topic, Withheld};
+pub use self::about::{about, topics};
 #[allow(deprecated)]
 pub use self::compat::policies;
 pub use self::logout::BackchannelLogout;

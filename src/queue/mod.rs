@@ -124,14 +124,18 @@ pub use self::operate::metadata::set_metadata;
 pub(crate) use self::operate::plan::BulkPlanner;
 #[doc(hidden)]
 pub use self::operate::plan::{Plan, PlanPart, PlanResult, Remark, Rule};
-pub use self::operate::purge::{Deleted, delete_of_owner, delete_settled};
+#[doc(hidden)]
+pub use self::operate::purge::Deleted;
+pub use self::operate::purge::{delete_of_owner, delete_settled};
 pub(crate) use self::operate::redirect::{count_with_other_destination, redirect, refresh_destinations};
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};
 pub use self::operate::single::{OperateError, Operator, cancel, retry};
 #[cfg(feature = "http")]
 pub(crate) use self::operate::stored_plan::{PlanState, StoredPlan};
-pub use self::ordering::keys::{KeyState, cancel_through, key_state};
+#[doc(hidden)]
+pub use self::ordering::keys::KeyState;
+pub use self::ordering::keys::{cancel_through, key_state};
 pub(crate) use self::ordering::leave::detach_from_ordering_key;
 pub(crate) use self::ordering::newer::has_unblocked_delivery;
 pub use self::ordering::newer::newer_waits;
@@ -141,6 +145,7 @@ pub use self::ordering::supersede::supersede;
 use self::outcome::OutcomeContext;
 pub use self::outcome::effect::{Effect, EffectFailed};
 #[allow(deprecated)]
+#[doc(hidden)]
 pub use self::outcome::history::AttemptRow;
 pub use self::outcome::history::{Attempt, AttemptOutcome, attempt_log, attempt_logs};
 use self::outcome::locked::LockedOutcomes;
@@ -158,11 +163,13 @@ pub(crate) use self::owners::probes::make_next_probe;
 use self::problem_watch::ProblemWatch;
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::{was_ever_served, was_ever_served_from};
+#[doc(hidden)]
+pub use self::replicas::report::ReplicaTrouble;
+pub use self::replicas::report::replicas_in_trouble;
 #[cfg(feature = "http")]
 pub(crate) use self::replicas::report::{
     ActorReport, ChannelActorHealth, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState, replica_reports,
 };
-pub use self::replicas::report::{ReplicaTrouble, replicas_in_trouble};
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
 use self::scheduler::SchedulerPolicy;

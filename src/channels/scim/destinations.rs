@@ -27,7 +27,6 @@ pub struct ScimDestination {
 
 /// A destination to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct NewDestination<'a> {
     /// The name that operators see. No other destination may have it.
     pub name: &'a str,
@@ -79,7 +78,6 @@ impl ChangeMethod {
 
 /// The reason that a destination was not added.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum DestinationRefused {
     /// No request could ever be sent to the base URL.
     #[error("base URL: {0}")]

@@ -50,9 +50,10 @@ pub use self::channel::{Scim, ScimPayload};
 pub use self::comparison::{Action, CompareError, Comparison, ComparisonProgress, Difference, Gap, Repaired};
 pub use self::compat::{pause_destination, remove_destination};
 pub use self::destinations::{
-    ChangeMethod, DestinationRefused, NewDestination, ScimDestination, add_destination, change_method, destination,
-    destinations, set_change_method,
+    ChangeMethod, ScimDestination, add_destination, change_method, destination, destinations, set_change_method,
 };
+#[doc(hidden)]
+pub use self::destinations::{DestinationRefused, NewDestination};
 pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations};
 pub use self::subject::Subject;
 pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise};

@@ -41,7 +41,6 @@ pub struct Endpoint {
 
 /// An endpoint to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct NewEndpoint<'a> {
     /// The customer or tenant, by the host's own name.
     pub owner: &'a str,
@@ -60,7 +59,6 @@ pub struct NewEndpoint<'a> {
 /// The reason that an endpoint was not added.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum EndpointRefused {
     /// No request could ever be sent to the URL.
     #[error("URL: {0}")]

@@ -22,7 +22,9 @@ mod targets;
 
 pub use self::channel::Webhook;
 pub use self::compat::{remove_endpoint, rotate_secret};
-pub use self::endpoints::{Endpoint, EndpointRefused, NewEndpoint, add_endpoint, endpoint, endpoints};
+pub use self::endpoints::{Endpoint, add_endpoint, endpoint, endpoints};
+#[doc(hidden)]
+pub use self::endpoints::{EndpointRefused, NewEndpoint};
 #[cfg(feature = "http")]
 pub(crate) use self::endpoints::{endpoint_page, validate_settings as check_endpoint};
 pub(crate) use self::failing::FailureTracker;

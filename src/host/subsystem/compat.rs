@@ -17,7 +17,6 @@ use crate::queue::{MigrateError, migrate, migrate_without_identity};
 /// The reason that [`SubsystemBuilder::start`] failed. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum BuildError {
     /// The database cannot be reached.
     #[error("cannot reach the database: {0}")]
@@ -34,7 +33,6 @@ pub enum BuildError {
 ///
 /// Most hosts start a [`Postrider`](crate::Postrider) instead, which adds settings, routes and reloads.
 #[derive(Clone)]
-#[doc(hidden)]
 pub struct SubsystemBuilder {
     database: Primary,
     channels: Vec<Arc<dyn Channel>>,

@@ -43,7 +43,6 @@ pub async fn delete_of_owner(
 
 /// The result of [`delete_settled`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Deleted {
     /// How many deliveries were deleted.
     pub deleted: u64,

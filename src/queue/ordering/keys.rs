@@ -11,7 +11,6 @@ use crate::queue::sql::count_unfinished;
 
 /// The state of an ordering key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
-#[doc(hidden)]
 pub struct KeyState {
     /// The place of the key's latest delivery.
     pub last_ordinal: i64,

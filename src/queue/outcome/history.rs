@@ -54,7 +54,6 @@ impl AttemptOutcome {
 /// One attempt without its code and duration, which [`Attempt`] adds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[deprecated(note = "use `Attempt`")]
-#[doc(hidden)]
 pub struct AttemptRow {
     /// Counts from 1. A deferred attempt shares its number with the next one.
     pub number: u32,

@@ -88,7 +88,6 @@ pub(crate) struct ActorReport {
 /// A replica that has an actor in trouble, or that fell silent within the last 10 minutes. The words may change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct ReplicaTrouble {
     /// The replica's [id](Replica::id).
     pub id: String,
