@@ -495,3 +495,11 @@ async fn the_examples_of_the_verdict_are_true() {
         assert_eq!(stage.is_down(channel, &messages.concat()).await, down == "yes", "{row}");
     }
 }
+
+#[tokio::test]
+async fn one_refused_code_among_many_leaves_the_headline_green() {
+    let stage = Stage::new().await;
+    stage.set("sms", false, &[each("a b c d e", 5, "succeeded", ""), each("f", 2, "failed", "400")].concat()).await;
+    stage.database.execute("update postrider.deliveries set owner = 'provider'").await;
+    assert_eq!(stage.headline().await.severity, Severity::Notice);
+}

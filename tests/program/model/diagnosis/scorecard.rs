@@ -153,10 +153,6 @@ const HEALTHY: &[Kind] = &[
         site.lately("webhook", &["elm"], 1..6, Fate::Retrying("500"));
     }),
     Kind::new("codes to a mistyped number bounce", |site| site.codes(&["ada"], 3..6, Fate::Failed("invalid_address"))),
-    Kind::new("a provider refuses one code among many", |site| {
-        site.codes(PEOPLE, 30..40, Fate::Delivered);
-        site.codes(PEOPLE, 1..2, Fate::Failed("400"));
-    }),
     Kind::new("a claimer restarts once", |site| {
         site.statement = Some(
             r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "restarting", "restarts": 1}]'
