@@ -24,6 +24,7 @@ select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '100 day
 select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '200 days', max_age => '300 days')
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'Once'::label)
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'once'::label)
+select postrider.enqueue_replacing('letters'::label, 'ida', 'home', '1', 'Code'::label) from pg_catalog.generate_series(1, 2)
 select * from postrider.find_duplicate('letters', 'ONCE'::label)
 select (postrider.checked_delivery('letters'::label, 'ida', 'home', '1')).channel
 select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
