@@ -201,7 +201,7 @@ impl HealthBoard {
                 since_restart: entry.last_restart.map(|(_, at)| at.elapsed()),
                 mailbox_depth: entry.stats.mailbox_depth(),
                 in_flight: match entry.state {
-                    // Its attempts were aborted with it.
+                    // When an actor stops, its attempts are aborted.
                     ActorState::Restarting | ActorState::Down => 0,
                     _ => entry.stats.in_flight(),
                 },

@@ -131,8 +131,8 @@ pub fn begin_test_attempt(config: &EngineConfig) -> RunningAttempt {
     RunningAttempt::begin(config, Instant::now())
 }
 
-/// Takes a wait for the process itself out of the attempt's duration, by which the receiver is judged. The time limit moves by as
-/// much, as far as the lease allows.
+/// Subtracts a wait inside this process from the attempt's duration, so that the receiver does not look slow.
+/// The time limit is extended by the same amount, as far as the lease allows.
 pub fn exclude_local_wait(running: &RunningAttempt, waited: Duration) {
     *lock(&running.0.local_wait) += waited;
     let mut deadlines = lock(&running.0.deadlines);

@@ -54,7 +54,7 @@ pub struct About {
     pub metadata_text: Option<String>,
     /// Set if a part of the payload is left out.
     pub withheld: Option<Withheld>,
-    /// Its secret part is gone, so it cannot be retried.
+    /// The payload's secret part is gone, so the delivery cannot be retried.
     #[serde(skip)]
     pub(crate) is_erased: bool,
 }

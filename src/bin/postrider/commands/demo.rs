@@ -78,7 +78,7 @@ fn with_demo_folder(global: &GlobalArguments) -> Result<GlobalArguments, Failure
 
 fn to_failure(error: Box<dyn Error + Send + Sync>) -> Failure {
     match error.downcast_ref::<Failure>() {
-        // Its text has its causes already.
+        // A `Failure` already prints its causes.
         Some(failure) => Failure::new(Exit::Failed, failure.to_string()),
         None => Failure::of(Exit::Failed, &*error),
     }
