@@ -185,7 +185,7 @@ impl Problem {
     }
 
     /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if no part
-    /// can be retried, because the command would take all of them.
+    /// can be retried and all were read, because the command would take all of them.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
         let first = *parts.iter().min_by_key(|part| {
@@ -195,6 +195,7 @@ impl Problem {
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
         let is_cut = parts.iter().any(|part| part.is_truncated);
         if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
+            diagnosis.remedy = Some(Remedy::Retry);
             diagnosis.next_step = diagnosis
                 .next_step
                 .map(|step| step + " Not all were read, so first retry those that are still of use.");
