@@ -31,7 +31,7 @@ history: measured-program
 
 ## Measure: Memory, and the delay of small mail, while 200 mails of 10 MB go out.
 large-mail: measured-program
-	@$(WITH_POSTGRES) python3 -B benches/large_mail.py $(MEASURED)
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/large_mail.py $(MEASURED)
 
 ## Measure: Throughput, resets at a rate limit, and memory, with a provider's HTTP API as the relay.
 mail-api: measured-program
@@ -39,11 +39,11 @@ mail-api: measured-program
 
 ## Measure: The delay of password resets beside a newsletter, at four relays with limits.
 limited-relay: measured-program
-	@$(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
 
 ## Measure: Recovery after an outage, round trips and connections, at a database that is 25 ms away.
 distant-database: measured-program
-	@$(WITH_POSTGRES) python3 -B benches/distant_database.py $(MEASURED)
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/distant_database.py $(MEASURED)
 
 ## Measure: Requests and memory of `scim sync`. USERS="N ..." replaces the sizes of 10,000 and 100,000 users.
 scim-sync: measured-program
