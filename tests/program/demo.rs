@@ -49,7 +49,8 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     let serve = Serve::of(&scratch, command(&["demo", "--admin", "--data", &data, "--listen", "127.0.0.1:0"])).await;
     let (status, _, page) = serve.get("/admin").await;
     assert!(status == 200 && page.contains("impostor"), "{page}");
-    serve.terminate().await;
+    let log = serve.terminate().await;
+    assert!(log.contains("INFO"), "the demo's log filter would hide the page's warnings: {log}");
 }
 
 #[tokio::test]

@@ -65,7 +65,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let has_usual_log =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
-    if matches!(arguments.command, Command::Demo(_)) && has_usual_log {
+    if matches!(&arguments.command, Command::Demo(demo) if !demo.admin) && has_usual_log {
         // The demo causes faults on purpose, and describes them itself.
         arguments.global.log = "error,postrider_actors::root=off".into();
     }

@@ -56,7 +56,7 @@ pub(super) async fn pending_of_demos(connection: &mut PgConnection) -> Result<Ve
     let deliveries = pending.iter().any(|(_, is_own)| !is_own);
     let foreign = [(deliveries, "pending deliveries"), (accounts, "active accounts"), (endpoints, "webhook endpoints")];
     if let Some((_, what)) = foreign.into_iter().find(|(is_there, _)| *is_there) {
-        let why = "and the demo would send their messages with its temporary keys";
+        let why = "and the demo's temporary keys and settings do not fit them";
         return Err(format!("the database has {what} of other programs, {why}: use another database").into());
     }
     Ok(pending.into_iter().map(|(id, _)| id).collect())
