@@ -178,6 +178,23 @@ async fn the_summary_advises_no_cancel_that_would_take_mail_which_can_be_retried
 }
 
 #[tokio::test]
+async fn the_summary_advises_no_cancel_if_it_has_not_read_all_failures() {
+    let stage = Stage::new().await;
+    let summary = stage.advice("summary", "email", "535 smtp_login", ("failed", OWN_MAX_AGE, "")).await;
+    assert!(summary.contains("deliveries cancel"), "{summary}");
+
+    let multiply = "insert into postrider.deliveries
+                        (id, event_id, channel, owner, destination, payload, status, last_error, history, status_since, expires_at)
+                    select postrider.new_id(), event_id, channel, owner, destination, payload, status, last_error, history,
+                           status_since, expires_at
+                      from postrider.deliveries, generate_series(1, 10100)";
+    stage.database.execute(multiply).await;
+    let summary = stage.deliveries("summary").await.ok();
+    assert!(summary.contains("Not all were read"), "{summary}");
+    assert!(summary.contains("deliveries retry") && !summary.contains("deliveries cancel"), "{summary}");
+}
+
+#[tokio::test]
 async fn the_fault_before_an_expiry_is_given_in_its_channels_words() {
     let stage = Stage::new().await;
     let declare = r#"update postrider.channels set errors = '{"api_key_refused": "the provider refuses the key"}'"#;
