@@ -198,7 +198,7 @@ impl Problem {
             diagnosis.remedy = Some(Remedy::Retry);
             diagnosis.next_step = diagnosis
                 .next_step
-                .map(|step| step + " Not all were read, so first retry those that are still of use.");
+                .map(|step| step + " Not all were read, so retry first, and then cancel what is left.");
         }
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
