@@ -196,9 +196,9 @@ impl Problem {
         let is_cut = parts.iter().any(|part| part.is_truncated);
         if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
             diagnosis.remedy = Some(Remedy::Retry);
-            diagnosis.next_step = diagnosis
-                .next_step
-                .map(|step| step + " Not all were read, so retry first, and then cancel what is left.");
+            // A retried delivery keeps its error, so a cancel by the same filter would take it too.
+            let order = " Not all failures were read, so retry first. Then cancel only those whose status is still `failed`.";
+            diagnosis.next_step = diagnosis.next_step.map(|step| step + order);
         }
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();

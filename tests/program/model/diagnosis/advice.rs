@@ -190,7 +190,7 @@ async fn the_summary_advises_no_cancel_if_it_has_not_read_all_failures() {
                       from postrider.deliveries, generate_series(1, 10100)";
     stage.database.execute(multiply).await;
     let summary = stage.deliveries("summary").await.ok();
-    assert!(summary.contains("Not all were read"), "{summary}");
+    assert!(summary.contains("Not all failures were read"), "{summary}");
     assert!(summary.contains("deliveries retry") && !summary.contains("deliveries cancel"), "{summary}");
 }
 
