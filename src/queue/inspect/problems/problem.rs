@@ -197,7 +197,8 @@ impl Problem {
         if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
             diagnosis.remedy = Some(Remedy::Retry);
             // A retried delivery keeps its error, so a cancel by the same filter would take it too.
-            let order = " Not all failures were read, so retry first. Then cancel only those whose status is still `failed`.";
+            let order =
+                " Not all failures were read, so retry first. Then cancel only those whose status is still `failed`.";
             diagnosis.next_step = diagnosis.next_step.map(|step| step + order);
         }
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
