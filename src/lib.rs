@@ -84,6 +84,8 @@ pub mod telemetry;
 #[cfg(feature = "http")]
 pub mod web;
 
+#[doc(inline)]
+pub use channels::mail::Attachment;
 #[doc(hidden)]
 pub use compat::*;
 pub use host::channel::{Channel, ChannelPolicy, Channels, Page};

@@ -7,6 +7,8 @@ use serde_json::Value;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::model::boxed::BoxFuture;
+
 const MAX_DELIVERIES_IN_ERROR: i64 = 10;
 
 /// A delivery that a test expects. Only what is set is compared.
@@ -53,18 +55,7 @@ impl Expected {
     /// # Errors
     /// There is none. The message shows what is expected and the latest deliveries that there are. Or the database failed.
     pub async fn recorded(&self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, NotRecorded> {
-        let found: Vec<Uuid> = sqlx::query_scalar(
-            "select d.id from postrider.deliveries d
-              where d.channel = $1 and ($2::text is null or d.owner = $2) and ($3::text is null or d.subject = $3)
-                and d.payload @> $4
-              order by d.id",
-        )
-        .bind(&self.channel)
-        .bind(&self.owner)
-        .bind(&self.subject)
-        .bind(&self.payload)
-        .fetch_all(&mut *connection)
-        .await?;
+        let found = self.matching_ids(connection).await?;
         if !found.is_empty() {
             return Ok(found.into_iter().map(DeliveryId::from_uuid).collect());
         }
@@ -73,6 +64,34 @@ impl Expected {
         );
         let latest = latest.bind(MAX_DELIVERIES_IN_ERROR).fetch_all(connection).await?;
         Err(NotRecorded::Missing { expected: self.clone(), latest: Latest(latest) })
+    }
+
+    /// Counts the deliveries that are as expected, in any status. Use it to assert that there is none, because
+    /// [`recorded`](Self::recorded) fails then.
+    ///
+    /// ```
+    /// use postrider::host::testing::Expected;
+    ///
+    /// # async fn test(transaction: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
+    /// assert_eq!(Expected::in_channel("email").about("42").count(transaction).await?, 0);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn count(&self, connection: &mut PgConnection) -> Result<usize, sqlx::Error> {
+        Ok(self.matching_ids(connection).await?.len())
+    }
+
+    fn matching_ids<'a>(&'a self, connection: &'a mut PgConnection) -> BoxFuture<'a, Result<Vec<Uuid>, sqlx::Error>> {
+        let query = sqlx::query_scalar(
+            "select d.id from postrider.deliveries d
+              where d.channel = $1 and ($2::text is null or d.owner = $2) and ($3::text is null or d.subject = $3)
+                and d.payload @> $4
+              order by d.id",
+        );
+        let query = query.bind(&self.channel).bind(&self.owner).bind(&self.subject).bind(&self.payload);
+        Box::pin(query.fetch_all(connection))
     }
 }
 

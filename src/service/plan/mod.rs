@@ -27,6 +27,7 @@ use super::settings::{Settings, redaction};
 use crate::channels::BackchannelLogout;
 use crate::channels::mail::SealKey;
 use crate::channels::mail::links::LinkKeys;
+use crate::channels::webhook::WebhookKey;
 use crate::host::channel::{Channel, Channels};
 use crate::host::subsystem::SubsystemConfig;
 use crate::identity::ReferenceDirectory;
@@ -135,6 +136,8 @@ pub(super) struct StartupPlan {
     pub(super) keys: Option<SigningKeys>,
     /// `None` if this process sends no links and takes no unsubscribes.
     pub(super) link_keys: Option<LinkKeys>,
+    /// The key that the channel has got. A second read of its file could find another.
+    pub(super) webhook_key: Option<WebhookKey>,
     pub(super) host_channels: Vec<ChannelName>,
     pub(super) host_client: LazyHttpsClient,
     pub(super) pages: PagesPlan,
@@ -176,7 +179,10 @@ impl StartupPlan {
             channels.extend(ssf::build_channels(settings, issuer, keys)?);
         }
         channels.extend(scim::build_channel(settings)?);
-        channels.extend(webhooks::build_channel(settings)?);
+        let webhook_key = webhooks::read_key(&settings.webhook_key)?;
+        if let Some(key) = &webhook_key {
+            channels.push(webhooks::build_channel(settings, key.clone())?);
+        }
         let host_client = LazyHttpsClient::new(settings);
         let custom_channels =
             parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
@@ -192,6 +198,7 @@ impl StartupPlan {
             config,
             keys: identity.map(|identity| identity.keys),
             link_keys,
+            webhook_key,
             host_channels,
             host_client,
             pages,

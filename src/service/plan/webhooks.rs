@@ -10,12 +10,10 @@ use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys::{self, Key};
 
-/// The channel, or `None` without `--webhook-key`.
-pub(crate) fn build_channel(settings: &Settings) -> Result<Option<Arc<dyn Channel>>, Failure> {
-    let Some(key) = read_key(&settings.webhook_key)? else { return Ok(None) };
+pub(crate) fn build_channel(settings: &Settings, key: WebhookKey) -> Result<Arc<dyn Channel>, Failure> {
     let hold_after = Some(settings.webhook_hold_after).filter(|duration| !duration.is_zero());
     let webhook = Webhook::new(build_client(settings)?, key).with_hold_after(hold_after);
-    Ok(Some(Arc::new(webhook.with_limits(settings.shared_limits()))))
+    Ok(Arc::new(webhook.with_limits(settings.shared_limits())))
 }
 
 /// Reads the keys of `--webhook-key`. `None` if there are none.

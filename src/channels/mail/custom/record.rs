@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use postrider_actors::{DeliveryId, TraceParent};
+use serde::Serialize;
 use serde_json::{Map, Value};
 use sqlx::PgConnection;
 
@@ -49,9 +50,47 @@ impl<'a> Mail<'a> {
         )
     }
 
-    /// A mail from a built-in template or one of the operator's.
+    /// A mail from a built-in template or one of the operator's. [`template_from`](Self::template_from) takes a struct
+    /// or `json!` in place of the map.
     pub fn template(name: impl Into<String>, fields: Map<String, Value>) -> Self {
         Self::from_template_fields(name.into(), fields.into())
+    }
+
+    /// A mail from a template, with the fields of a struct, a map or a `json!` object. The template is a built-in one,
+    /// or is in the folder of the setting `mail_templates`.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// #[derive(serde::Serialize)]
+    /// struct Invitation<'a> {
+    ///     team: &'a str,
+    /// }
+    ///
+    /// let mail = Mail::template_from("invitation", &Invitation { team: "Old Mill" })?.to("ada@example.com");
+    /// # Ok::<(), postrider::SendError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// `fields` does not serialize to a JSON object. Only `send` checks that the fields fit the template.
+    #[doc(alias = "fields")]
+    pub fn template_from(name: impl Into<String>, fields: &impl Serialize) -> Result<Self, Refusal> {
+        // `to_value` would widen an `f32`, and the mail would show 0.1 as 0.10000000149011612.
+        Self::from_template_json(name.into(), serde_json::to_string(fields))
+    }
+
+    /// Not generic, so that a host does not compile it for each type of fields.
+    fn from_template_json(name: String, json: serde_json::Result<String>) -> Result<Self, Refusal> {
+        let rule = match json.and_then(|json| serde_json::from_str(&json)) {
+            Ok(Value::Object(fields)) => return Ok(Self::template(name, fields)),
+            Ok(_) => "the template's fields have no names: pass a struct with named fields, a map or a JSON object",
+            // The serializer's error can quote a value, which may be a token.
+            Err(_) => {
+                "the template's fields cannot be written as JSON: use texts as the keys of maps, and check your own \
+                 implementations of Serialize"
+            }
+        };
+        Err(Refusal::new(Refusal::INVALID_SQLSTATE, rule))
     }
 
     pub(crate) fn from_template_fields(name: String, fields: FieldValues) -> Self {
