@@ -74,7 +74,8 @@ impl DatabaseFault {
         Self { needs_restart: true, ..self }
     }
 
-    /// True if the database works, and only a restart of this process helps.
+    /// Always false for the faults that Postrider reports, so do not use it to decide on a restart. Only a queue of
+    /// your own can set the mark.
     pub fn needs_restart(&self) -> bool {
         self.needs_restart
     }

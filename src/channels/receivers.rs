@@ -45,9 +45,27 @@ pub async fn receivers_named(
 /// The owners that an operator means by `owner`: the receivers with that name, or else `owner` itself. In a mail channel,
 /// an address, a handle or the host's id of an account stands for all owners of that person's mail.
 ///
+/// For webhooks, a customer stands for the endpoints that it has now. Pass each result to [`queue::hold`],
+/// [`queue::release`] or [`Filter::owner`](queue::Filter::owner). Your id of an account covers the mail that names it
+/// with [`Mail::about`](crate::Mail::about), so ask for the address too:
+///
+/// ```
+/// use postrider::channels::{Email, owners_meant};
+/// use postrider::queue::{self, Operator};
+///
+/// async fn hold_ada(tx: &mut sqlx::PgConnection, by: &Operator) -> Result<(), sqlx::Error> {
+///     let channel = Email::channel_name();
+///     for name in ["42", "ada@example.com"] {
+///         for owner in owners_meant(tx, &channel, name).await? {
+///             queue::hold(tx, &channel, &owner, by).await?;
+///         }
+///     }
+///     Ok(())
+/// }
+/// ```
+///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn owners_meant(
     connection: &mut PgConnection,
     channel: &ChannelName,

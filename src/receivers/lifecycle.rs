@@ -15,6 +15,10 @@ use crate::queue::{self, InFlightPolicy, Operator};
 ///
 /// `policy` judges an address in the URL. Each send judges it again, with the addresses that the host name then has.
 ///
+/// Take `policy` from [`Postrider::address_policy`](crate::Postrider::address_policy). `kind` is
+/// [`Endpoints`](crate::channels::webhook::Endpoints), [`Clients`](crate::channels::logout::Clients),
+/// [`Streams`](crate::channels::ssf::Streams) or [`Destinations`](crate::channels::scim::Destinations).
+///
 /// # Errors
 /// A setting is missing or not valid, or the database failed.
 pub async fn add<K: ReceiverKind>(

@@ -20,6 +20,8 @@ const SEALING_HKDF_INFO: &[u8] = b"postrider webhook sealing key";
 const CLI_FLAG: &str = "--webhook-key";
 
 /// The key that the secrets of all endpoints are derived from, and that seals their headers. `Debug` does not show it.
+///
+/// If you embed Postrider, get it from [`Postrider::webhook_key`](crate::Postrider::webhook_key).
 #[derive(Clone)]
 pub struct WebhookKey {
     first: Prk,

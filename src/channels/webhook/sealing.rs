@@ -20,6 +20,9 @@ const MAX_HEADER_ORIGINS: usize = 10;
 
 /// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
 ///
+/// **Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key),** which has an example. The secret is
+/// derived from the key, so any other key than the sender's gives a wrong secret and no error.
+///
 /// # Errors
 /// The secret is stored and `key` does not open it, or the database failed.
 pub async fn endpoint_secret(
@@ -35,6 +38,8 @@ pub async fn endpoint_secret(
 /// Gives an endpoint a new secret, records the action and returns the secret. `None` if there is no such endpoint.
 ///
 /// Each earlier secret signs for a day after it was replaced, so the receiver can change over without losing a message.
+///
+/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), as for [`endpoint_secret`].
 ///
 /// # Errors
 /// The secret was rotated ten times within a day, or the database failed.

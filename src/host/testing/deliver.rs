@@ -53,6 +53,9 @@ pub enum DeliverError {
 }
 
 /// The outcome of an HTTP status as most channels judge it: 2xx succeeds, 408, 429 and 5xx are tried again, all others fail.
+///
+/// It ignores a channel's own rules. Webhooks and [`judge_provider`](crate::channels::simple::judge_provider) retry a
+/// 401, but `answer(401)` fails the delivery. Return the [`Outcome`] itself in such a case.
 pub fn answer(status: u16) -> Outcome {
     ReplyCode::new(status).map_or(Outcome::failed(Reason::Protocol), |code| classify(code, None))
 }

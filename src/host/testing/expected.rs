@@ -35,12 +35,16 @@ impl Expected {
         Self { channel: channel.into(), owner: None, subject: None, payload: Value::Object(serde_json::Map::new()) }
     }
 
-    /// Expects this owner: the client of a logout, the account of an e-mail, the endpoint of a webhook.
+    /// Expects this owner: the client id of a logout, or the endpoint's id of a webhook.
+    ///
+    /// **It does not match an address, your own id of an account, or a customer.** Use [`about`](Self::about) for an
+    /// account or a customer. To check an address, read the mail from a [`Mailbox`](crate::local::mailbox::Mailbox).
     pub fn to(self, owner: impl Into<String>) -> Self {
         Self { owner: Some(owner.into()), ..self }
     }
 
-    /// Expects this subject: the account of a logout, the customer of a webhook.
+    /// Expects this subject: the account that [`Mail::about`](crate::Mail::about) named, the account of a logout, or
+    /// the customer of a webhook.
     pub fn about(self, subject: impl Into<String>) -> Self {
         Self { subject: Some(subject.into()), ..self }
     }
@@ -51,6 +55,8 @@ impl Expected {
     }
 
     /// Returns the deliveries that are as expected. Run it in the transaction of the code that you test, and roll back.
+    ///
+    /// The list is never empty. To assert that there is no delivery, use [`count`](Self::count).
     ///
     /// # Errors
     /// There is none. The message shows what is expected and the latest deliveries that there are. Or the database failed.

@@ -101,7 +101,21 @@ impl Event for SessionRevoked {
 
 /// A credential of an account was created, changed, revoked or deleted. The reference domain records this event with
 /// its notices about passkeys. A host records it for every other kind of credential, for example a password.
+///
+/// **If your users have ids of your own, call `postrider.tell_streams` instead,** with the `sub` of your ID tokens. The
+/// setting `ssf` reads only Postrider's tables. It would name such a user by the UUID in `account`, which no receiver
+/// knows. This event fits if your accounts are in those tables, or if you build the channel with your own
+/// `StreamDirectory`.
+///
+/// ```
+/// # async fn host(transaction: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
+/// let details = serde_json::json!({ "credential": "password", "change": "update", "by": "user" });
+/// let call = sqlx::query("select postrider.tell_streams('credential-change', $1, $2)");
+/// call.bind("42").bind(details).execute(transaction).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[doc(alias = "tell_streams")]
 pub struct CredentialChanged {
     /// The account that the credential belongs to.
     pub account: AccountId,
@@ -118,6 +132,8 @@ impl Event for CredentialChanged {
 }
 
 /// An account was disabled.
+///
+/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct AccountDisabled {
     /// The disabled account.
@@ -131,6 +147,8 @@ impl Event for AccountDisabled {
 }
 
 /// A disabled account was enabled again.
+///
+/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct AccountEnabled {
     /// The enabled account.
@@ -143,6 +161,8 @@ impl Event for AccountEnabled {
 
 /// An address, telephone or another means to recover an account has changed. The reference
 /// domain does not record this event; a host does if its receivers of security events asked for it.
+///
+/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct RecoveryInformationChanged {
     /// The account that can be recovered.
@@ -155,6 +175,8 @@ impl Event for RecoveryInformationChanged {
 
 /// An account's user must change a credential, for example a password that became known. The reference domain does not
 /// record this event; a host does if its receivers of security events asked for it.
+///
+/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct CredentialChangeRequired {
     /// The account that the credential belongs to.

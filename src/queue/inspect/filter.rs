@@ -17,8 +17,15 @@ pub struct Filter {
     /// With this status.
     pub status: Option<Status>,
     /// For this owner.
+    ///
+    /// **A customer, an address or your own id of an account finds nothing here.** Search for each owner that
+    /// [`owners_meant`](crate::channels::owners_meant) returns for that name. A webhook's owner is the id of its
+    /// [endpoint](crate::channels::webhook::endpoints()).
     pub owner: Option<String>,
     /// About this subject.
+    ///
+    /// Set [`owner`](Self::owner) too. A search by subject alone can [stop early](crate::queue::Found::back_to), and
+    /// miss older deliveries.
     pub subject: Option<String>,
     /// With this ordering key.
     pub ordering_key: Option<String>,

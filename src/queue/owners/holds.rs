@@ -57,6 +57,10 @@ impl Hold {
 /// release. Records an `owner_held` event with the operator's name. Returns false if an operator already
 /// holds the owner.
 ///
+/// **Get `owner` from [`owners_meant`](crate::channels::owners_meant),** which has an example. The stored owner of an
+/// e-mail or a webhook is a UUID. With an address, your own id of an account or a customer, this call returns true and
+/// holds nothing.
+///
 /// # Errors
 /// The database failed.
 pub async fn hold(
@@ -163,6 +167,8 @@ async fn end_hold(transaction: &mut PgConnection, channel: &ChannelName, owner: 
 /// Ends a hold of any kind. Within seconds the owner's deliveries go out again, the oldest first, few at first and then
 /// faster. MAX_AGE starts over for those that waited, unless [`Limits::hold_after`](crate::Limits::hold_after) began the
 /// hold. Records an `owner_released` event with the operator's name. Returns false if the owner was not held.
+///
+/// Get `owner` from [`owners_meant`](crate::channels::owners_meant), as for [`hold`].
 ///
 /// # Errors
 /// The database failed.
