@@ -31,14 +31,19 @@
 //! | --- | --- |
 //! | start, send, mount routes, reload and shut down | [`Postrider`], from a [`Builder`](service::Builder) |
 //! | set it up in code | [`Settings`], [`Key`] |
-//! | write a message | [`Mail`], [`WebhookEvent`], [`Logout`] |
+//! | write a message | [`Mail`] with an [`Attachment`], [`WebhookEvent`], [`Logout`] |
+//! | add an endpoint or a client | [`receivers::add`], as [`Postrider::webhook_key`] shows |
+//! | read, cancel or retry a delivery | [`queue::get`], [`queue::cancel`], [`queue::retry`] |
+//! | hold or find the messages of a person or a customer | [`channels::owners_meant`] |
+//! | test your service | [`Expected`](host::testing::Expected), [`Mailbox`](local::mailbox::Mailbox) |
 //! | send text messages, or call a provider's API | a [simple channel](channels::simple) |
 //! | record with another driver than sqlx 0.9 | [`Statement`] |
 //! | only record, and let another process send | [`Outbox`](send::Outbox) |
 //! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
 //!
 //! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`. `docs/auth-service.md` adds your own tables
-//! and a channel.
+//! and a channel. **`docs/rust-tasks.md` links to a whole example for each everyday task,** including security events,
+//! SCIM and erasure.
 //!
 //! # Features
 //!

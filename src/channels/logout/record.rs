@@ -45,6 +45,7 @@ struct LogoutArguments {
 
 impl Logout {
     /// For a client in your own tables, with its `backchannel_logout_uri`.
+    #[doc(alias = "log_out_client")]
     pub fn client(id: impl Display, uri: impl Into<String>) -> Self {
         Self(LogoutArguments { uri: Some(uri.into()), ..Self::registered_client(id).0 })
     }
@@ -55,6 +56,7 @@ impl Logout {
     }
 
     /// For every client that is registered with Postrider and has a logout URI.
+    #[doc(alias = "log_out")]
     pub fn registered_clients() -> Self {
         Self(LogoutArguments::default())
     }
@@ -71,11 +73,13 @@ impl Logout {
 
     /// Sets the algorithm for a [`client`](Self::client). The default is that of the first signing key, or ES256 in a
     /// process without keys. A registered client has its own, so this is refused there.
+    #[doc(alias = "algorithm")]
     pub fn signed_with(self, algorithm: SigningAlgorithm) -> Self {
         Self(LogoutArguments { algorithm: Some(algorithm.as_str()), ..self.0 })
     }
 
     /// Passes the host's trace on to the clients, as [`Recorder::within`](crate::Recorder::within) does.
+    #[doc(alias = "traceparent")]
     pub fn within(self, traceparent: Option<TraceParent>) -> Self {
         Self(LogoutArguments { traceparent: traceparent.map(|parent| parent.to_string()), ..self.0 })
     }

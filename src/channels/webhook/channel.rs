@@ -60,6 +60,19 @@ impl Webhook {
     pub const HOLD_AFTER: Duration = Duration::from_secs(3 * 24 * 3600);
 
     /// Sends with `client`. The secrets of endpoints come from `key`.
+    ///
+    /// [`Postrider`](crate::Postrider) builds this channel from its settings, so most hosts need only a
+    /// [`WebhookEvent`](crate::WebhookEvent).
+    ///
+    /// ```
+    /// use postrider::channels::webhook::{Webhook, WebhookKey};
+    /// use postrider::outbound::{HttpsClient, HttpsConfig};
+    ///
+    /// # fn host() -> Result<(), Box<dyn std::error::Error>> {
+    /// let key = WebhookKey::from_file("webhook.key".as_ref())?;
+    /// let channel = Webhook::new(HttpsClient::new(HttpsConfig::default())?, key);
+    /// # Ok(()) }
+    /// ```
     pub fn new(client: HttpsClient, key: WebhookKey) -> Self {
         let sender = WebhookSender { client: Arc::new(client), key, hold_after: Some(Self::HOLD_AFTER) };
         Self { sender, limits: Limits::default() }

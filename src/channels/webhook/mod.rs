@@ -1,7 +1,7 @@
 //! Webhooks in the form of Standard Webhooks: endpoints of the host's customers, their secrets, and events for them.
 //!
-//! The host calls [`send`], or `postrider.send_webhook` in SQL, in its own transaction. The channel
-//! [`Webhook`] sends the messages afterwards.
+//! The host records a [`WebhookEvent`] in its own transaction. The channel [`Webhook`] sends the messages afterwards.
+//! [`Postrider::webhook_key`](crate::Postrider::webhook_key) shows how to add an endpoint and get its secret.
 
 mod channel;
 mod compat;

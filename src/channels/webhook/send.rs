@@ -50,6 +50,7 @@ pub async fn send(
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy)]
+#[doc(alias = "send_webhook")]
 pub struct WebhookEvent<'a> {
     owner: &'a str,
     event_type: &'a str,
@@ -70,22 +71,52 @@ impl std::fmt::Debug for WebhookEvent<'_> {
 }
 
 impl<'a> WebhookEvent<'a> {
-    /// Takes the arguments of [`send`].
+    /// An event for each endpoint of the customer `owner` that wants `event_type`, such as `invoice.paid`.
+    ///
+    /// ```
+    /// use postrider::WebhookEvent;
+    ///
+    /// #[derive(serde::Serialize)]
+    /// struct Paid {
+    ///     invoice: i64,
+    /// }
+    ///
+    /// let data = serde_json::to_value(Paid { invoice: 7 })?;
+    /// let event = WebhookEvent::new("acme", "invoice.paid", &data);
+    /// # Ok::<(), serde_json::Error>(())
+    /// ```
     pub fn new(owner: &'a str, event_type: &'a str, data: &'a Value) -> Self {
         Self { owner, event_type, data, delay: Duration::ZERO, traceparent: None, reference: None }
     }
 
     /// Delays the messages, as [`NewDelivery::after`](crate::NewDelivery::after) does.
+    ///
+    /// ```
+    /// use postrider::WebhookEvent;
+    /// use std::time::Duration;
+    ///
+    /// let data = serde_json::json!({ "invoice": 7 });
+    /// let event = WebhookEvent::new("acme", "invoice.paid", &data).after(Duration::from_secs(60));
+    /// ```
+    #[doc(alias = "delay")]
     pub fn after(self, delay: Duration) -> Self {
         Self { delay, ..self }
     }
 
     /// Passes the host's trace on to the endpoints, as [`Recorder::within`](crate::Recorder::within) does.
+    #[doc(alias = "traceparent")]
     pub fn within(self, traceparent: Option<TraceParent>) -> Self {
         Self { traceparent, ..self }
     }
 
     /// Adds a few words that support can search for, such as `invoice 7`. Endpoints do not get them.
+    ///
+    /// ```
+    /// use postrider::WebhookEvent;
+    ///
+    /// let data = serde_json::json!({ "invoice": 7 });
+    /// let event = WebhookEvent::new("acme", "invoice.paid", &data).with_reference("invoice 7");
+    /// ```
     pub fn with_reference(self, reference: &'a str) -> Self {
         Self { reference: Some(reference), ..self }
     }

@@ -36,6 +36,7 @@ const TOO_LARGE_MESSAGE: &str = "the message has over 16 MiB, with attachments i
 /// ```
 #[derive(Clone)]
 #[must_use]
+#[doc(alias = "send_mail")]
 pub struct Mail<'a> {
     arguments: SendMailArguments,
     key: Option<&'a SealKey>,
@@ -43,6 +44,13 @@ pub struct Mail<'a> {
 
 impl<'a> Mail<'a> {
     /// A mail with a subject and a text. With [`with_html`](Self::with_html), the text may be empty.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").to("ada@example.com");
+    /// ```
+    #[doc(alias("subject", "text"))]
     pub fn new(subject: impl Into<String>, text: impl Into<String>) -> Self {
         Self::from_parts(
             MailParts { subject: Some(subject.into()), text: Some(text.into()), ..MailParts::default() },
@@ -98,6 +106,12 @@ impl<'a> Mail<'a> {
     }
 
     /// A finished MIME message of at most 16 MiB. It goes to the recipients of [`to`](Self::to), whatever its header says.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::mime("Subject: Welcome\r\n\r\nHello.").to("ada@example.com");
+    /// ```
     pub fn mime(message: impl Into<Vec<u8>>) -> Self {
         Self::from_parts(MailParts::default(), Some(message.into()))
     }
@@ -107,96 +121,210 @@ impl<'a> Mail<'a> {
     }
 
     /// Adds a recipient, who gets a delivery of their own.
+    ///
+    /// A name, as in `Ada <ada@example.com>`, is accepted but not sent.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").to("ada@example.com").to("bob@example.com");
+    /// ```
+    #[doc(alias = "recipients")]
     pub fn to(mut self, address: impl Into<String>) -> Self {
         self.arguments.recipients.push(address.into());
         self
     }
 
     /// Sets the sender, with or without a name. The operator must allow its domain.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").with_sender("Shop <hello@shop.example>");
+    /// ```
+    #[doc(alias = "from")]
     pub fn with_sender(mut self, address: impl Into<String>) -> Self {
         self.arguments.sender = Some(address.into());
         self
     }
 
     /// Adds a body in HTML. The caller has escaped every value in it.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").with_html("<p>Hello.</p>");
+    /// ```
     pub fn with_html(mut self, html: impl Into<String>) -> Self {
         self.arguments.parts.html = Some(html.into());
         self
     }
 
     /// Sets the target of replies.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").with_reply_to("help@shop.example");
+    /// ```
     pub fn with_reply_to(mut self, address: impl Into<String>) -> Self {
         self.arguments.parts.reply_to = Some(address.into());
         self
     }
 
     /// Adds a header, such as `X-Tenant` or `List-Id`.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").with_header("X-Tenant", "acme");
+    /// ```
+    #[doc(alias = "headers")]
     pub fn with_header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.arguments.parts.headers.get_or_insert_default().insert(name.into(), value.into());
         self
     }
 
     /// Adds a file. The whole mail may have 16 MiB. Files count in base64, which adds a third.
+    ///
+    /// ```
+    /// use postrider::{Attachment, Mail};
+    ///
+    /// let file = Attachment::new("invoice-7.pdf", "application/pdf", b"%PDF-1.7");
+    /// let mail = Mail::new("Invoice 7", "Here is your invoice.").with_attachment(file);
+    /// ```
+    #[doc(alias = "attachments")]
     pub fn with_attachment(mut self, file: Attachment) -> Self {
         self.arguments.parts.attachments.get_or_insert_default().push(file);
         self
     }
 
     /// Marks a mail that is not urgent, such as a newsletter. It is sent over other connections than urgent mail.
+    ///
+    /// Its channel is `announcement`, not `email`.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("News", "We have moved.").bulk();
+    /// ```
     pub fn bulk(mut self) -> Self {
         self.arguments.bulk = true;
         self
     }
 
     /// Adds a few words that support can search for, such as `invoice 7`. They are not sealed, and not sent.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Your code", "It is 493 817.").with_reference("sign-in code");
+    /// ```
     pub fn with_reference(mut self, reference: impl Into<String>) -> Self {
         self.arguments.reference = Some(reference.into());
         self
     }
 
     /// Chooses the language of the template, such as `de-CH`, or a list as in `Accept-Language`.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let fields = serde_json::json!({ "team": "Old Mill" });
+    /// let mail = Mail::template_from("invitation", &fields)?.in_language("de-CH");
+    /// # Ok::<(), postrider::Refusal>(())
+    /// ```
+    #[doc(alias = "language")]
     pub fn in_language(mut self, language: impl Into<String>) -> Self {
         self.arguments.parts.language = Some(language.into());
         self
     }
 
     /// Makes the mail fail unsent after this time, if the channel does not allow less.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    /// use std::time::Duration;
+    ///
+    /// let mail = Mail::new("Your code", "It is 493 817.").with_max_age(Duration::from_secs(600));
+    /// ```
+    #[doc(alias = "ttl")]
     pub fn with_max_age(mut self, max_age: Duration) -> Self {
         self.arguments.max_age = Some(max_age);
         self
     }
 
     /// Records nothing for a recipient whose earlier mail with this key still waits.
+    ///
+    /// This is no rate limit: once the earlier mail is sent, the key is free again.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").deduplicated_by("welcome");
+    /// ```
+    #[doc(alias = "dedup_key")]
     pub fn deduplicated_by(mut self, key: impl Into<String>) -> Self {
         self.arguments.dedup_key = Some(key.into());
         self
     }
 
     /// Cancels each recipient's earlier mail with this key that has not arrived yet. Use it for codes.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let mail = Mail::new("Your code", "It is 493 817.").replacing("sign-in code");
+    /// ```
+    #[doc(alias = "replace")]
     pub fn replacing(mut self, key: impl Into<String>) -> Self {
         self.arguments.replace = true;
         self.deduplicated_by(key)
     }
 
     /// Names the account that the mail is about. It becomes the subject of the deliveries.
+    ///
+    /// Pass your own id, by which you can later search, hold or erase the mail.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    ///
+    /// let user: i64 = 42;
+    /// let mail = Mail::new("Welcome", "Hello.").about(user.to_string());
+    /// ```
+    #[doc(alias = "account")]
     pub fn about(mut self, account: impl Into<String>) -> Self {
         self.arguments.account = Some(account.into());
         self
     }
 
     /// Delays the mail, as [`NewDelivery::after`](crate::NewDelivery::after) does.
+    ///
+    /// The delay must be shorter than the maximum age. By default, that is a day, or three days for [bulk](Self::bulk)
+    /// mail.
+    ///
+    /// ```
+    /// use postrider::Mail;
+    /// use std::time::Duration;
+    ///
+    /// let mail = Mail::new("Welcome", "Hello.").after(Duration::from_secs(3600));
+    /// ```
+    #[doc(alias = "delay")]
     pub fn after(mut self, delay: Duration) -> Self {
         self.arguments.delay = Some(delay);
         self
     }
 
     /// Continues the host's trace, as [`Recorder::within`](crate::Recorder::within) does.
+    #[doc(alias = "traceparent")]
     pub fn within(mut self, traceparent: Option<TraceParent>) -> Self {
         self.arguments.traceparent = traceparent.map(|parent| parent.to_string());
         self
     }
 
     /// Seals the content before it leaves this process. Use it for every mail with a token or a code.
+    ///
+    /// [`Postrider::send`](crate::Postrider::send) does this by itself if it has a seal key.
     pub fn sealed(self, key: &'a SealKey) -> Self {
         Self { key: Some(key), ..self }
     }
