@@ -9,6 +9,7 @@ use sqlx::PgPool;
 use tokio::signal::unix::{SignalKind, signal};
 
 const LINK_LIFETIME: Duration = Duration::from_secs(30 * 60);
+const RESET_PAUSE: Duration = Duration::from_secs(5 * 60);
 const YOUR_TABLES: &str = "
     create table if not exists members (address text primary key, reset_hash bytea, reset_until timestamptz);
     insert into members values ('ada@example.com') on conflict do nothing";
@@ -61,10 +62,14 @@ async fn send_reset(pool: &PgPool, post: &Postrider, address: &str) -> Result<()
         .to(address);
 
     let mut transaction = pool.begin().await?;
-    let updated = sqlx::query("update members set reset_hash = $1, reset_until = now() + $2 where address = $3")
+    // `reset_until - $2` is the time of the last reset. During the pause, its link stays valid and nothing is sent.
+    let update = "update members set reset_hash = $1, reset_until = now() + $2
+                   where address = $3 and (reset_until is null or reset_until - $2 < now() - $4)";
+    let updated = sqlx::query(update)
         .bind(digest(&SHA256, token.as_bytes()).as_ref())
         .bind(LINK_LIFETIME)
         .bind(address)
+        .bind(RESET_PAUSE)
         .execute(&mut *transaction)
         .await?;
     if updated.rows_affected() == 1 {

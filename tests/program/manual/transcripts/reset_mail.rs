@@ -1,8 +1,11 @@
 //! Runs the first example of docs/embedding.md with the variables that the page prints.
 
+use std::path::Path;
 use std::time::Instant;
 
+use tempfile::TempDir;
 use tokio::process::Command;
+use tokio::task::JoinSet;
 
 use super::{Outside, built};
 use crate::fixtures::has_left_the_list;
@@ -24,6 +27,19 @@ fn exports() -> String {
     String::from_iter(exports).replace(":8642", ":0").replace(":3000", ":0")
 }
 
+/// Starts the example after the guide's variables and one more `line` of shell.
+fn example_after(line: &str, program: &Path, scratch: &TempDir, outside: &Outside, database_url: &str) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-ec", &outside.with_ports(&format!("{}{line}\nexec \"$0\"", exports()))]).arg(program);
+    shell.current_dir(scratch.join(".")).kill_on_drop(true).env_clear().envs([
+        ("PATH", "/usr/bin:/bin"),
+        ("DATABASE_URL", database_url),
+        ("POSTRIDER_NAME_SERVER", &outside.names.address().to_string()),
+        ("POSTRIDER_EXTRA_ROOTS", outside.ca.path().to_str().unwrap()),
+    ]);
+    shell
+}
+
 async fn ask_for_a_reset(service: &Serve, address: &str) {
     let response = Request::new(service.address(), "POST /reset").body(address).send().await;
     assert_eq!(response.status, 202, "{response:?}\n{}", service.stderr());
@@ -43,17 +59,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
     let (scratch, outside, database) = (temp_dir(), Outside::new().await, support::empty_database().await);
     secret(&scratch, "seal.key");
     let program = built("reset_mail").await;
-    let started_after = |line: &str| {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", &outside.with_ports(&format!("{}{line}\nexec \"$0\"", exports()))]).arg(&program);
-        shell.current_dir(scratch.join(".")).kill_on_drop(true).env_clear().envs([
-            ("PATH", "/usr/bin:/bin"),
-            ("DATABASE_URL", &database.url()),
-            ("POSTRIDER_NAME_SERVER", &outside.names.address().to_string()),
-            ("POSTRIDER_EXTRA_ROOTS", outside.ca.path().to_str().unwrap()),
-        ]);
-        shell
-    };
+    let started_after = |line: &str| example_after(line, &program, &scratch, &outside, &database.url());
     let unsealed = run_command(started_after("unset POSTRIDER_SEAL_KEY")).await;
     assert!(unsealed.code == Some(1) && unsealed.stderr.contains("stored in clear"), "{unsealed:?}");
 
@@ -99,4 +105,39 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
         has_left_the_list(&database, signalled).await
     })
     .await;
+}
+
+#[tokio::test]
+async fn two_hundred_concurrent_requests_send_one_reset_whose_link_works() {
+    let (scratch, outside, database) = (temp_dir(), Outside::new().await, support::database().await);
+    secret(&scratch, "seal.key");
+    let example = example_after("", &built("reset_mail").await, &scratch, &outside, &database.url());
+    let service = Serve::of(&scratch, example).await;
+    let pool = database.pool();
+
+    // The second flood comes after the pause.
+    for resets in 1..=2 {
+        let requests = JoinSet::from_iter((0..200).map(|_| {
+            let address = service.address().to_owned();
+            async move { Request::new(&address, "POST /reset").body("ada@example.com").send().await.status }
+        }));
+        assert_eq!(requests.join_all().await, [202; 200]);
+        let recorded = sqlx::query("select from postrider.deliveries").fetch_all(pool).await.unwrap();
+        assert_eq!(recorded.len(), resets);
+        eventually(TIMEOUT, "the mail", async || outside.relay.received().len() == resets).await;
+
+        let link = &outside.relay.received()[resets - 1].links()[0];
+        let token = link.strip_prefix("https://shop.example/reset/").unwrap();
+        let is_valid =
+            sqlx::query_scalar::<_, bool>("select reset_hash = sha256($1) and reset_until > now() from members");
+        assert!(is_valid.bind(token.as_bytes()).fetch_one(pool).await.unwrap());
+        sqlx::query("update members set reset_until = reset_until - interval '5 minutes'").execute(pool).await.unwrap();
+    }
+    service.terminate().await;
+
+    let (_, section) = include_str!("../../../../docs/mail.md").split_once("## Limit resets for one person").unwrap();
+    for changed in [1, 0] {
+        let update = sqlx::query(first_block(section, "sql")).bind(b"hash").bind("ada@example.com");
+        assert_eq!(update.execute(pool).await.unwrap().rows_affected(), changed);
+    }
 }
