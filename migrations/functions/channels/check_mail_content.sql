@@ -40,7 +40,7 @@ begin
            or (sender is not null and postrider.mail_address(sender) is null)
            or (reply_to is not null and postrider.mail_address(reply_to) is null) then
             raise exception 'postrider: sender or reply_to is not an e-mail address'
-                using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
+                using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
         end if;
     end if;
     if octet_length(subject) > 998 or subject ~ E'[[:cntrl:]\\u2028\\u2029]' then

@@ -186,7 +186,7 @@ begin
         if mailbox is null then
             raise exception 'postrider: recipient number % is not an e-mail address', cardinality(mailboxes) + 1
                 using errcode = 'invalid_parameter_value',
-                      hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>.';
+                      hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
         end if;
         mailboxes := mailboxes || mailbox;
         continue when mailbox = any (distinct_ones);

@@ -21,7 +21,7 @@ begin
     end if;
     if mailbox is null then
         raise exception 'postrider: the recipient is not an e-mail address'
-            using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>.';
+            using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
     end if;
     if pg_column_size(fields #> '{}') > 2048 then
         perform postrider.check_expansion('payload', fields, 262144);

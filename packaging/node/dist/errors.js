@@ -1,5 +1,5 @@
 /** The errors of the SQL functions, for mistakes that the package finds before the database could. */
-export const ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>.";
+export const ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.";
 /** An error with the fields that those of pg and postgres.js have. */
 export function databaseError(code, message, detail, hint) {
     const fields = { severity: "ERROR", code, detail: detail || undefined, hint: hint || undefined };

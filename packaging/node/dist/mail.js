@@ -34,7 +34,7 @@ export function mailCall(to, content, options, key) {
 }
 function checkedAddress(recipient, index) {
     return (addressIn(recipient) ??
-        refuse(`recipient number ${index + 1} is not an e-mail address`, "Pass one address in each element, as ada@example.com or Ada <ada@example.com>."));
+        refuse(`recipient number ${index + 1} is not an e-mail address`, "Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @."));
 }
 function checkSeals(size, count) {
     if (size * count > MOST_SEALED_BYTES) {

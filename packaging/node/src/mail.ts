@@ -44,7 +44,7 @@ function checkedAddress(recipient: string, index: number): string {
     addressIn(recipient) ??
     refuse(
       `recipient number ${index + 1} is not an e-mail address`,
-      "Pass one address in each element, as ada@example.com or Ada <ada@example.com>.",
+      "Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.",
     )
   );
 }

@@ -7,7 +7,7 @@ from typing import Any
 
 # The drivers whose errors can be rebuilt.
 DRIVERS = ("psycopg", "psycopg2", "asyncpg")
-ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>."
+ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @."
 
 
 @dataclass

@@ -81,7 +81,8 @@ def _addresses(recipients: Sequence[str]) -> list[str]:
     if "" in addresses:
         raise invalid(
             f"recipient number {addresses.index('') + 1} is not an e-mail address",
-            "Pass one address in each element, as ada@example.com or Ada <ada@example.com>.",
+            "Pass one address in each element, as ada@example.com or Ada <ada@example.com>. "
+            "Quote a name that contains @.",
         )
     return addresses
 

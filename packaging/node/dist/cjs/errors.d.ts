@@ -1,5 +1,5 @@
 /** The errors of the SQL functions, for mistakes that the package finds before the database could. */
-export declare const ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>.";
+export declare const ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.";
 /** An error with the fields that those of pg and postgres.js have. */
 export declare function databaseError(code: string, message: string, detail: string, hint: string): Error;
 export declare function refuse(message: string, hint: string, detail?: string): never;

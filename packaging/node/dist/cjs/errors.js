@@ -5,7 +5,7 @@ exports.ONE_ADDRESS = void 0;
 exports.databaseError = databaseError;
 exports.refuse = refuse;
 exports.refuseSize = refuseSize;
-exports.ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>.";
+exports.ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.";
 /** An error with the fields that those of pg and postgres.js have. */
 function databaseError(code, message, detail, hint) {
     const fields = { severity: "ERROR", code, detail: detail || undefined, hint: hint || undefined };

@@ -37,7 +37,7 @@ function mailCall(to, content, options, key) {
 }
 function checkedAddress(recipient, index) {
     return ((0, addresses_js_1.addressIn)(recipient) ??
-        (0, errors_js_1.refuse)(`recipient number ${index + 1} is not an e-mail address`, "Pass one address in each element, as ada@example.com or Ada <ada@example.com>."));
+        (0, errors_js_1.refuse)(`recipient number ${index + 1} is not an e-mail address`, "Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @."));
 }
 function checkSeals(size, count) {
     if (size * count > MOST_SEALED_BYTES) {

@@ -57,7 +57,8 @@ impl MailParts {
             return Err((Reason::declared(&INVALID_SUBJECT), rule));
         }
         if reply_to.is_some_and(|address| EmailAddress::parse_with_name(address).is_err()) {
-            let rule = "reply_to is not an e-mail address: pass one, as ada@example.com or Ada <ada@example.com>";
+            let rule = "reply_to is not an e-mail address: pass one, as ada@example.com or Ada <ada@example.com>, \
+                        and quote a name that contains @";
             return Err((Reason::InvalidAddress, rule));
         }
         if self.headers.as_ref().is_some_and(|headers| extra_headers::encode_all(headers).is_none()) {
