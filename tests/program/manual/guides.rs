@@ -203,8 +203,8 @@ fn bare(code: &str) -> String {
 fn the_code_of_each_page_is_compiled() {
     let read = |path: &str| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     // The code of pages with `rust,no_run` is compiled as documentation tests.
-    let tests =
-        ["guides", "embedding", "channels", "chaos"].map(|name| read(&format!("tests/program/manual/{name}.rs")));
+    let tests = ["guides", "embedding", "channels", "chaos", "tasks/blocks"]
+        .map(|name| read(&format!("tests/program/manual/{name}.rs")));
     let examples = ["audit_witness", "first_mail", "reset_mail"];
     let tests = tests.concat() + &read("tests/database/service/linked.rs") + &read("tests/database/host/testing.rs");
     let service = ["accounts", "directory", "local", "main", "routes", "sms", "start", "tests"];

@@ -10,5 +10,6 @@ mod hosts;
 mod packages;
 mod quick_starts;
 mod reference;
+mod tasks;
 mod transcripts;
 mod twilio;

@@ -201,7 +201,7 @@ impl<'a> Mail<'a> {
 
     /// Marks a mail that is not urgent, such as a newsletter. It is sent over other connections than urgent mail.
     ///
-    /// Its channel is `announcement`, not `email`.
+    /// The mail goes to the channel `announcement`, not `email`.
     ///
     /// ```
     /// use postrider::Mail;
@@ -284,7 +284,7 @@ impl<'a> Mail<'a> {
 
     /// Names the account that the mail is about. It becomes the subject of the deliveries.
     ///
-    /// Pass your own id, by which you can later search, hold or erase the mail.
+    /// Pass your own id. You can later search, hold or erase the mail by that id.
     ///
     /// ```
     /// use postrider::Mail;
