@@ -14,6 +14,7 @@ use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
 use super::dirty::{HandledMarkCounts, mark_memberships_dirty};
 use super::group_refresh::refresh_groups;
 use super::links::{RemoteObservation, store_observations};
+use super::method::MethodChoice;
 use super::order::StoredPayload;
 use super::other_directory::needs_other_tables;
 use super::peer::{RequestPurpose, ScimPeer};
@@ -86,12 +87,11 @@ impl ScimSender {
             directory,
             reads,
             peer,
+            method: MethodChoice::new(method, destination.patches),
             destination,
-            may_change_method: method == ChangeMethod::Automatic,
             links_by_name: linking_by_name.contains(&id),
             removed_external_id: external_id,
             created: None,
-            method_refusal: None,
             age: lease.age,
             is_retry: lease.attempt > 1,
             prefetched_state: Some(*state),

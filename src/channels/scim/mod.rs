@@ -32,6 +32,7 @@ mod group_refresh;
 mod links;
 mod member_list;
 mod members;
+mod method;
 pub(crate) mod order;
 mod other_directory;
 mod pace;

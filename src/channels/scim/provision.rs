@@ -14,8 +14,8 @@ use super::conflicts::NameHolder;
 use super::content::DesiredResource;
 use super::destinations::ScimDestination;
 use super::links::{RemoteObservation, ResourceLink, has_links, read_link, resolve_members};
-use super::member_list::is_refusal;
-use super::members::{MemberSync, NO_TARGET_RETRY};
+use super::members::MemberSync;
+use super::method::MethodChoice;
 use super::peer::{FoundResource, ScimPeer, SearchError, is_unconfirmed_404};
 use super::response::ScimResponse;
 use super::subject::Subject;
@@ -41,17 +41,13 @@ pub(super) struct Provisioner<'a> {
     pub(super) reads: &'a Reads,
     pub(super) peer: ScimPeer<'a>,
     pub(super) destination: ScimDestination,
-    /// Whether the other method may be tried if the destination refuses the usual one. This happens once in an attempt,
-    /// and never if an operator has set the method.
-    pub(super) may_change_method: bool,
+    pub(super) method: MethodChoice,
     /// Whether the operator lets a name alone link an account that the destination has already.
     pub(super) links_by_name: bool,
     /// The host's own id of the delivery's subject, if the delivery is about its removal.
     pub(super) removed_external_id: Option<String>,
     /// The subject whose resource this attempt has created last.
     pub(super) created: Option<Subject>,
-    /// The response to the usual method, while the other one is tried.
-    pub(super) method_refusal: Option<Outcome>,
     /// The age of the delivery.
     pub(super) age: Duration,
     /// Whether it was attempted before. That attempt may have changed the resource without noting it.
@@ -78,6 +74,27 @@ pub(super) struct Provisioner<'a> {
     pub(super) left_out: Vec<String>,
     /// Whether the account may have been disabled at the destination before this attempt.
     pub(super) may_be_disabled: bool,
+}
+
+/// One pass over a resource's attributes and members, with the remedies that it has used up.
+struct UpdatePass {
+    content: DesiredResource,
+    link: ResourceLink,
+    /// Whether the link had the resource's content when the pass began.
+    was_content_known: bool,
+    was_read_again: bool,
+    had_conflict: bool,
+}
+
+impl UpdatePass {
+    fn new(content: DesiredResource, link: ResourceLink) -> Self {
+        Self { was_content_known: link.is_content_known(), was_read_again: false, had_conflict: false, content, link }
+    }
+}
+
+enum AttributeUpdate {
+    Done(UpdatePass),
+    ResourceGone(UpdatePass),
 }
 
 impl Provisioner<'_> {
@@ -218,100 +235,108 @@ impl Provisioner<'_> {
         self.update(content, link, false).await
     }
 
-    /// Updates a resource, and tries each remedy once. `may_create` says that the resource was linked: if the
-    /// destination has deleted it, it is created again.
-    async fn update(
-        &mut self,
-        mut content: DesiredResource,
-        mut link: ResourceLink,
-        may_create: bool,
-    ) -> StepResult<()> {
-        let subject = content.subject;
-        let (mut read_again, mut had_conflict, mut is_certain) = (false, false, link.is_content_known());
-        let tries_patch = self.try_switch_to_patch(subject).await?;
-        while let Some(response) = self.write_attributes(&content, &link).await? {
+    /// Updates a resource. `may_create` says that the resource was linked: if the destination has deleted it, it is
+    /// created again.
+    async fn update(&mut self, content: DesiredResource, link: ResourceLink, may_create: bool) -> StepResult<()> {
+        let mut pass = UpdatePass::new(content, link);
+        // The method switches only once, so there are at most two passes.
+        let result = loop {
+            pass = match self.update_attributes(pass, may_create).await? {
+                AttributeUpdate::Done(pass) => pass,
+                AttributeUpdate::ResourceGone(pass) => return self.recreate(pass.content, pass.link).await,
+            };
+            let result = self.update_members(&mut pass).await;
+            let Some(refusal) = self.find_method_refusal(&pass, result).await? else { break result };
+            self.method.switch(refusal);
+            pass = UpdatePass::new(pass.content, pass.link.invalidate());
+        };
+        let is_there = result.map_err(|outcome| self.method.prefer_first_refusal(outcome))?;
+        self.confirm_method(pass.content.subject);
+        match is_there {
+            true => Ok(()),
+            false if may_create => self.recreate(pass.content, pass.link).await,
+            false => Err(Outcome::failed(Reason::NoTarget)),
+        }
+    }
+
+    /// Sends the attributes until the destination takes them, and tries each remedy once.
+    async fn update_attributes(&mut self, mut pass: UpdatePass, may_create: bool) -> StepResult<AttributeUpdate> {
+        let subject = pass.content.subject;
+        let is_patch_trial = self.begin_patch_trial(subject).await;
+        while let Some(response) = self.write_attributes(&pass.content, &pass.link).await? {
+            let outcome = response.outcome();
             match response.status() {
-                404 | 410 if may_create && self.method_refusal != Some(NO_TARGET_RETRY) => {
-                    return self.recreate(content, link).await;
+                404 | 410 if may_create && !self.method.has_switched_for_member() => {
+                    return Ok(AttributeUpdate::ResourceGone(pass));
                 }
-                // Another client has changed the resource in an unknown way, so send all attributes that Postrider
-                // manages.
-                412 if !read_again => {
-                    (read_again, is_certain) = (true, false);
-                    self.observe(RemoteObservation::Linked(subject, link.clone().invalidate_with_etag(None)));
-                    let current = self.peer.read(subject, &link.remote_id, BodySelection::Nothing).await?;
-                    if !is_gone(&current) {
-                        ensure_success(&current)?;
-                    }
-                    self.may_be_disabled |= current.body.as_ref().is_ok_and(|remote| remote.is_disabled);
-                    link = link.invalidate_with_etag(current.etag());
+                412 if !pass.was_read_again => {
+                    pass.was_read_again = true;
+                    pass.link = self.read_again(subject, pass.link).await?;
                 }
                 412 => return Err(Outcome::retry(Reason::Code(response.status))),
                 // A value that the PATCH refers to may be gone, so send all attributes.
-                400 if link.is_content_known() && self.supports_patch().await? => link = link.invalidate(),
-                status @ (400 | 403 | 415 | 422 | 500)
-                    if tries_patch && self.may_change_method && (status < 500 || self.is_retry) =>
-                {
-                    self.switch_method(response.outcome()).await?;
+                400 if pass.link.is_content_known() && self.method.is_patch() => pass.link = pass.link.invalidate(),
+                status if is_patch_trial && self.method.ends_patch_trial(status, self.is_retry) => {
+                    self.method.switch(outcome);
                 }
-                400 if content.has_secondary_emails() => content = content.with_primary_email_only(),
+                400 if pass.content.has_secondary_emails() => pass.content = pass.content.with_primary_email_only(),
                 // Some destinations demand more of the members in a PUT.
-                400 if !content.members.is_empty() && self.may_change_method => {
-                    self.switch_method(response.outcome()).await?;
+                400 if !pass.content.members.is_empty() && self.method.may_switch() => self.method.switch(outcome),
+                409 if !pass.had_conflict => {
+                    pass.had_conflict = true;
+                    self.resolve_conflict(&pass.content, Some(&pass.link), &response).await?;
+                    pass.link = pass.link.invalidate_with_etag(None);
                 }
-                409 if !had_conflict => {
-                    had_conflict = true;
-                    self.resolve_conflict(&content, Some(&link), &response).await?;
-                    link = link.invalidate_with_etag(None);
-                }
-                _ => {
-                    ensure_success(&response).map_err(|outcome| {
-                        prefer_first_refusal(self.method_refusal.filter(|_| !tries_patch), outcome)
-                    })?;
-                    link = match self.supports_patch().await? {
-                        true => content.link_after_update(link, response.etag()),
-                        false => content.link_after_replace(link.remote_id, response.etag()),
+                _ if outcome == Outcome::Succeeded => {
+                    pass.link = if self.method.is_patch() {
+                        pass.content.link_after_update(pass.link, response.etag())
+                    } else {
+                        pass.content.link_after_replace(pass.link.remote_id, response.etag())
                     };
-                    self.observe(RemoteObservation::Linked(subject, link.clone()));
+                    self.observe(RemoteObservation::Linked(subject, pass.link.clone()));
                     break;
                 }
+                // PUT is the usual method here, so its refusal says more than that of the trial.
+                _ if is_patch_trial => return Err(outcome),
+                _ => return Err(self.method.prefer_first_refusal(outcome)),
             }
         }
-        let result = match subject {
-            Subject::Group(_) if self.supports_patch().await? => {
-                self.reconcile_members(&content, &mut link, is_certain, read_again).await
-            }
-            _ => Ok(true),
+        Ok(AttributeUpdate::Done(pass))
+    }
+
+    /// Reads the version of a resource that another client has changed in an unknown way. With the returned link, the
+    /// next request sends all attributes that Postrider manages.
+    async fn read_again(&mut self, subject: Subject, link: ResourceLink) -> StepResult<ResourceLink> {
+        self.observe(RemoteObservation::Linked(subject, link.clone().invalidate_with_etag(None)));
+        let current = self.peer.read(subject, &link.remote_id, BodySelection::Nothing).await?;
+        if !is_gone(&current) {
+            ensure_success(&current)?;
+        }
+        self.may_be_disabled |= current.body.as_ref().is_ok_and(|remote| remote.is_disabled);
+        Ok(link.invalidate_with_etag(current.etag()))
+    }
+
+    /// Sends a group's members, unless a PUT has carried them. Returns false if the destination finds no such group.
+    async fn update_members(&mut self, pass: &mut UpdatePass) -> StepResult<bool> {
+        let result = if matches!(pass.content.subject, Subject::Group(_)) && self.method.is_patch() {
+            let is_certain = pass.was_content_known && !pass.was_read_again;
+            self.reconcile_members(&pass.content, &mut pass.link, is_certain, pass.was_read_again).await
+        } else {
+            Ok(true)
         };
-        self.save_member_progress(Some(&mut link));
-        let refusal = match result {
-            Ok(false) if self.may_change_method && self.fetch_resource(subject, &link.remote_id).await?.is_some() => {
-                Some(Outcome::failed(Reason::NoTarget))
+        self.save_member_progress(Some(&mut pass.link));
+        result
+    }
+
+    /// The reason to try the other method after this `result` of [`Self::update_members`], if there is one.
+    async fn find_method_refusal(&self, pass: &UpdatePass, result: StepResult<bool>) -> StepResult<Option<Outcome>> {
+        match result {
+            Ok(false) if self.method.may_switch() => {
+                let group = self.fetch_resource(pass.content.subject, &pass.link.remote_id).await?;
+                Ok(group.map(|_| Outcome::failed(Reason::NoTarget)))
             }
-            Err(outcome) if self.may_change_method && is_method_unsupported(outcome) => Some(outcome),
-            _ => None,
-        };
-        if let Some(refusal) = refusal {
-            self.switch_method(refusal).await?;
-            return Box::pin(self.update(content, link.invalidate(), may_create)).await;
-        }
-        let is_there = result.map_err(|outcome| prefer_first_refusal(self.method_refusal, outcome))?;
-        // Neither a response about one member nor a 500 says anything about the method for other resources.
-        let is_error =
-            |why: &Outcome| matches!(why, Outcome::Retry { reason: Reason::Code(code), .. } if code.get() == 500);
-        if let (Some(_), Some(patches)) = (
-            self.method_refusal.take().filter(|why| *why != NO_TARGET_RETRY && !is_error(why)),
-            self.destination.patches,
-        ) {
-            self.set_patch_support(patches);
-            if let Subject::User(_) = subject {
-                self.peer.update_quirks(|quirks| quirks.patches_users = Some(patches));
-            }
-        }
-        match is_there {
-            true => Ok(()),
-            false if may_create => self.recreate(content, link).await,
-            false => Err(Outcome::failed(Reason::NoTarget)),
+            Err(outcome) if self.method.should_switch_after(outcome) => Ok(Some(outcome)),
+            _ => Ok(None),
         }
     }
 
@@ -331,20 +356,21 @@ impl Provisioner<'_> {
     ) -> StepResult<Option<ScimResponse>> {
         let Some(response) = self.write_once(content, link).await? else { return Ok(None) };
         let is_refused = match response.status() {
-            405 | 501 => self.may_change_method,
-            404 => self.may_change_method && self.fetch_resource(content.subject, &link.remote_id).await?.is_some(),
+            405 | 501 => self.method.may_switch(),
+            404 => self.method.may_switch() && self.fetch_resource(content.subject, &link.remote_id).await?.is_some(),
             _ => false,
         };
         if !is_refused {
             return Ok(Some(response));
         }
-        self.switch_method(response.outcome()).await?;
+        self.method.switch(response.outcome());
         self.write_once(content, link).await
     }
 
     /// Uses PATCH if the destination supports it, so that attributes of other clients are kept.
     async fn write_once(&mut self, content: &DesiredResource, link: &ResourceLink) -> StepResult<Option<ScimResponse>> {
-        let (method, body) = match self.supports_patch().await? {
+        self.discover_method().await?;
+        let (method, body) = match self.method.is_patch() {
             true => match content.build_patch_body(link) {
                 Some(patch) => (Method::PATCH, patch.to_string()),
                 None => return Ok(None),
@@ -400,46 +426,49 @@ impl Provisioner<'_> {
         }
     }
 
-    async fn supports_patch(&mut self) -> StepResult<bool> {
-        if let Some(patches) = self.destination.patches {
-            return Ok(patches);
+    /// Asks the destination for its method, unless one is known.
+    async fn discover_method(&mut self) -> StepResult<()> {
+        if self.method.is_known() {
+            return Ok(());
         }
         if !self.peer.quirks().is_patch_undeclared() {
             if let Some(patches) = self.peer.declares_patch().await? {
-                self.set_patch_support(patches);
-                return Ok(patches);
+                self.method.start_with(patches);
+                self.observe_patch_support(patches);
+                return Ok(());
             }
             self.peer.update_quirks(|quirks| quirks.undeclared_at = Some(Instant::now()));
         }
         // A guess for this attempt. It is not stored, because the declaration may only be missing for now.
-        self.destination.patches = Some(false);
-        Ok(false)
-    }
-
-    /// Chooses PATCH for a user although PUT is stored, if the destination declares PATCH and has not refused it for a user.
-    /// PUT erases the attributes of other clients, and may have been stored because of a group.
-    async fn try_switch_to_patch(&mut self, subject: Subject) -> StepResult<bool> {
-        if !self.may_change_method || self.destination.patches != Some(false) || matches!(subject, Subject::Group(_)) {
-            return Ok(false);
-        }
-        if self.peer.quirks().patches_users.is_none() {
-            // The stored method works without this response.
-            let Ok(declared) = self.peer.declares_patch().await else { return Ok(false) };
-            self.peer.update_quirks(|quirks| quirks.patches_users = Some(declared == Some(true)));
-        }
-        self.destination.patches = self.peer.quirks().patches_users;
-        self.supports_patch().await
-    }
-
-    /// Uses the other method for the rest of the attempt.
-    async fn switch_method(&mut self, refusal: Outcome) -> StepResult<()> {
-        self.destination.patches = Some(!self.supports_patch().await?);
-        (self.may_change_method, self.method_refusal) = (false, Some(refusal));
+        self.method.start_with(false);
         Ok(())
     }
 
-    fn set_patch_support(&mut self, patches: bool) {
-        self.destination.patches = Some(patches);
+    /// Chooses PATCH for a user although PUT is stored, if the destination declares PATCH and has not refused it for a
+    /// user. Returns whether it did.
+    async fn begin_patch_trial(&mut self, subject: Subject) -> bool {
+        if !self.method.may_try_patch() || matches!(subject, Subject::Group(_)) {
+            return false;
+        }
+        if self.peer.quirks().patches_users.is_none() {
+            // The stored method works without this response.
+            let Ok(declared) = self.peer.declares_patch().await else { return false };
+            self.peer.update_quirks(|quirks| quirks.patches_users = Some(declared == Some(true)));
+        }
+        self.method.start_with(self.peer.quirks().patches_users == Some(true));
+        self.method.is_patch()
+    }
+
+    /// Keeps a switch of the method for later attempts, now that it has worked for `subject`.
+    fn confirm_method(&mut self, subject: Subject) {
+        let Some(patches) = self.method.confirm() else { return };
+        self.observe_patch_support(patches);
+        if let Subject::User(_) = subject {
+            self.peer.update_quirks(|quirks| quirks.patches_users = Some(patches));
+        }
+    }
+
+    fn observe_patch_support(&mut self, patches: bool) {
         self.observations.retain(|earlier| !matches!(earlier, RemoteObservation::SupportsPatch(_)));
         self.observations.push(RemoteObservation::SupportsPatch(patches));
     }
@@ -523,21 +552,6 @@ pub(super) fn ensure_success(response: &ScimResponse) -> StepResult<()> {
     match response.outcome() {
         Outcome::Succeeded => Ok(()),
         outcome => Err(outcome),
-    }
-}
-
-/// The outcome after both methods were tried. If neither works, the first refusal says more.
-fn prefer_first_refusal(refusal: Option<Outcome>, outcome: Outcome) -> Outcome {
-    refusal.filter(|_| is_refusal(outcome)).unwrap_or(outcome)
-}
-
-/// Whether the destination does not support the method of a request.
-fn is_method_unsupported(outcome: Outcome) -> bool {
-    match outcome {
-        Outcome::Failed { reason: Reason::Code(status) } | Outcome::Retry { reason: Reason::Code(status), .. } => {
-            matches!(status.get(), 405 | 501)
-        }
-        _ => outcome == NO_TARGET_RETRY,
     }
 }
 
