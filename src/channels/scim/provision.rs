@@ -476,8 +476,10 @@ impl Provisioner<'_> {
     /// Notes a fact about a subject's resource. It replaces earlier ones about the same subject.
     pub(super) fn observe(&mut self, observation: RemoteObservation) {
         if let RemoteObservation::Linked(subject, _) | RemoteObservation::Gone(subject) = observation {
-            let about = |earlier: &RemoteObservation| matches!(earlier, RemoteObservation::Linked(of, _) | RemoteObservation::Gone(of) if *of == subject);
-            self.observations.retain(|earlier| !about(earlier));
+            self.observations.retain(|earlier| match earlier {
+                RemoteObservation::Linked(of, _) | RemoteObservation::Gone(of) => *of != subject,
+                RemoteObservation::SupportsPatch(_) => true,
+            });
         }
         self.observations.push(observation);
     }
@@ -495,7 +497,8 @@ impl Provisioner<'_> {
             return Ok(false);
         }
         let subjects: Vec<String> = subjects.iter().map(Uuid::to_string).collect();
-        let (channel, owner) = (names::parse_channel_name(names::SCIM), self.destination.id.to_string());
+        let channel = names::parse_channel_name(names::SCIM);
+        let owner = self.destination.id.to_string();
         self.reads
             .with_connection(async |connection| has_unblocked_delivery(connection, &channel, &owner, &subjects).await)
             .await
