@@ -81,8 +81,8 @@ impl ScimSender {
             Err(outcome) => return outcome.into(),
         };
         let link = state.1.as_ref();
-        let (handled, may_be_disabled) =
-            (HandledMarkCounts::new(subject, link), link.is_some_and(|link| !is_enabled(link)));
+        let handled = HandledMarkCounts::new(subject, link);
+        let may_be_disabled = link.is_some_and(|link| !is_enabled(link));
         let mut provisioner = Provisioner {
             directory,
             reads,
@@ -116,7 +116,10 @@ impl ScimSender {
                 Outcome::Deferred { reason, wait: not_before.unwrap_or_default() }
             }
             Outcome::Retry { reason: reason @ Reason::AuthenticationFailed, .. } => {
-                tracing::warn!(destination = %id, "a destination refuses its authorization; deliveries wait for a new one");
+                tracing::warn!(
+                    destination = %id,
+                    "a destination refuses its authorization; deliveries wait for a new one"
+                );
                 let counted = lease.attempt_since_retry <= MAX_COUNTED_AUTH_FAILURES;
                 if counted { outcome } else { Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY } }
             }
@@ -136,7 +139,11 @@ impl ScimSender {
         let Provisioner { observations, has_arrived, lost, mut left_out, may_be_disabled, peer, .. } = provisioner;
         // Restoring a user marks the user's memberships dirty. Another restore could go on for ever, without any wait.
         if !left_out.is_empty() && handled.members > 0 && lease.attempt == 1 {
-            tracing::warn!(destination = %id, group = %subject.id(), "a group is sent without a member whom the destination has lost; `scim sync --read` restores her");
+            tracing::warn!(
+                destination = %id,
+                group = %subject.id(),
+                "a group is sent without a member whom the destination has lost; `scim sync --read` restores her"
+            );
             left_out.clear();
         }
         let has_succeeded = outcome == Outcome::Succeeded;
@@ -159,7 +166,10 @@ impl ScimSender {
             // the writing of its observations and the search for groups.
             Subject::User(_) => has_arrived || !dirty.is_empty() || (has_succeeded && lease.attempt > 1),
             Subject::Group(_) => {
-                let lacks_members = |observation: &RemoteObservation| matches!(observation, RemoteObservation::Linked(_, link) if !link.missing.is_empty());
+                let lacks_members = |observation: &RemoteObservation| match observation {
+                    RemoteObservation::Linked(_, link) => !link.missing.is_empty(),
+                    _ => false,
+                };
                 !left_out.is_empty() || (has_succeeded && observations.iter().any(lacks_members))
             }
         };
@@ -205,14 +215,20 @@ impl ScimSender {
         destination: &ScimDestination,
         lease: &'a Lease,
     ) -> Result<ScimPeer<'a>, Outcome> {
-        self.build_peer(destination, RequestPurpose::Attempt(&lease.delivery)).map_err(|setup_error| match setup_error {
-            PeerSetupError::Url(_) => Outcome::failed(Reason::RefusedDestination),
-            PeerSetupError::Secret(error) => {
-                let (id, name) = (destination.id, &destination.secret);
-                tracing::warn!(destination = %id, secret = %name, error = %error, "the destination's secret is not available; its deliveries are retried");
-                Outcome::retry(Reason::Secret)
-            }
-        })
+        self.build_peer(destination, RequestPurpose::Attempt(&lease.delivery)).map_err(
+            |setup_error| match setup_error {
+                PeerSetupError::Url(_) => Outcome::failed(Reason::RefusedDestination),
+                PeerSetupError::Secret(error) => {
+                    tracing::warn!(
+                        destination = %destination.id,
+                        secret = %destination.secret,
+                        error = %error,
+                        "the destination's secret is not available; its deliveries are retried"
+                    );
+                    Outcome::retry(Reason::Secret)
+                }
+            },
+        )
     }
 
     /// Prepares requests to the destination.
