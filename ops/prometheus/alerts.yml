@@ -69,7 +69,7 @@ groups:
           description: Deliveries are due, and none arrives. `postrider deliveries summary` names the fault and the next step.
           runbook_url: docs/runbooks/channel-down.md
 
-      # The other channels have alerts for single receivers.
+      # The other built-in channels have alerts for single receivers.
       - alert: PostriderMailMissing
         expr: max by (database, channel) (last_over_time(postrider_channel_degraded{channel="email"}[2m10s])) > 0
         for: 10m
@@ -78,6 +78,20 @@ groups:
         annotations:
           summary: "{{ with $labels.database }}{{ . }}: {{ end }}A large share of e-mail is not being delivered."
           description: Password resets may be among it. `postrider deliveries summary` has the relay's answer.
+          runbook_url: docs/runbooks/channel-down.md
+
+      # A host's own channels may carry sign-in codes. If all of them bounce, no other alert fires.
+      - alert: PostriderMessagesMissing
+        expr: |
+          max by (database, channel) (
+            last_over_time(postrider_channel_degraded{channel!~"announcement|backchannel_logout|email|scim|ssf_poll|ssf_push|webhook"}[2m10s])
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}A large share of the messages in channel {{ $labels.channel }} is not being delivered."
+          description: They fail, bounce or are late. `postrider deliveries summary` names the error.
           runbook_url: docs/runbooks/channel-down.md
 
       # A spare hides the fault of the first relay from all other alerts. A session counts once its login has succeeded.
@@ -182,11 +196,17 @@ groups:
           description: They have been tried again and again for {{ $value | humanizeDuration }}. `postrider deliveries summary` names the receiver.
           runbook_url: docs/runbooks/not-accepted.md
 
-      # A refused mailbox, a mistyped phone number and a customer's webhook need no operator.
+      # A refused mailbox, a mistyped phone number and a customer's webhook need no operator. Nor does yesterday's expired code.
+      # The part after `or` supplies a zero if no replica reports obsolete failures with that error.
       - alert: PostriderFailed
         expr: |
           max by (database, channel, error) (
             last_over_time(postrider_deliveries_in_trouble{state="failed", channel!~"email|announcement|webhook", error!="invalid_address"}[2m10s])
+          )
+            -
+          max by (database, channel, error) (
+            last_over_time(postrider_deliveries_obsolete[2m10s])
+              or 0 * last_over_time(postrider_deliveries_in_trouble{state="failed"}[2m10s])
           ) > 0
         for: 5m
         labels:

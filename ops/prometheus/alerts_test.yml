@@ -386,3 +386,49 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{error="401"}', value: 1 }
+
+  - name: a large share is missing in every channel, but only mail and a host's own channels alert for that
+    interval: 1m
+    input_series:
+      - { series: 'postrider_build_info', values: 1x20 }
+      - { series: 'postrider_channel_degraded{channel="sms"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="email"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="announcement"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="backchannel_logout"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="scim"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="ssf_poll"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="ssf_push"}', values: 1x14 0x5 }
+      - { series: 'postrider_channel_degraded{channel="webhook"}', values: 1x14 0x5 }
+    promql_expr_test:
+      - expr: count by (alertname, channel) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="PostriderMailMissing", channel="email"}', value: 1 }
+          - { labels: '{alertname="PostriderMessagesMissing", channel="sms"}', value: 1 }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: PostriderMessagesMissing }
+
+  - name: obsolete failures raise no alert, also beside a replica without that gauge, and after a missing scrape
+    interval: 1m
+    input_series:
+      - { series: 'postrider_deliveries_in_trouble{instance="old", channel="sms", state="failed", error="expired"}', values: 2x19 3x10 }
+      - { series: 'postrider_deliveries_in_trouble{instance="new", channel="sms", state="failed", error="expired"}', values: 2x19 3x10 }
+      - { series: 'postrider_deliveries_obsolete{instance="new", channel="sms", error="expired"}', values: 0x9 2x4 stale 2x14 }
+      - { series: 'postrider_deliveries_obsolete{database="other", channel="sms", error="expired"}', values: 9x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PostriderFailed", alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{}', value: 1 }
+      - expr: count_over_time(ALERTS{alertname="PostriderFailed"}[9m30s])
+        eval_time: 19m
+        exp_samples: []
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: PostriderFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, channel: sms, error: expired }
+            exp_annotations:
+              summary: "Deliveries in channel sms have failed for good: expired."
+              description: An operator must retry or cancel these dead letters (1). `postrider deliveries summary` names the receiver.
+              runbook_url: docs/runbooks/failed.md

@@ -272,7 +272,18 @@ tests:
       - { series: 'postrider_channel_held{database="us", instance="c", channel="email"}', values: 1x20 }
       - { series: 'postrider_channel_degraded{database="eu", instance="a", channel="email"}', values: 0x20 }
       - { series: 'postrider_channel_degraded{database="us", instance="c", channel="email"}', values: 1x20 }
+      - { series: 'postrider_channel_degraded{database="eu", instance="a", channel="sms"}', values: 0x20 }
+      - { series: 'postrider_channel_degraded{database="us", instance="c", channel="sms"}', values: 1x20 }
     alert_rule_test:
+      - { eval_time: 9m, alertname: PostriderMessagesMissing }
+      - eval_time: 10m
+        alertname: PostriderMessagesMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, database: us, channel: sms }
+            exp_annotations:
+              summary: "us: A large share of the messages in channel sms is not being delivered."
+              description: They fail, bounce or are late. `postrider deliveries summary` names the error.
+              runbook_url: docs/runbooks/channel-down.md
       - { eval_time: 9m, alertname: PostriderMailMissing }
       - eval_time: 10m
         alertname: PostriderMailMissing

@@ -17,6 +17,7 @@ tests:
       - { series: 'postrider_deliveries_pending{instance="b", channel="scim"}', values: 0x39 stale 0x35 }
       - { series: 'postrider_channel_down{channel="email"}', values: 1x39 stale 1x35 }
       - { series: 'postrider_channel_degraded{channel="email"}', values: 1x39 stale 1x35 }
+      - { series: 'postrider_channel_degraded{channel="sms"}', values: 1x39 stale 1x35 }
       - { series: 'postrider_channel_held{channel="email"}', values: 1x39 stale 1x35 }
       - { series: 'postrider_smtp_connections_opened_total{relay="1"}', values: 0+1x39 stale 41+1x35 }
       - { series: 'postrider_deliveries_in_trouble{channel="ssf_push", state="unserved"}', values: 1x39 stale 1x35 }
@@ -41,6 +42,7 @@ tests:
           - { labels: '{alertname="PostriderNoProgress"}', value: 80 }
           - { labels: '{alertname="PostriderChannelDown"}', value: 40 }
           - { labels: '{alertname="PostriderMailMissing"}', value: 40 }
+          - { labels: '{alertname="PostriderMessagesMissing"}', value: 40 }
           - { labels: '{alertname="PostriderOnSpareRelay"}', value: 40 }
           - { labels: '{alertname="PostriderChannelHeld"}', value: 40 }
           - { labels: '{alertname="PostriderReplicasDisagree"}', value: 40 }

@@ -66,6 +66,9 @@ impl ProblemWatch {
             let labels = [channel, state.as_str(), error.as_deref().unwrap_or_default()];
             gauges.add(labels, deliveries, *blocked, (now - *since).to_std().unwrap_or_default());
         }
+        for problem in found.iter().filter(|problem| problem.obsolete > 0) {
+            gauges.add_obsolete(&problem.channel, problem.error.as_deref().unwrap_or_default(), problem.obsolete);
+        }
         gauges.publish();
         std::mem::forget(otherwise);
         self.log_changes(&found, now);

@@ -77,6 +77,13 @@ impl DeliveryGroup {
         }
     }
 
+    /// The old failures that need no operator, because a retry is of no use and they block no key. A sample that is cut
+    /// has none, so that the failures beyond it keep alerting.
+    pub(crate) fn count_obsolete(&self) -> i64 {
+        let is_obsolete = self.is_old && self.obsolete_reason().is_some() && !self.counts.is_truncated;
+        if is_obsolete { self.counts.deliveries - self.counts.ordered } else { 0 }
+    }
+
     /// The fault that kept them from being delivered. An expiry is only its result.
     pub(super) fn root_cause(&self) -> AttemptError {
         let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
@@ -89,6 +96,8 @@ impl DeliveryGroup {
 #[derive(Debug, sqlx::FromRow)]
 pub(crate) struct GroupCounts {
     pub(crate) deliveries: i64,
+    /// Those that have an ordering key.
+    ordered: i64,
     /// There may be more than were read.
     #[sqlx(skip)]
     pub(crate) is_truncated: bool,

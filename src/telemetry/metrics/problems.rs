@@ -11,6 +11,7 @@ use crate::model::mutex::IgnorePoison;
 const PROBLEM_DELIVERIES_GAUGE: &str = "postrider_deliveries_in_trouble";
 const PROBLEM_AGE_GAUGE: &str = "postrider_deliveries_in_trouble_age_seconds";
 const BLOCKED_DELIVERIES_GAUGE: &str = "postrider_deliveries_blocked";
+const OBSOLETE_DELIVERIES_GAUGE: &str = "postrider_deliveries_obsolete";
 const CHANNEL_DOWN_GAUGE: &str = "postrider_channel_down";
 const CHANNEL_DEGRADED_GAUGE: &str = "postrider_channel_degraded";
 const CHANNEL_HELD_GAUGE: &str = "postrider_channel_held";
@@ -34,6 +35,10 @@ pub(super) fn describe_gauges() {
         BLOCKED_DELIVERIES_GAUGE,
         "Deliveries that wait behind a retried or failed one with the same ordering key."
     );
+    describe_gauge!(
+        OBSOLETE_DELIVERIES_GAUGE,
+        "Deliveries that failed over a day ago, are erased or past their own maximum age, and block no ordering key."
+    );
 }
 
 /// A gauge's name and labels.
@@ -53,6 +58,12 @@ impl ProblemGauges {
         *self.value_mut(CHANNEL_DEGRADED_GAUGE, &[channel]) = is_degraded.into();
         // Rules need a value before the first problem.
         self.add([channel, "retrying", ""], 0, 0, Duration::ZERO);
+        self.add_obsolete(channel, "", 0);
+    }
+
+    pub(crate) fn add_obsolete(&mut self, channel: &str, error: &str, deliveries: u64) {
+        let labels = vec![("channel", channel.to_owned()), ("error", error.to_owned())];
+        *self.0.entry((OBSOLETE_DELIVERIES_GAUGE, labels)).or_default() += deliveries as f64;
     }
 
     /// The `labels` are a channel, a state and an error.

@@ -58,6 +58,7 @@ with alike as (
 
            -- The counts and times of each group.
            pg_catalog.count(*) as deliveries,
+           pg_catalog.count(d.ordering_key) as ordered,
            pg_catalog.min(f.since) as since,
            pg_catalog.max(f.since) as latest,
            pg_catalog.min(d.due_at) as due_at,
@@ -83,7 +84,7 @@ with alike as (
 
 select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
-       a.deliveries, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
+       a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,
        head.has_failed as head_has_failed,
        coalesce(head.error, a.last_error, '') as error,

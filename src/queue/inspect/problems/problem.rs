@@ -101,6 +101,9 @@ pub struct Problem {
     /// The deliveries failed over a day ago.
     #[serde(skip)]
     pub(crate) is_old: bool,
+    /// How many of the deliveries are old failures that need no operator.
+    #[serde(skip)]
+    pub(crate) obsolete: u64,
     /// The count has stopped early.
     #[serde(skip)]
     pub(crate) is_truncated: bool,
@@ -149,6 +152,7 @@ impl Problem {
             diagnosis,
             latest: since,
             is_old: false,
+            obsolete: 0,
             is_truncated: false,
         }
     }
@@ -157,6 +161,7 @@ impl Problem {
     pub(super) fn from_finding(
         Finding { group: facts, restrictions: restraint, situation, diagnosis }: Finding,
     ) -> Option<Self> {
+        let obsolete = facts.count_obsolete().unsigned_abs();
         let counts = facts.counts;
         let (since, blocked, next_attempt) = match &situation {
             DeliverySituation::Failed(_) => {
@@ -174,6 +179,7 @@ impl Problem {
             diagnosis,
             latest: counts.latest,
             is_old: facts.is_old,
+            obsolete,
             is_truncated: counts.is_truncated,
             ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
         })
@@ -216,6 +222,7 @@ impl Problem {
             since: parts.iter().map(|part| part.since).min()?,
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
+            obsolete: parts.iter().map(|part| part.obsolete).sum(),
             is_truncated: is_cut,
             diagnosis,
             ..first.clone()

@@ -1,6 +1,7 @@
 //! The verdict on a channel agrees with the messages that its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
 
 mod advice;
+mod obsolete;
 mod reasons;
 mod scorecard;
 
