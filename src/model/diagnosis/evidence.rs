@@ -46,9 +46,11 @@ const MIN_PERSISTENT_FAULT_AGE: TimeDelta = TimeDelta::minutes(2);
 const MAX_RATE_LIMIT_WAIT: TimeDelta = TimeDelta::seconds(90);
 
 /// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its severity.
+/// The [`replaced`](super::replaced) deliveries are only witnesses, because nobody misses them.
 pub(crate) fn assess_channel_health(
     outcomes: &mut ChannelOutcomes,
     findings: &mut [Finding],
+    replaced: &[Finding],
     now: DateTime<Utc>,
 ) -> DeliveryHealth {
     // 1. Count the deliveries that are missing, have bounced or only wait.
@@ -57,7 +59,7 @@ pub(crate) fn assess_channel_health(
     }
 
     // 2. Ask the witnesses whether the problem concerns the whole channel.
-    let witnesses = find_outage_witnesses(findings, &outcomes.delivered, now);
+    let witnesses = find_outage_witnesses(findings.iter().chain(replaced), &outcomes.delivered, now);
     outcomes.has_common_fault = has_common_fault(&witnesses, &outcomes.delivered);
     outcomes.stalled_since = stalled_since(&witnesses, &outcomes.delivered);
     outcomes.ended_link_error = describe_ended_link_error(&witnesses);
@@ -89,12 +91,12 @@ struct OutageWitness<'a> {
 }
 
 fn find_outage_witnesses<'a>(
-    findings: &'a [Finding],
+    findings: impl Iterator<Item = &'a Finding> + Clone,
     successes: &RecentSuccesses,
     now: DateTime<Utc>,
 ) -> Vec<OutageWitness<'a>> {
     let broken_receivers: HashSet<_> = findings
-        .iter()
+        .clone()
         .filter(|finding| has_failed_while_others_worked(finding, successes))
         .map(|finding| &finding.group.owner)
         .collect();
@@ -102,7 +104,6 @@ fn find_outage_witnesses<'a>(
         broken_receivers.contains(&finding.group.owner) && finding.responsible_party() != Party::Relay
     };
     findings
-        .iter()
         .filter(|finding| finding.should_have_been_delivered() || finding.is_ended_link() || finding.is_hanging())
         .filter(|finding| !is_expected_to_wait(finding))
         .filter(|finding| !is_account_specific(finding))

@@ -7,6 +7,7 @@ mod attempt_error;
 mod evidence;
 mod health;
 mod label;
+mod replaced;
 mod rule;
 mod serving;
 
@@ -17,7 +18,8 @@ pub use self::attempt_error::{describe_error, error_in_words, how_to_read_refusa
 pub(crate) use self::evidence::assess_channel_health;
 pub(crate) use self::health::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, RecentSuccesses};
 pub use self::label::StateLabel;
-pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, OwnerRestrictions};
+pub(crate) use self::replaced::{counts_replaced, first_replaced_faults, retain_unrefuted};
+pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
 pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause};
 pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
 use super::hold::HoldKind;

@@ -9,7 +9,7 @@ use crate::model::hold::HoldKind;
 use crate::model::names;
 
 /// A relay that works replies within this time, even if it scans the mail first.
-const MAX_NORMAL_REPLY_TIME: TimeDelta = TimeDelta::seconds(45);
+pub(crate) const MAX_NORMAL_REPLY_TIME: TimeDelta = TimeDelta::seconds(45);
 
 /// A delivery's status, with the kinds of cancel told apart. `facts.sql` returns it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]

@@ -100,6 +100,23 @@ async fn codes_outlast_a_refused_key_and_follow_the_first_success() {
 }
 
 #[tokio::test]
+async fn a_refused_key_is_an_outage_although_each_code_replaces_the_last() {
+    let service = SmsService::start(|settings| settings.backoff_first = Duration::from_secs(3600)).await;
+    service.is_key_valid.store(false, Ordering::SeqCst);
+    for _ in 0..3 {
+        service.send_code(7, PHONE).await;
+        service.wait_for(TIMEOUT, "every(last_error is not null)").await;
+    }
+    service.wait_for(TIMEOUT, "count(*) filter (where last_error = 'superseded') = 2").await;
+    let backdate =
+        "update postrider.deliveries set created_at = created_at - interval '6 min' where status = 'cancelled'";
+    service.database.execute(backdate).await;
+    let headline = service.status().await.headline;
+    assert!(headline.text.contains("Nothing is being delivered in the channel sms"), "{}", headline.text);
+    service.post.shut_down().await;
+}
+
+#[tokio::test]
 async fn five_tries_at_a_wrong_number_are_bounces() {
     let service = SmsService::start(|_| {}).await;
     for _ in 0..5 {

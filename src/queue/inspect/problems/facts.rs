@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::TEST_SUBJECT;
 use super::context::DiagnosisContext;
 use super::sample::{COLUMNS_SQL, LATE_CUTOFF_SQL, SampleKind};
-use crate::model::diagnosis::{BUILT_IN_CHANNELS, DeliveryGroup};
+use crate::model::diagnosis::{BUILT_IN_CHANNELS, DeliveryGroup, counts_replaced};
 use crate::model::error_kinds::KindTrait;
 use crate::model::policy::SIMPLE_CHANNEL_OWNER;
 use crate::queue::inspect::bounded_count::MAX_COUNT;
@@ -71,6 +71,21 @@ pub(super) async fn read_problem_candidates(
     let further = [SampleKind::SomeOfEachError];
     all.extend(read_by_status(connection, context, "failed", SampleKind::Latest, &further).await?);
     Ok(all)
+}
+
+/// Reads the replaced deliveries of each channel in which some of the `current` ones came after the last success.
+pub(super) async fn read_replaced(
+    connection: &mut PgConnection,
+    context: &DiagnosisContext,
+    current: &[DeliveryGroup],
+) -> Result<Vec<DeliveryGroup>, sqlx::Error> {
+    let mut channels = context.channels.clone();
+    channels.retain(|channel| {
+        counts_replaced(channel)
+            && current.iter().any(|group| group.channel == *channel && group.counts.after_success > 0)
+    });
+    let small = SampleParameters { is_small: true, ..SampleParameters::default() };
+    read_sample(connection, context, SampleKind::Replaced, &channels, small).await
 }
 
 /// Reads the `first` sample of each channel. It can miss some problems if a channel has more deliveries than fit, so such a channel

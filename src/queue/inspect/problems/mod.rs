@@ -20,6 +20,7 @@ use self::context::DiagnosisContext;
 use self::problem::{Problem, ProblemState};
 use crate::model::diagnosis::{
     ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Party, assess_channel_health,
+    first_replaced_faults, retain_unrefuted,
 };
 use crate::queue::replicas::report::ChannelActorHealth;
 
@@ -109,6 +110,14 @@ impl QueueSnapshot {
                 .get(&group.channel)
                 .is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
         };
+        let mut replaced = match owner {
+            Some(_) => Vec::new(),
+            None => facts::read_replaced(connection, &context, &groups).await?,
+        };
+        replaced.retain(|group| group.has_fault || hangs(group));
+        retain_unrefuted(&mut replaced, &groups);
+        let mut replaced = context.diagnose_groups(connection, replaced).await?;
+
         // The sender of a test message sees its result.
         groups.retain(|group| {
             if group.has_fault || group.status != DeliveryState::Pending {
@@ -122,6 +131,7 @@ impl QueueSnapshot {
         let mut verdicts = BTreeMap::new();
         for (name, delivered) in &context.successes {
             let mut own: Vec<_> = findings.extract_if(.., |finding| finding.group.channel == *name).collect();
+            let own_replaced: Vec<_> = replaced.extract_if(.., |finding| finding.group.channel == *name).collect();
             if owner.is_none() {
                 let actors = ChannelActorHealth::from_reports(&context.reports, name);
                 let mut outcomes = ChannelOutcomes {
@@ -133,11 +143,16 @@ impl QueueSnapshot {
                     delivered: delivered.clone(),
                     ..ChannelOutcomes::default()
                 };
-                let health = assess_channel_health(&mut outcomes, &mut own, context.now);
+                let health = assess_channel_health(&mut outcomes, &mut own, &own_replaced, context.now);
                 let has_account_problems = own.iter().any(|finding| finding.group.account.is_some());
                 verdicts.insert(name.clone(), ChannelVerdict { health, outcomes, has_account_problems });
             }
-            parts.extend(own.into_iter().filter_map(Problem::from_finding));
+            let first_faults = first_replaced_faults(&own_replaced);
+            for finding in own {
+                let key = (finding.group.owner.as_str(), finding.group.fault.error.as_str());
+                let replaced_since = first_faults.get(&key).copied();
+                parts.extend(Problem::from_finding(finding).map(|problem| Problem { replaced_since, ..problem }));
+            }
         }
         Ok(Self { context, verdicts, unmerged_problems: parts })
     }

@@ -95,6 +95,9 @@ pub struct Problem {
     /// The number of owners.
     #[serde(skip)]
     pub(crate) owners: usize,
+    /// When the same error first met a delivery that has since been replaced.
+    #[serde(skip)]
+    pub(crate) replaced_since: Option<DateTime<Utc>>,
     /// The last time that a delivery failed, or that one began to fail.
     #[serde(skip)]
     pub(crate) latest: DateTime<Utc>,
@@ -150,6 +153,7 @@ impl Problem {
             since,
             next_attempt: None,
             diagnosis,
+            replaced_since: None,
             latest: since,
             is_old: false,
             obsolete: 0,
@@ -183,6 +187,11 @@ impl Problem {
             is_truncated: counts.is_truncated,
             ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
         })
+    }
+
+    /// When the trouble began. Unlike `since`, it covers the deliveries that these have replaced.
+    pub(crate) fn began_at(&self) -> DateTime<Utc> {
+        self.replaced_since.map_or(self.since, |earlier| earlier.min(self.since))
     }
 
     pub(crate) fn is_hold(&self) -> bool {
@@ -220,6 +229,7 @@ impl Problem {
             deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(MAX_COUNT.unsigned_abs() + 1),
             blocked: parts.iter().map(|part| part.blocked).sum(),
             since: parts.iter().map(|part| part.since).min()?,
+            replaced_since: parts.iter().filter_map(|part| part.replaced_since).min(),
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
             obsolete: parts.iter().map(|part| part.obsolete).sum(),

@@ -5,6 +5,9 @@
 //! [planner hints](crate::queue::connection::plans): `concat` rules out the wrong indexes, and `limit (select $9)` favours the plan
 //! that starts fastest.
 
+use crate::model::diagnosis::MAX_NORMAL_REPLY_TIME;
+use crate::queue::sql::last_attempt;
+
 /// The columns that each sample returns.
 pub(super) const COLUMNS_SQL: &str = "
     d.id, d.event_id, d.channel, d.owner, d.subject, d.ordering_key, d.status, d.status_since, d.created_at, d.due_at,
@@ -22,6 +25,9 @@ pub(super) enum SampleKind {
     Oldest,
     /// A reset link that ends before it is delivered counts as a success, but the fault that it met still shows an outage.
     EndedLinks,
+    /// The first deliveries that were replaced after the channel's last success. Each row looks as if it still waited for
+    /// its retry, so that the usual rule decides whether it has a fault.
+    Replaced,
     /// The late deliveries at the front of the line.
     LongestReady,
     WithError,
@@ -67,6 +73,28 @@ impl SampleKind {
                           limit (select $9)) d
                   -- Inside the limit, this rare error would make the planner scan the table.
                   where d.last_error = 'recovery_ended' and d.history[2] is not null"
+            ),
+            Self::Replaced => format!(
+                "select d.id, d.event_id, d.channel, d.owner, d.subject, d.status_since, d.created_at, d.claimable,
+                        d.ready_at, d.parked, d.attempt, d.attempts_at_retry, d.history, d.expires_at, d.erased_at,
+                        'pending'::text as status,
+                        null::text as ordering_key,
+                        pg_catalog.statement_timestamp() + interval '1 hour' as due_at,
+                        nullif({last_attempt_error}, '') as last_error,
+                        -- A first attempt that hung has left no history. Any token shows it as still in flight.
+                        case when d.attempt > 0 and d.history is null
+                              and d.status_since > d.ready_at + interval '{reply_seconds} s'
+                             then d.id end as claim_token
+                   from (select {COLUMNS_SQL}
+                           from postrider.deliveries d
+                          where d.channel = c.name and d.status = pg_catalog.concat('cancelled')
+                            and d.status_since > c.last_success
+                          order by d.status_since
+                          limit (select $9)) d
+                  -- Outside the limit, so that a large cancel by an operator is not read to its end.
+                  where d.last_error = 'superseded'",
+                last_attempt_error = last_attempt!(error),
+                reply_seconds = MAX_NORMAL_REPLY_TIME.num_seconds(),
             ),
             Self::LongestReady => format!(
                 "select {COLUMNS_SQL}

@@ -3,6 +3,7 @@
 mod advice;
 mod obsolete;
 mod reasons;
+mod replaced;
 mod scorecard;
 
 use std::time::Duration;
@@ -30,7 +31,7 @@ struct Message {
     recorded: u64,
     /// The error of its first attempt, and the cause.
     error: &'static str,
-    /// A status, or one of `expired`, `recovery_ended`, `late` and `under_way`.
+    /// A status, or one of `expired`, `recovery_ended`, `superseded`, `late` and `under_way`.
     status: &'static str,
     ended: u64,
 }
@@ -91,11 +92,12 @@ impl Stage {
                                                    status_since, ready_at, due_at, claim_token, attempt, last_error, history)
                  select gen_random_uuid(), md5(event)::uuid, '{channel}', owner, owner, 'd', '{{}}',
                         case status when 'expired' then 'failed' when 'recovery_ended' then 'succeeded'
+                                    when 'superseded' then 'cancelled'
                                     when 'late' then 'pending' when 'under_way' then 'pending' else status end,
                         now() - recorded, now() - ended, now() - recorded,
                         case status when 'late' then now() - recorded else now() + '1 hour' end,
                         case status when 'under_way' then gen_random_uuid() end, (status <> 'late')::integer,
-                        case when status in ('expired', 'recovery_ended') then status
+                        case when status in ('expired', 'recovery_ended', 'superseded') then status
                              when status <> 'succeeded' then nullif(split_part(error, ' ', 1), '') end,
                         case when error <> '' then
                             array[concat_ws(' ', 1, (extract(epoch from now() - recorded) * 1000)::bigint, 5, 'retried a', error)]

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use postrider::internal::diagnosis::Severity;
 
+use super::replaced::ask_repeatedly;
 use super::{LOGOUT, MINUTE, Message, Stage, alert_test, run_alert_tests};
 use support::SeededRng;
 use support::scorecard::check_table;
@@ -88,6 +89,12 @@ impl TrafficScenario {
         self.statement = Some("update postrider.deliveries set owner = 'provider' where channel = 'sms'");
     }
 
+    /// Adds the messages of `people` who have replaced theirs every two minutes, and have always met `error`.
+    fn replace(&mut self, channel: &'static str, people: &str, error: &'static str) {
+        self.channels.entry(channel).or_default().extend(ask_repeatedly(people, error));
+        self.statement = Some("update postrider.deliveries set owner = 'provider' where channel = 'sms'");
+    }
+
     fn lately(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, fate: Fate) {
         self.add(channel, owners, count, LAST_HOUR, fate);
     }
@@ -153,6 +160,10 @@ const HEALTHY: &[Kind] = &[
         site.lately("webhook", &["elm"], 1..6, Fate::Retrying("500"));
     }),
     Kind::new("codes to a mistyped number bounce", |site| site.codes(&["ada"], 3..6, Fate::Failed("invalid_address"))),
+    Kind::new("five people mistype their numbers", |site| site.codes(PEOPLE, 5..6, Fate::Failed("invalid_address"))),
+    Kind::new("people with full mailboxes replace their resets", |site| {
+        site.replace("email", "ada ben eve", "mailbox_full")
+    }),
     Kind::new("a claimer restarts once", |site| {
         site.statement = Some(
             r#"update postrider.replicas set actors = '[{"name": "email/claimer", "state": "restarting", "restarts": 1}]'
@@ -160,6 +171,9 @@ const HEALTHY: &[Kind] = &[
         );
     }),
 ];
+
+const ALL_CODES_BOUNCE: Kind =
+    Kind::new("all codes bounce", |site| site.codes(PEOPLE, 10..41, Fate::Failed("invalid_address")));
 
 /// An operator should look, but need not get up for it.
 const TROUBLED: &[Kind] = &[
@@ -182,6 +196,8 @@ const TROUBLED: &[Kind] = &[
         site.lately("email", PEOPLE, 2..4, Fate::Failed("550"));
     }),
     Kind::new("a provider refuses one person's codes", |site| site.codes(&["ada"], 3..6, Fate::Failed("400"))),
+    Kind::new("a provider throttles one person, who replaces codes", |site| site.replace("sms", "ada", "429")),
+    ALL_CODES_BOUNCE,
     Kind::new("two people's mails were all refused, hours ago", |site| {
         site.add("email", &["ada", "ben"], 3..7, HOURS_AGO, Fate::Failed("554 smtp_content"));
     }),
@@ -211,6 +227,10 @@ const OUTAGES: &[Kind] = &[
     Kind::new("a provider refuses all codes", |site| site.codes(PEOPLE, 3..9, Fate::Failed("400"))),
     Kind::new("a provider refuses the key, and one person asks", |site| {
         site.codes(&["ada"], 3..6, Fate::Retrying("401"))
+    }),
+    Kind::new("a provider refuses the key, and people replace codes", |site| site.replace("sms", "ada ben eve", "401")),
+    Kind::new("the seal key is missing, and people replace resets", |site| {
+        site.replace("email", "ada ben eve", "missing_seal_key")
     }),
     Kind::new("a claimer stays down", |site| {
         site.statement = Some(
@@ -268,4 +288,16 @@ async fn no_healthy_scenario_raises_an_alert() {
         }
     }
     run_alert_tests(&tests);
+}
+
+#[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
+async fn codes_that_all_bounce_raise_a_warning() {
+    let stage = Stage::new().await;
+    ALL_CODES_BOUNCE.put_on(&stage, 0).await;
+    let gauges = stage.gauges().await + "postrider_build_info 1";
+    run_alert_tests(&[
+        alert_test("warns", &gauges, "warning", true),
+        alert_test("wakes nobody", &gauges, "critical", false),
+    ]);
 }
