@@ -226,6 +226,24 @@ async fn a_small_problem_beside_a_backlog_is_found_with_few_reads() {
 }
 
 #[tokio::test]
+async fn a_week_of_replaced_deliveries_costs_few_reads() {
+    let explained = crate::queue::query_plans::explained(declared().await);
+    record(&mut explained.postgres.connect().await, "provider", None).await;
+    let fill = "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status,
+                                                  last_error, status_since)
+                select postrider.new_id(), gen_random_uuid(), 'laws', 'provider', 'd', '{}',
+                       case n when 30000 then 'succeeded' else 'cancelled' end,
+                       case when n < 30000 then 'superseded' end, now() - n * interval '20 s'
+                  from generate_series(1, 30000) n";
+    for statement in [fill, "analyze postrider.deliveries"] {
+        sqlx::raw_sql(statement).execute(explained.postgres.database.pool()).await.unwrap();
+        queue::problems(&mut explained.queue.pool().acquire().await.unwrap()).await.unwrap();
+        let buffers = crate::queue::claim::backlog::pages_of(&explained.plans.take());
+        assert!((40..500).contains(&buffers), "{buffers} buffers");
+    }
+}
+
+#[tokio::test]
 async fn a_slow_count_is_no_unreachable_database() {
     let (postgres, script) = (postgres().await, Script::new(|_| async { Outcome::Succeeded }));
     let mut config = patient();
