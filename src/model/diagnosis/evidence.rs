@@ -46,7 +46,7 @@ const MIN_PERSISTENT_FAULT_AGE: TimeDelta = TimeDelta::minutes(2);
 const MAX_RATE_LIMIT_WAIT: TimeDelta = TimeDelta::seconds(90);
 
 /// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its severity.
-/// The [`replaced`](super::replaced) deliveries are only witnesses, because nobody misses them.
+/// The [`replaced`](super::replaced) deliveries are only witnesses, and do not count as missing.
 pub(crate) fn assess_channel_health(
     outcomes: &mut ChannelOutcomes,
     findings: &mut [Finding],

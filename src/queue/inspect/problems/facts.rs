@@ -73,7 +73,7 @@ pub(super) async fn read_problem_candidates(
     Ok(all)
 }
 
-/// Reads the replaced deliveries of each channel in which some of the `current` ones came after the last success.
+/// Reads the replaced deliveries of each channel, if one of its `current` ones came after its last success.
 pub(super) async fn read_replaced(
     connection: &mut PgConnection,
     context: &DiagnosisContext,

@@ -25,8 +25,8 @@ pub(super) enum SampleKind {
     Oldest,
     /// A reset link that ends before it is delivered counts as a success, but the fault that it met still shows an outage.
     EndedLinks,
-    /// The first deliveries that were replaced after the channel's last success. Each row looks as if it still waited for
-    /// its retry, so that the usual rule decides whether it has a fault.
+    /// The first deliveries that were replaced after the channel's last success. Each row looks as if it still
+    /// waited for its retry, so that the usual rule decides whether it has a fault.
     Replaced,
     /// The late deliveries at the front of the line.
     LongestReady,
