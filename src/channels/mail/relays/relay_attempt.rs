@@ -73,18 +73,32 @@ impl RelayOutcome {
     }
 
     /// If no relay has taken the message, the result with the least rank is that of the attempt.
-    pub(super) fn rank(&self) -> (u8, Duration) {
+    pub(super) fn rank(&self) -> OutcomeRank {
         match *self {
             Self::Refused(_, RefusalVerdict::UnsupportedMessage)
             | Self::Accepted
-            | Self::DeferredWithoutFailover(..) => (5, Duration::ZERO),
-            // Without a backoff, this relay would be offered the mail as often as another defers it.
-            Self::Refused(error, _) if error.step >= SmtpStep::Mail => (0, Duration::ZERO),
-            // A spare that is down must not put mail into a backoff while it waits for its turn at a relay that works.
-            Self::Deferred(.., wait) => (if self.throttled_delay().is_some() { 1 } else { 4 }, wait),
-            Self::Refused(error, _) => (if error.needs_operator_fix() { 2 } else { 3 }, Duration::ZERO),
+            | Self::DeferredWithoutFailover(..) => OutcomeRank::Last,
+            Self::Refused(error, _) if error.step >= SmtpStep::Mail => OutcomeRank::RefusedMail,
+            Self::Refused(error, _) if error.needs_operator_fix() => OutcomeRank::NeedsOperator,
+            Self::Refused(..) => OutcomeRank::NoSession,
+            Self::Deferred(.., wait) if self.throttled_delay().is_some() => OutcomeRank::Throttled(wait),
+            Self::Deferred(.., wait) => OutcomeRank::NotAsked(wait),
         }
     }
+}
+
+/// Among outcomes of one rank, the shortest wait comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OutcomeRank {
+    /// Without a backoff, this relay would be offered the mail as often as another defers it.
+    RefusedMail,
+    /// A spare that is down must not put mail into a backoff while it waits for its turn at a relay that works.
+    Throttled(Duration),
+    NeedsOperator,
+    NoSession,
+    NotAsked(Duration),
+    /// A message fails as unsupported only if it fits no relay.
+    Last,
 }
 
 /// The end of one turn at the relay.
