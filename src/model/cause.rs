@@ -23,10 +23,11 @@ pub(crate) enum ErrorCause {
     ContentRefused,
     ConnectTimeout,
     ConfiguredRateLimit,
+    FreshTokenRefused,
 }
 
 /// Each cause in the order of its declaration, with the code that is stored, and with the next step.
-const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 19] = [
+const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 20] = [
     (ErrorCause::CertificateExpired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         ErrorCause::CertificateNotYetValid,
@@ -96,7 +97,8 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 19] = [
         ErrorCause::TokenRequired,
         "smtp_token",
         "the relay does not accept the password; correct it in --smtp-url (POSTRIDER_SMTP_URLS), or, if passwords \
-         are switched off, use an OAuth token: smtp://USER@HOST?token-file=PATH",
+         are switched off, use OAuth: smtp://USER:CLIENT_SECRET@HOST?token-url=URL&client-id=ID&scope=SCOPE, or \
+         smtp://USER@HOST?token-file=PATH",
     ),
     (
         ErrorCause::MailRefused,
@@ -135,6 +137,13 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 19] = [
         "mail waits for its turn at the rate that you have set; raise --smtp-per-minute (POSTRIDER_SMTP_PER_MINUTE) \
          or --smtp-per-second (POSTRIDER_SMTP_PER_SECOND) if the relay allows more, and mark mail that can wait as \
          bulk",
+    ),
+    (
+        ErrorCause::FreshTokenRefused,
+        "smtp_permission",
+        "the relay refuses an access token that was just issued; check that the application has the permission to \
+         send for this mailbox, that SMTP AUTH is on for the mailbox, and the user and the scope in --smtp-url \
+         (POSTRIDER_SMTP_URLS)",
     ),
 ];
 

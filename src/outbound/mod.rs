@@ -30,6 +30,7 @@ mod judge;
 mod last_request;
 mod metered;
 mod named_certificates;
+pub(crate) mod oauth;
 pub(crate) mod open_files;
 mod private_networks;
 pub(crate) mod refusal_log;

@@ -6,7 +6,7 @@ use postrider_actors::Reason;
 
 use super::Party;
 use crate::model::cause::ErrorCause;
-use crate::model::error_kinds::{AtFault, KindRow, KindTrait, RELAY_BUSY, reason_meaning};
+use crate::model::error_kinds::{AtFault, KindRow, KindTrait, RELAY_BUSY, TOKEN_REFUSED, reason_meaning};
 use crate::model::names;
 
 /// No setting opens a private network to a customer's endpoint, so the general advice would mislead.
@@ -75,6 +75,9 @@ pub fn error_in_words(error: &str) -> String {
 /// Says how to see the text behind `error`. `None` unless the error is a refusal by a relay or a receiver.
 pub fn how_to_read_refusal(channel: &str, error: &str) -> Option<&'static str> {
     let how = match Party::peer_of(channel) {
+        Party::Relay if error == TOKEN_REFUSED.name() => {
+            "to read the issuer's reply, run `postrider test email --direct --to ADDRESS` with your service's settings"
+        }
         Party::Relay => {
             "to read the relay's reply, run `postrider test email --direct --to ADDRESS` with your service's settings"
         }

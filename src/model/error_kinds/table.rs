@@ -184,6 +184,15 @@ channel_kinds! {
         "the mail provider's API takes no address with quotation marks, or with other characters than ASCII before \
          the @";
 
+    // Access tokens that Postrider fetches.
+    TOKEN_REFUSED = "token_refused" in [Mail, Scim]: Peer [Refusal, BeforeMessage],
+        "the token issuer refuses the client secret, the client id or the scope; check them and token-url, and \
+         whether the secret has expired. They are in --smtp-url (POSTRIDER_SMTP_URLS), or for SCIM in the secret \
+         oauth:NAME";
+    TOKEN_UNAVAILABLE = "token_unavailable" in [Mail, Scim]: Peer [],
+        "the token issuer cannot be reached, or gives no access token; check token-url and the issuer's status page. \
+         The log has the cause";
+
     // Mail that cannot be built.
     MISSING_SEAL_KEY = "missing_seal_key" in [Mail]: Service [Unreadable],
         "the replica lacks the key that the mail is sealed with (--seal-key or POSTRIDER_SEAL_KEYS); the log has the \

@@ -7,8 +7,10 @@ use uuid::Uuid;
 
 use crate::channels::mail::{EmailAddress, Letter, Mailer, test_content};
 use crate::model::boxed::BoxFuture;
+use crate::model::cause::ErrorCause;
 use crate::model::diagnosis::AttemptError;
 use crate::model::names;
+use crate::outbound::oauth::TokenError;
 use crate::outbound::{refusal_log, track_last_request};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
@@ -51,15 +53,18 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
 /// Returns the code of the acceptance, or else the relay's refusals. If there was no reply, it returns the fault and the next step.
 async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
     let sending = mailer.send(DeliveryId::from_uuid(Uuid::now_v7()), letter);
-    let ((outcome, last), refusals) = refusal_log::capture(track_last_request(sending)).await;
-    match outcome {
-        Outcome::Succeeded => Ok(last.code.map_or(0, |code| code.get())),
-        _ if !refusals.is_empty() => Err(refusals),
+    let ((outcome, last), mut details) = refusal_log::capture(track_last_request(sending)).await;
+    let reason = match outcome {
+        Outcome::Succeeded => return Ok(last.code.map_or(0, |code| code.get())),
         Outcome::Retry { reason, .. }
         | Outcome::Deferred { reason, .. }
         | Outcome::Failed { reason }
-        | Outcome::Cancelled { reason } => {
-            Err(vec![AttemptError::from_reason(reason, last.cause).describe(names::EMAIL)])
-        }
+        | Outcome::Cancelled { reason } => reason,
+    };
+    // With two servers in a login, a refusal's text does not say which setting is wrong.
+    let concerns_token = TokenError::is_from_issuer(reason) || last.cause == Some(ErrorCause::FreshTokenRefused);
+    if details.is_empty() || concerns_token {
+        details.push(AttemptError::from_reason(reason, last.cause).describe(names::EMAIL));
     }
+    Err(details)
 }

@@ -8,6 +8,7 @@ use super::published_keys;
 use crate::channels::mail::relays::{KeyStatus, Smtp};
 use crate::keys::signing::SigningKeys;
 use crate::model::cause::ErrorCause;
+use crate::outbound::oauth::TokenError;
 use crate::service::plan::mail::{MailChannels, url_host};
 use crate::service::plan::{self, HostComponents, engine, monitor, relay_url};
 use crate::service::settings::Settings;
@@ -252,6 +253,8 @@ async fn check_relay_logins(smtp: &Smtp) -> Vec<CheckResult> {
             let mut advice = cause.map_or_else(|| relay_fix_hint(reason).to_owned(), ErrorCause::message_for_mail);
             if matches!(reason, Reason::Code(code) if code.get() >= 400) {
                 advice.push_str(READ_REFUSAL_HINT);
+            } else if reason == TokenError::Refused.reason() {
+                advice.push_str(&READ_REFUSAL_HINT.replace("relay's", "issuer's"));
             }
             CheckResult::fail(CHECK_NAME, format!("{relay} does not work: {reason}"), advice)
         }

@@ -5,10 +5,13 @@
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use crate::channels::mail::relays::{MAX_CREDENTIAL_BYTES, RelayError, example_url};
+use crate::channels::mail::relays::{MAX_CREDENTIAL_BYTES, RelayError, example_url, find_option_error};
 use crate::service::failure::{Exit, Failure};
 
 const SMTP_EXAMPLE: &str = "smtps://USER:PASSWORD@HOST, or smtp://USER:PASSWORD@HOST for STARTTLS";
+const OAUTH_HINT: &str = "for OAuth, write \
+    smtp://ADDRESS:CLIENT_SECRET@HOST?token-url=https://ISSUER/PATH&client-id=ID&scope=SCOPE, in quotes in a shell";
+const FILES_HINT: &str = "for a login in a file, write ?password-file=PATH or ?token-file=PATH";
 /// A comma is in the list because it separates URLs.
 const PASSWORD_ENCODING_HINT: &str = "if the URL has a password, percent-encode it: / is %2F, ? is %3F, # is %23, \
     @ is %40, a comma is %2C; or put it in a file: smtps://user@host?password-file=PATH";
@@ -32,8 +35,13 @@ pub(super) fn setting_name(index: usize) -> String {
 pub(super) fn invalid_url_failure(index: usize, url: &str, error: RelayError) -> Failure {
     let cause = describe_stray_text(url).map_or_else(|| describe_wrong_part(url, error), str::to_owned);
     let failure = Failure::new(Exit::Usage, format!("cannot use {}: {cause}", setting_name(index)));
+    let has_wrong_option = error == RelayError::Trailing && url.contains('?');
     if let Some(example) = example_url(url.trim_start_matches(|c: char| !c.is_ascii_alphabetic())) {
         return failure.advise(format!("write {example}")).advise(KEY_ENCODING_HINT);
+    }
+    if url.starts_with("smtp") && (has_wrong_option || url.contains("token-url=")) {
+        let failure = failure.advise(OAUTH_HINT).advise(FILES_HINT);
+        return if has_wrong_option { failure } else { failure.advise(PASSWORD_ENCODING_HINT) };
     }
     let failure = failure.advise(format!("write {SMTP_EXAMPLE}")).advise(PASSWORD_ENCODING_HINT);
     if url.starts_with("smtp") { failure } else { failure.advise(PROVIDERS_HINT) }
@@ -78,6 +86,8 @@ fn describe_stray_text(url: &str) -> Option<&'static str> {
     let is_invisible = |c: char| c.is_control() || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
     // The login may contain anything, so most checks look only behind it.
     let after_login = url.rsplit('@').next().unwrap_or(url);
+    // An option such as token-url has a URL as its value.
+    let before_options = url.split('?').next().unwrap_or(url);
     Some(if url.trim().is_empty() {
         "it is empty"
     } else if url.split_once("://").is_some_and(|(scheme, _)| scheme.contains('=')) {
@@ -88,7 +98,7 @@ fn describe_stray_text(url: &str) -> Option<&'static str> {
         UNEXPANDED_VARIABLE
     } else if url.starts_with(['<', '[', '(']) || after_login.contains(['<', '>']) {
         "it has brackets around it, or around a placeholder"
-    } else if url.matches("://").count() > 1 {
+    } else if before_options.matches("://").count() > 1 {
         "it has more than one ://; separate several URLs with commas only"
     } else if url.contains(" #") {
         "it ends with a comment; move that to a line of its own"
@@ -112,6 +122,9 @@ fn describe_wrong_part(url: &str, error: RelayError) -> String {
     }
     if !is_api && !["smtps", "smtp", "smtp+plain"].contains(&scheme.as_str()) {
         return format!("its scheme is unknown; {}", RelayError::Scheme);
+    }
+    if let Some(error) = find_option_error(url) {
+        return error.to_string();
     }
     let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
     let cause = match error {
@@ -137,7 +150,7 @@ fn describe_wrong_part(url: &str, error: RelayError) -> String {
         RelayError::Trailing if Url::parse(url).is_ok_and(|url| url.path().len() > 1) => "it has a path after the host",
         RelayError::Trailing if is_api => "it has an option that is unknown, repeated or invalid",
         RelayError::Trailing => {
-            "it has an option other than one ?password-file=PATH or ?token-file=PATH; the scheme chooses TLS"
+            "it has an option that is unknown or repeated; TLS needs none, because the scheme chooses it"
         }
     };
     cause.to_owned()
@@ -162,7 +175,14 @@ fn describe_missing_scheme(text: &str) -> &'static str {
 
 /// `address` is all that follows the login.
 fn describe_wrong_login(scheme: &str, login: &str, address: &str, is_api: bool) -> String {
-    let secret = if is_api { "key" } else { "password" };
+    let has_client = address.contains("token-url=");
+    let secret = if is_api {
+        "key"
+    } else if has_client {
+        "client secret"
+    } else {
+        "password"
+    };
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let names_file = address.contains("-file=");
     let decoded_bytes = percent_decode_str(user).count() + percent_decode_str(password).count();
@@ -177,6 +197,10 @@ fn describe_wrong_login(scheme: &str, login: &str, address: &str, is_api: bool) 
         "the name before the key is not your sending domain".to_owned()
     } else if is_api && address.contains("token-file=") {
         "token-file is only for SMTP".to_owned()
+    } else if is_api && has_client {
+        "token-url is only for SMTP".to_owned()
+    } else if has_client && address.contains("token-file=") {
+        "it has both token-url and token-file; name a file with the client secret as password-file".to_owned()
     } else if names_file && !password.is_empty() {
         format!("it has both a {secret} and a file")
     } else if address.ends_with("-file=") {

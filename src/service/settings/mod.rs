@@ -164,9 +164,10 @@ pub struct Settings {
     /// smtp+plain://127.0.0.1:25. Or a provider's HTTP API: resend://api:KEY@api.resend.com,
     /// postmark://api:TOKEN@api.postmarkapp.com, ses://KEY_ID:SECRET@email.REGION.amazonaws.com or
     /// mailgun://DOMAIN:KEY@api.mailgun.net. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
-    /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. An access token
-    /// (XOAUTH2, for Microsoft 365 and Google) is always in a file, which another program renews:
-    /// smtp://user@host?token-file=PATH. Repeat it for relays to try next; in the environment, separate them by commas.
+    /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. For OAuth, as at
+    /// Microsoft 365: smtp://user:CLIENT_SECRET@host?token-url=URL&client-id=ID&scope=SCOPE. Or a token that another
+    /// program renews: smtp://user@host?token-file=PATH.
+    /// Repeat it for relays to try next; in the environment, separate them by commas.
     /// Without a relay, this process leaves e-mail to other processes. If no process on this database has ever had a
     /// relay, e-mail is dropped.
     #[arg(

@@ -16,6 +16,7 @@ use super::guard::GuardedStream;
 use super::judge::{RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply};
 use super::relay::{Relay, Security};
 use super::resolver::Resolver;
+use super::token_login::TokenLogin;
 use crate::keys::text_file;
 use crate::model::cause::ErrorCause;
 use crate::outbound::connect::{dial, handshake};
@@ -57,6 +58,7 @@ pub(super) struct RelayConnector {
     pub(super) helo: String,
     pub(super) stage_timeouts: StageTimeouts,
     pub(super) denied_overrides: DeniedTrackingOverrides,
+    pub(super) token_logins: Vec<TokenLogin>,
 }
 
 /// Runs one step within its own limit and the attempt's.
@@ -82,9 +84,24 @@ impl RelayConnector {
     /// Connects and sets up a session. If a step fails, the connection is dropped without QUIT. Until then no part of a
     /// message has gone out, and a login only over TLS or to this machine.
     pub(super) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<SmtpConnection, RelaySendError> {
+        match self.token_logins.iter().find(|login| login.relay == *relay) {
+            // Boxed, because its state is large, and most relays have no use for it.
+            Some(login) => Box::pin(login.open(self, deadline)).await,
+            None => self.open_with(relay, None, deadline).await,
+        }
+    }
+
+    /// Like [`open`](Self::open). Without a `token`, it logs in with the relay's own credentials, if there are any.
+    pub(super) async fn open_with(
+        &self,
+        relay: &Relay,
+        token: Option<Credentials<String>>,
+        deadline: Instant,
+    ) -> Result<SmtpConnection, RelaySendError> {
         let (client, extensions) = self.open_session(relay, deadline).await?;
         let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready };
-        let Some(credentials) = read_credentials(relay)? else { return Ok(connection) };
+        let credentials = if token.is_some() { token } else { read_credentials(relay)? };
+        let Some(credentials) = credentials else { return Ok(connection) };
         let Err(reason) = self.log_in(&mut connection, &credentials, deadline).await else { return Ok(connection) };
         let (error, offered) =
             (connection.client.stream.report_failure(SmtpStep::Login, reason), connection.extensions.auth_mechanisms);

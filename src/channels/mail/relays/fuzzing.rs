@@ -36,6 +36,7 @@ impl Session {
             helo: "client.example.org".into(),
             stage_timeouts: StageTimeouts::default(),
             denied_overrides: DeniedTrackingOverrides::default(),
+            token_logins: Vec::new(),
         }))
     }
 

@@ -49,7 +49,7 @@ pub(super) struct RelaySendError {
     pub(super) affects_other_mail: bool,
     /// The relay may have the message, but would recognise a repeat.
     pub(super) is_safe_to_repeat: bool,
-    /// The refusal of an API, with its HTTP status. `reason` is then only its translation for the rules.
+    /// The refusal of an API with its HTTP status, or of a token issuer. `reason` is then only its translation for the rules.
     pub(super) api_reason: Option<Reason>,
 }
 
@@ -172,7 +172,10 @@ impl RelaySendError {
     /// Whether the fault lasts until an operator fixes it: the login or its file, or the relay's certificate.
     pub(super) fn needs_operator_fix(&self) -> bool {
         matches!(self.reason, Reason::Tls | Reason::Secret)
-            || matches!(self.cause, Some(ErrorCause::LoginRefused | ErrorCause::TokenRequired))
+            || matches!(
+                self.cause,
+                Some(ErrorCause::LoginRefused | ErrorCause::TokenRequired | ErrorCause::FreshTokenRefused)
+            )
     }
 
     /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.

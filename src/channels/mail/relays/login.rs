@@ -1,4 +1,5 @@
 //! The login at a relay: a password, or an access token (XOAUTH2). Either may be in a file, which is read for each login.
+//! Postrider can also fetch the token.
 
 use std::path::{Path, PathBuf};
 
@@ -8,6 +9,7 @@ use url::Url;
 
 use super::relay::{MAX_CREDENTIAL_BYTES, RelayError};
 use crate::keys::secrets::{SecretError, read_line};
+use crate::outbound::oauth::ClientOptions;
 
 /// The parameters of a URL that name a file with the login.
 const PASSWORD_FILE_PARAMETER: &str = "password-file";
@@ -21,6 +23,14 @@ pub(super) enum RelayLogin {
     PasswordFile(String, PathBuf),
     /// A user, and the file with an access token. Another program renews it.
     TokenFile(String, PathBuf),
+    /// A user, and the OAuth client that gets access tokens for that user.
+    OAuthClient { user: String, options: Box<ClientOptions>, secret: ClientSecret },
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum ClientSecret {
+    Given(String),
+    File(PathBuf),
 }
 
 impl RelayLogin {
@@ -41,6 +51,16 @@ impl RelayLogin {
         }
     }
 
+    /// Reads a login that has a client secret in the password's place.
+    pub(super) fn from_url_with_client(url: &Url, options: ClientOptions) -> Result<Self, RelayError> {
+        let (user, secret) = match Self::from_url(url)? {
+            Some(Self::Password(Credentials::Plain { username, secret })) => (username, ClientSecret::Given(secret)),
+            Some(Self::PasswordFile(user, file)) => (user, ClientSecret::File(file)),
+            _ => return Err(RelayError::Credentials),
+        };
+        Ok(Self::OAuthClient { user, options: Box::new(options), secret })
+    }
+
     /// The credentials as they are now.
     ///
     /// # Errors
@@ -56,13 +76,15 @@ impl RelayLogin {
             Self::TokenFile(user, file) => {
                 Ok(Credentials::XOauth2 { username: user.clone(), secret: read_line(file)? })
             }
+            // A relay must never get the client secret.
+            Self::OAuthClient { .. } => Err(SecretError::NotConfigured),
         }
     }
 
     /// The file that holds the password or the token.
     pub(super) fn secret_file(&self) -> Option<&Path> {
         match self {
-            Self::Password(_) => None,
+            Self::Password(_) | Self::OAuthClient { .. } => None,
             Self::PasswordFile(_, file) | Self::TokenFile(_, file) => Some(file),
         }
     }

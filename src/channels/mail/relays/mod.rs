@@ -29,6 +29,7 @@ mod login;
 #[cfg(any(test, fuzzing))]
 mod model;
 mod names;
+mod options;
 mod pool;
 mod relay;
 mod relay_attempt;
@@ -40,6 +41,7 @@ mod session;
 mod sharing;
 #[cfg(test)]
 mod simulation;
+mod token_login;
 mod transaction;
 mod wire;
 
@@ -48,6 +50,8 @@ pub(crate) use self::api::{KeyStatus, example_url};
 pub(crate) use self::attempt::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub use self::judge::{Stage, judge};
+#[cfg(feature = "embed")]
+pub(crate) use self::options::find_option_error;
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;

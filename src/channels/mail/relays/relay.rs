@@ -9,6 +9,7 @@ use url::{Host, Url};
 
 use super::api::ProviderApi;
 use super::login::RelayLogin;
+use super::options::RelayOptions;
 
 /// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
 /// 4.5.3.1.4, RFC 4954 4).
@@ -60,8 +61,11 @@ pub enum RelayError {
         "give USER:PASSWORD@ before the host, or USER@ and ?password-file=PATH or ?token-file=PATH after the port; percent-encode user and password, which have no control characters and up to {MAX_CREDENTIAL_BYTES} bytes together"
     )]
     Credentials,
-    /// The URL has a path, a fragment, or a query that names no file with a login.
-    #[error("remove what follows the port; only ?password-file=PATH or ?token-file=PATH can stand there")]
+    /// The URL has a path, a fragment, or an option that is unknown, repeated, invalid or incomplete.
+    #[error(
+        "correct what follows the port; only options can stand there, such as ?password-file=PATH, ?token-file=PATH \
+         or ?token-url=https://HOST/PATH&client-id=ID&scope=SCOPE"
+    )]
     Trailing,
 }
 
@@ -96,6 +100,9 @@ impl Relay {
     /// `?token-file=PATH`, the file holds an OAuth 2.0 access token, and the login is by XOAUTH2. Both files are read for
     /// each login.
     ///
+    /// With `?token-url=URL&client-id=ID&scope=SCOPE`, Postrider fetches the tokens by OAuth client credentials. The
+    /// client secret takes the password's place, and `scope` is optional.
+    ///
     /// A provider's HTTP API has its key in the password's place, and port 443 by default:
     ///
     /// - `resend://api:KEY@api.resend.com`
@@ -119,6 +126,7 @@ impl Relay {
             url::ParseError::EmptyHost | url::ParseError::InvalidDomainCharacter => RelayError::Host,
             _ => RelayError::Syntax,
         })?;
+        let options = RelayOptions::take_from_url(&mut url).map_err(|_| RelayError::Trailing)?;
         let api = ProviderApi::take_from_url(&mut url)?;
         let (security, _, default_port) = match &api {
             Some(api) => (Security::Implicit, api.scheme(), 443),
@@ -135,11 +143,20 @@ impl Relay {
             return Err(RelayError::Port);
         }
         let host = parse_host(&url)?;
-        let login = RelayLogin::from_url(&url)?;
-        if api.is_some() && matches!(login, None | Some(RelayLogin::TokenFile(..))) {
+        let login = match options.client {
+            Some(client) => Some(RelayLogin::from_url_with_client(&url, client)?),
+            None => RelayLogin::from_url(&url)?,
+        };
+        if api.is_some() && !matches!(login, Some(RelayLogin::Password(_) | RelayLogin::PasswordFile(..))) {
             return Err(RelayError::Credentials);
         }
         Ok(Self { security, host, port, login, api })
+    }
+
+    /// The server of an HTTPS URL, in the form that the resolver and the connector take.
+    pub(super) fn https_server(url: &Url) -> Option<Self> {
+        let host = url.host()?.to_owned();
+        Some(Self { security: Security::Implicit, host, port: url.port_or_known_default()?, login: None, api: None })
     }
 
     /// The protection of connections to this relay.

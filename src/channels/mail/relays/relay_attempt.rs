@@ -57,6 +57,8 @@ pub(super) enum RelayOutcome {
     Refused(RelaySendError, RefusalVerdict),
     /// The relay is at a limit or was not asked. It may accept the message after this time.
     Deferred(Reason, Option<ErrorCause>, Duration),
+    /// The relay was not asked, because a login has failed with this error. The next may begin after this time.
+    LoginPaused(RelaySendError, Duration),
     /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other relay.
     DeferredWithoutFailover(Reason, Duration),
 }
@@ -68,6 +70,7 @@ impl RelayOutcome {
             Self::Deferred(reason, None | Some(ErrorCause::ConfiguredRateLimit), wait) if reason != Reason::Timeout => {
                 Some(wait)
             }
+            Self::LoginPaused(error, wait) if error.cause.is_none() => Some(wait),
             _ => None,
         }
     }
@@ -81,8 +84,9 @@ impl RelayOutcome {
             Self::Refused(error, _) if error.step >= SmtpStep::Mail => OutcomeRank::RefusedMail,
             Self::Refused(error, _) if error.needs_operator_fix() => OutcomeRank::NeedsOperator,
             Self::Refused(..) => OutcomeRank::NoSession,
-            Self::Deferred(.., wait) if self.throttled_delay().is_some() => OutcomeRank::Throttled(wait),
-            Self::Deferred(.., wait) => OutcomeRank::NotAsked(wait),
+            Self::Deferred(.., wait) | Self::LoginPaused(_, wait) => {
+                self.throttled_delay().map_or(OutcomeRank::NotAsked(wait), OutcomeRank::Throttled)
+            }
         }
     }
 }
@@ -172,9 +176,7 @@ impl RelayAttempt<'_> {
                 AdmissionDecision::Admit => {}
                 AdmissionDecision::Wait => break,
                 AdmissionDecision::Failed(error) => return RelayOutcome::Refused(error, RefusalVerdict::TryNextRelay),
-                AdmissionDecision::LoginPaused(error, rest) => {
-                    return RelayOutcome::Deferred(error.reason, error.cause, rest);
-                }
+                AdmissionDecision::LoginPaused(error, rest) => return RelayOutcome::LoginPaused(error, rest),
             }
             let offered = self.offer_message(&mut guard, uses_pool, is_first_offer).await;
             budget.update_and_notify(|admission, _| admission.release(&mut guard.ticket));

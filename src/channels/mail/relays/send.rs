@@ -22,6 +22,7 @@ use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::session::RelaySession;
 use super::sharing::ReplicaCoordinator;
+use super::token_login::TokenLogin;
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
@@ -63,19 +64,23 @@ impl Smtp {
     /// As [`new`](Self::new).
     pub fn with_name_files(config: SmtpConfig, files: NameFiles) -> Result<Self, SmtpSetupError> {
         config.check()?;
-        let wants_tls = config.relays.iter().any(|relay| relay.security() != Security::Plain);
+        let token_logins = Vec::from_iter(config.relays.iter().filter_map(TokenLogin::new));
+        let issuers = token_logins.iter().map(|login| &login.issuer);
+        let servers = Vec::from_iter(config.relays.iter().chain(issuers).cloned());
+        let wants_tls = servers.iter().any(|server| server.security() != Security::Plain);
         let tls = if wants_tls || config.extra_roots.is_some() {
             Some(tls::client_config(config.extra_roots.as_deref())?)
         } else {
             None
         };
-        let resolver = Resolver::new(config.name_server, files, &config.relays);
+        let resolver = Resolver::new(config.name_server, files, &servers);
         let connector = RelayConnector {
             resolver,
             tls_connector: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
             helo: config.helo,
             stage_timeouts: config.stage_timeouts,
             denied_overrides: DeniedTrackingOverrides::default(),
+            token_logins,
         };
         Ok(Self {
             coordinator: Arc::new(ReplicaCoordinator::new(&config.relays, config.connections)),
@@ -135,6 +140,9 @@ impl Smtp {
         let (outcome, cause) = match result {
             RelayOutcome::Accepted => (Outcome::Succeeded, None),
             RelayOutcome::Deferred(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),
+            RelayOutcome::LoginPaused(error, wait) => {
+                (Outcome::Deferred { reason: error.reported_reason(), wait }, error.reported_cause())
+            }
             RelayOutcome::DeferredWithoutFailover(reason, wait) => (Outcome::Deferred { reason, wait }, None),
             RelayOutcome::Refused(error, RefusalVerdict::Bounce | RefusalVerdict::UnsupportedMessage) => {
                 (Outcome::failed(error.reported_reason()), error.reported_cause())

@@ -1,0 +1,86 @@
+//! Gets access tokens by OAuth client credentials (RFC 6749 4.4), and keeps them in memory.
+//!
+//! The attempt that needs a token fetches it, so no task runs in the background. The caller carries the request,
+//! because the issuers of a mail relay and of a SCIM destination are reached by different rules.
+
+mod cache;
+mod options;
+mod protocol;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use postrider_actors::Reason;
+use tokio::time::{Instant, timeout_at};
+
+pub(crate) use self::cache::{AccessToken, FETCH_RETRY_DELAY};
+use self::cache::{CacheDecision, TokenCache};
+pub(crate) use self::options::ClientOptions;
+pub(crate) use self::protocol::{IssuedToken, TokenError, build_request, read_response};
+use super::track_last_request;
+use crate::model::cause::ErrorCause;
+use crate::model::mutex::IgnorePoison;
+
+/// A renewal delays a message that the old token could send, so it gets less time than a first fetch.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The tokens of one client.
+pub(crate) struct TokenSource {
+    pub(crate) options: ClientOptions,
+    cache: Mutex<TokenCache>,
+    /// Held during a fetch. An attempt that is dropped releases it, and the next one fetches instead.
+    fetch_lock: tokio::sync::Mutex<()>,
+}
+
+impl TokenSource {
+    pub(crate) fn new(options: ClientOptions) -> Self {
+        Self { options, cache: Mutex::default(), fetch_lock: tokio::sync::Mutex::default() }
+    }
+
+    /// Returns a token by `deadline`. `fetch` is polled only if this caller has to ask the issuer.
+    pub(crate) async fn get(
+        &self,
+        deadline: Instant,
+        fetch: impl Future<Output = Result<IssuedToken, Reason>>,
+    ) -> Result<AccessToken, TokenError> {
+        let _fetching = match self.decide() {
+            CacheDecision::Ready(result) => return result,
+            CacheDecision::Renew(old) => match self.fetch_lock.try_lock() {
+                Ok(guard) => guard,
+                Err(_) => return Ok(old),
+            },
+            CacheDecision::Fetch => {
+                timeout_at(deadline, self.fetch_lock.lock()).await.map_err(|_| TokenError::Unavailable)?
+            }
+        };
+        let began = Instant::now();
+        // Another caller may have fetched meanwhile.
+        let deadline = match self.decide() {
+            CacheDecision::Ready(result) => return result,
+            CacheDecision::Renew(_) => deadline.min(began + RENEWAL_TIMEOUT),
+            CacheDecision::Fetch => deadline,
+        };
+        // The history of an attempt must not show the issuer's status or certificate as the receiver's.
+        let (fetched, request) = track_last_request(timeout_at(deadline, fetch)).await;
+        match fetched.unwrap_or(Err(Reason::Timeout)) {
+            Ok(issued) => Ok(self.cache.locked().store_token(issued, began, Instant::now())),
+            Err(reason) => {
+                let issuer = self.options.token_url.host_str();
+                let cause = request.cause.map(ErrorCause::as_str);
+                tracing::warn!(issuer, %reason, cause, "cannot get an access token from the token issuer");
+                self.cache.locked().store_failure(TokenError::from_reason(reason), Instant::now())
+            }
+        }
+    }
+
+    /// Notes that the receiver has refused this token.
+    pub(crate) fn forget(&self, refused: &AccessToken) {
+        self.cache.locked().forget(refused);
+    }
+
+    fn decide(&self) -> CacheDecision {
+        self.cache.locked().decide(Instant::now())
+    }
+}

@@ -1,0 +1,121 @@
+#![allow(clippy::unwrap_used)]
+
+use std::future::pending;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use tokio::time::{advance, sleep, timeout};
+
+use super::*;
+use crate::model::query_options::QueryOptions;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Client {
+    tokens: TokenSource,
+    fetches: AtomicU32,
+}
+
+impl Client {
+    fn new() -> Self {
+        let mut options = QueryOptions::new(Some("token-url=https://issuer.example/t&client-id=a+b&scope=c%20d"));
+        Self { tokens: TokenSource::new(ClientOptions::take_from(&mut options).unwrap().unwrap()), fetches: 0.into() }
+    }
+
+    /// The issuer answers after a second, or never if there is no status. Its tokens last 100 s, and are numbered.
+    async fn token(&self, status: Option<u16>) -> Result<AccessToken, TokenError> {
+        let fetch = async {
+            let number = self.fetches.fetch_add(1, Ordering::Relaxed) + 1;
+            let Some(status) = status else { return pending().await };
+            sleep(SECOND).await;
+            read_response(status, format!(r#"{{"access_token":"{number}","expires_in":100}}"#).as_bytes(), "secret")
+        };
+        self.tokens.get(Instant::now() + 4 * SECOND, fetch).await
+    }
+
+    async fn number(&self, status: Option<u16>) -> Result<u32, TokenError> {
+        self.token(status).await.map(|token| token.text.parse().unwrap())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_shares_one_fetch_and_its_failure() {
+    for (status, expected) in [(200, Ok(1)), (401, Err(TokenError::Refused)), (404, Err(TokenError::Unavailable))] {
+        let client = Client::new();
+        let get = || client.number(Some(status));
+        assert_eq!(tokio::join!(get(), get(), get()), (expected, expected, expected));
+        assert_eq!(client.fetches.into_inner(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_caller_renews_at_half_of_the_lifetime_and_the_others_do_not_wait() {
+    let client = Client::new();
+    client.number(Some(200)).await.unwrap();
+    advance(48 * SECOND).await;
+    assert_eq!(client.number(Some(200)).await, Ok(1));
+    advance(SECOND).await;
+    assert_eq!(tokio::join!(client.number(Some(200)), client.number(Some(200))), (Ok(2), Ok(1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_outlasts_an_outage_of_the_issuer_until_just_before_its_end() {
+    let client = Client::new();
+    client.number(Some(200)).await.unwrap();
+    advance(59 * SECOND).await;
+    let began = Instant::now();
+    assert_eq!(client.number(None).await, Ok(1));
+    assert_eq!(began.elapsed(), RENEWAL_TIMEOUT);
+    assert_eq!(client.number(Some(200)).await, Ok(1), "the issuer is left alone");
+    advance(26 * SECOND).await;
+    assert_eq!(client.number(Some(401)).await, Ok(1));
+    advance(SECOND).await;
+    assert_eq!(client.number(Some(503)).await, Err(TokenError::Unavailable));
+    advance(4 * SECOND).await;
+    assert_eq!(client.number(Some(200)).await, Err(TokenError::Unavailable));
+    advance(SECOND).await;
+    assert_eq!(client.number(Some(200)).await, Ok(5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_discards_only_the_token_that_was_refused() {
+    let client = Client::new();
+    let first = client.token(Some(200)).await.unwrap();
+    for _ in 0..2 {
+        client.tokens.forget(&first);
+        assert_eq!(client.number(Some(200)).await, Ok(2));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_caller_takes_over_from_one_that_is_dropped_during_its_fetch() {
+    let client = Client::new();
+    let (dropped, waiting) = tokio::join!(timeout(SECOND, client.number(None)), client.number(Some(200)));
+    assert!(dropped.is_err());
+    assert_eq!(waiting, Ok(2));
+}
+
+#[test]
+fn the_form_encodes_each_value() {
+    let (_, form) = build_request(&Client::new().tokens.options, "e&f=/");
+    assert_eq!(form, "grant_type=client_credentials&client_id=a%2Bb&client_secret=e%26f%3D%2F&scope=c+d");
+}
+
+#[test]
+fn a_response_gives_a_bearer_token_with_a_lifetime_or_nothing() {
+    for (body, seconds) in [
+        (r#"{"access_token":"a","token_type":"Bearer","expires_in":3599,"ext_expires_in":7}"#, Some(3599)),
+        (r#"{"access_token":"a","token_type":"bearer","expires_in":"3599"}"#, Some(3599)),
+        (r#"{"access_token":"a"}"#, Some(600)),
+        (r#"{"access_token":"a","expires_in":0}"#, Some(600)),
+        (r#"{"access_token":"a","expires_in":-1}"#, Some(600)),
+        (r#"{"access_token":"a","expires_in":1e19}"#, Some(86_400)),
+        (r#"{"access_token":"a","token_type":"DPoP"}"#, None),
+        (r#"{"access_token":"a\r\nb"}"#, None),
+        (r#"{"access_token":""}"#, None),
+        ("[]", None),
+        ("<html>", None),
+    ] {
+        let lifetime = read_response(200, body.as_bytes(), "secret").map(|issued| issued.lifetime.as_secs());
+        assert_eq!(lifetime, seconds.ok_or(Reason::Protocol), "{body}");
+    }
+}
