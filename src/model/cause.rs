@@ -136,7 +136,7 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 20] = [
         "smtp_rate",
         "mail waits for its turn at the rate that you have set; raise --smtp-per-minute (POSTRIDER_SMTP_PER_MINUTE) \
          or --smtp-per-second (POSTRIDER_SMTP_PER_SECOND) if the relay allows more, and mark mail that can wait as \
-         bulk",
+         bulk. A rate in the relay's URL replaces both settings",
     ),
     (
         ErrorCause::FreshTokenRefused,

@@ -209,7 +209,8 @@ impl Mailer {
 
     /// Creates the counters of `channel`, before its first delivery.
     pub(crate) fn init_metrics(&self, channel: &ChannelName) {
-        crate::telemetry::metrics::init_mail_counters(channel, self.smtp.as_ref().map_or(0, Smtp::relay_count));
+        crate::telemetry::metrics::init_mail_counters(channel);
+        self.smtp.iter().for_each(Smtp::init_metrics);
     }
 
     /// Makes one attempt. It fails at once if no message can be made of the letter.

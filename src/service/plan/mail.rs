@@ -6,10 +6,13 @@ use std::time::Duration;
 use url::Url;
 
 use super::GENERATE_KEY_HINT;
-use super::relay_url::{invalid_url_failure, setting_name};
+use super::relay_lists::RelayLists;
+use super::relay_url::setting_name;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
-use crate::channels::mail::relays::{Relay, Smtp, SmtpConfig, SmtpSetupError};
+#[cfg(feature = "cli")]
+use crate::channels::mail::relays::Relay;
+use crate::channels::mail::relays::{Smtp, SmtpConfig, SmtpSetupError};
 use crate::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer, SealKey};
 use crate::channels::{Announcement, Email};
 use crate::host::channel::Channel;
@@ -18,6 +21,7 @@ use crate::keys::text_file::{self, SMALL};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys;
+use crate::telemetry::metrics::RelayList;
 
 /// The part of an attempt's time that is kept for rendering. The relay's time limit ends first, so the error names the
 /// slow relay.
@@ -50,8 +54,10 @@ impl MailChannels {
         let dkim = settings.build_dkim_signer(&from)?;
         let renderer = settings.build_renderer(&letterhead)?;
         let smtp = settings.build_smtp(&from)?;
-        let mailer = || {
-            let mailer = Mailer::new(from.clone(), renderer.clone(), smtp.clone());
+        let relays = settings.parse_relays()?;
+        let mailer = |list| {
+            let smtp = smtp.as_ref().map(|smtp| relays.select(smtp, list));
+            let mailer = Mailer::new(from.clone(), renderer.clone(), smtp);
             let mailer = if settings.drop_mail { mailer.always_dropping() } else { mailer };
             let mailer = settings.parse_bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
             let mailer = dkim.iter().cloned().fold(mailer, Mailer::signing);
@@ -60,14 +66,15 @@ impl MailChannels {
             })
         };
         let description = settings.describe_mail(&from, &settings.read_seal_keys()?)?;
-        let email_mailer = mailer()?;
+        let email_mailer = mailer(RelayList::Main)?;
+        let bulk_mailer = mailer(RelayList::Bulk)?;
         let channels: Vec<Arc<dyn Channel>> = match links {
             Some(links) => {
                 let email = Email::new(directory.clone(), links.clone(), email_mailer);
-                vec![Arc::new(email), Arc::new(Announcement::new(directory, links, mailer()?))]
+                vec![Arc::new(email), Arc::new(Announcement::new(directory, links, bulk_mailer))]
             }
             None => {
-                vec![Arc::new(Email::without_links(email_mailer)), Arc::new(Announcement::without_links(mailer()?))]
+                vec![Arc::new(Email::without_links(email_mailer)), Arc::new(Announcement::without_links(bulk_mailer))]
             }
         };
         Ok(Self { channels, link_keys, description })
@@ -117,14 +124,12 @@ impl Settings {
     #[cfg(feature = "cli")]
     pub(crate) fn mailer_for_each_relay(&self) -> Result<Vec<(Relay, Mailer)>, Failure> {
         let from = self.default_sender(&self.default_mail_host())?;
-        // An error must name a relay by its position among all of them.
-        self.build_smtp(&from)?;
+        let smtp = self.build_smtp(&from)?;
         let renderer = self.build_renderer(&self.build_letterhead(&from, self.build_link_pages()?.as_ref()))?;
         let mut mailers = Vec::new();
-        for (relay, url) in self.parse_relays()?.into_iter().zip(&self.smtp_urls) {
-            let mut settings = self.clone();
-            settings.smtp_urls = vec![url.clone()];
-            let mailer = Mailer::new(from.clone(), renderer.clone(), settings.build_smtp(&from)?);
+        for (position, relay) in self.parse_relays()?.all.into_iter().enumerate() {
+            let smtp = smtp.as_ref().map(|smtp| smtp.select_relays(&[position], RelayList::Main));
+            let mailer = Mailer::new(from.clone(), renderer.clone(), smtp);
             let mailer = self.parse_bounce_addresses()?.into_iter().fold(mailer, Mailer::with_bounce_address);
             mailers.push((relay, self.build_dkim_signer(&from)?.into_iter().fold(mailer, Mailer::signing)));
         }
@@ -170,24 +175,18 @@ impl Settings {
         self.bounce_addresses.iter().map(parse).collect()
     }
 
-    fn parse_relays(&self) -> Result<Vec<Relay>, Failure> {
-        let relays = self
-            .smtp_urls
-            .iter()
-            .enumerate()
-            .map(|(index, url)| Relay::parse(url).map_err(|error| invalid_url_failure(index, url, error)));
-        relays.collect()
+    fn parse_relays(&self) -> Result<RelayLists, Failure> {
+        RelayLists::parse(&self.smtp_urls)
     }
 
     fn describe_mail(&self, from: &Mailbox, seal_keys: &[SealKey]) -> Result<String, Failure> {
-        let relays: Vec<String> = self.parse_relays()?.iter().map(Relay::to_string).collect();
-        if relays.is_empty() {
+        if !self.has_relay() {
             let unless = if self.drop_mail { "" } else { ", unless the database has been served with a relay" };
             return Ok(format!("--smtp-url is not set, so e-mail is dropped{unless}"));
         }
         let keys: String = seal_keys.iter().map(|key| format!("; seal key {}", key.id())).collect();
         let links = if self.sends_links() { "" } else { "; without --link-key, announcements and built-in links wait" };
-        Ok(format!("e-mail from {} through {}{keys}{links}", from.address, relays.join(", else ")))
+        Ok(format!("e-mail from {} {}{keys}{links}", from.address, self.parse_relays()?.describe()))
     }
 
     /// Reads the link keys, if there are any.
@@ -238,7 +237,7 @@ impl Settings {
             return Ok(None);
         }
         let helo = self.smtp_helo.clone().unwrap_or_else(|| from.address.domain().to_owned());
-        let mut config = SmtpConfig::new(self.parse_relays()?, helo);
+        let mut config = SmtpConfig::new(self.parse_relays()?.all, helo);
         config.extra_roots = self.extra_roots.clone();
         config.name_server = self.name_server;
         config.allow_plain_to_any_host = self.allow_plain_smtp_to_any_host;

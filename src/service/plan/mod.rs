@@ -5,6 +5,7 @@ pub(super) mod engine;
 pub(super) mod mail;
 pub(super) mod monitor;
 pub(super) mod own;
+mod relay_lists;
 pub(super) mod relay_url;
 #[cfg(test)]
 mod released;

@@ -11,6 +11,8 @@ use crate::service::failure::{Exit, Failure};
 const SMTP_EXAMPLE: &str = "smtps://USER:PASSWORD@HOST, or smtp://USER:PASSWORD@HOST for STARTTLS";
 const OAUTH_HINT: &str = "for OAuth, write \
     smtp://ADDRESS:CLIENT_SECRET@HOST?token-url=https://ISSUER/PATH&client-id=ID&scope=SCOPE, in quotes in a shell";
+const COMMON_OPTIONS_HINT: &str =
+    "any relay takes bulk=only, bulk=also, per-second=N and per-minute=N, as in ?bulk=only&per-second=10";
 const FILES_HINT: &str = "for a login in a file, write ?password-file=PATH or ?token-file=PATH";
 /// A comma is in the list because it separates URLs.
 const PASSWORD_ENCODING_HINT: &str = "if the URL has a password, percent-encode it: / is %2F, ? is %3F, # is %23, \
@@ -36,6 +38,7 @@ pub(super) fn invalid_url_failure(index: usize, url: &str, error: RelayError) ->
     let cause = describe_stray_text(url).map_or_else(|| describe_wrong_part(url, error), str::to_owned);
     let failure = Failure::new(Exit::Usage, format!("cannot use {}: {cause}", setting_name(index)));
     let has_wrong_option = error == RelayError::Trailing && url.contains('?');
+    let failure = if has_wrong_option { failure.advise(COMMON_OPTIONS_HINT) } else { failure };
     if let Some(example) = example_url(url.trim_start_matches(|c: char| !c.is_ascii_alphabetic())) {
         return failure.advise(format!("write {example}")).advise(KEY_ENCODING_HINT);
     }

@@ -166,8 +166,9 @@ pub struct Settings {
     /// mailgun://DOMAIN:KEY@api.mailgun.net. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
     /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. For OAuth, as at
     /// Microsoft 365: smtp://user:CLIENT_SECRET@host?token-url=URL&client-id=ID&scope=SCOPE. Or a token that another
-    /// program renews: smtp://user@host?token-file=PATH.
-    /// Repeat it for relays to try next; in the environment, separate them by commas.
+    /// program renews: smtp://user@host?token-file=PATH. The option bulk=only or bulk=also chooses the relays for bulk
+    /// mail, and per-second=N or per-minute=N sets one relay's rate.
+    /// Repeat the flag for relays to try next; in the environment, separate them by commas.
     /// Without a relay, this process leaves e-mail to other processes. If no process on this database has ever had a
     /// relay, e-mail is dropped.
     #[arg(

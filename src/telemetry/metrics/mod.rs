@@ -28,6 +28,7 @@ const CLAIM_SIZE_HISTOGRAM: &str = "postrider_claim_deliveries";
 const OUTCOME_BATCH_SIZE_HISTOGRAM: &str = "postrider_record_deliveries";
 
 const RELAY_CONNECTIONS_COUNTER: &str = "postrider_smtp_connections_opened_total";
+const BULK_RELAY_CONNECTIONS_COUNTER: &str = "postrider_smtp_bulk_connections_opened_total";
 
 const OBSERVER_CALLS_COUNTER: &str = "postrider_observers_heard_total";
 
@@ -78,6 +79,10 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
         "New sessions with a mail relay. Relays are numbered in the order of the settings, from 0."
     );
     describe_counter!(
+        BULK_RELAY_CONNECTIONS_COUNTER,
+        "New sessions for bulk mail, if it has its own relays. Those are numbered among themselves, from 0."
+    );
+    describe_counter!(
         UNSENT_MAIL_COUNTER,
         "E-mail deliveries that ended without a message: moot (nothing left to send), no_relay (dropped)."
     );
@@ -112,12 +117,31 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
 }
 
 /// Sets the counters of a mail channel to zero.
-pub(crate) fn init_mail_counters(channel: &ChannelName, relays: usize) {
+pub(crate) fn init_mail_counters(channel: &ChannelName) {
     for reason in [UnsentReason::Moot, UnsentReason::NoRelay] {
         counter!(UNSENT_MAIL_COUNTER, "channel" => channel.to_string(), "reason" => reason.as_str()).increment(0);
     }
+}
+
+/// The lists have separate counters, because sessions for bulk mail would hide that resets go to a spare.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RelayList {
+    Main,
+    Bulk,
+}
+
+impl RelayList {
+    const fn counter_name(self) -> &'static str {
+        match self {
+            Self::Main => RELAY_CONNECTIONS_COUNTER,
+            Self::Bulk => BULK_RELAY_CONNECTIONS_COUNTER,
+        }
+    }
+}
+
+pub(crate) fn init_relay_counters(list: RelayList, relays: usize) {
     for relay in 0..relays {
-        counter!(RELAY_CONNECTIONS_COUNTER, "relay" => relay.to_string()).increment(0);
+        counter!(list.counter_name(), "relay" => relay.to_string()).increment(0);
     }
 }
 
@@ -128,9 +152,9 @@ pub(crate) fn count_fetched(channel: &ChannelName, succeeded: usize, failed: usi
     }
 }
 
-/// Counts a new session with a mail relay. `relay` is the relay's position in the settings.
-pub(crate) fn count_relay_connection(relay: usize) {
-    counter!(RELAY_CONNECTIONS_COUNTER, "relay" => relay.to_string()).increment(1);
+/// Counts a new session with a mail relay. `relay` is the relay's position in its list.
+pub(crate) fn count_relay_connection(list: RelayList, relay: usize) {
+    counter!(list.counter_name(), "relay" => relay.to_string()).increment(1);
 }
 
 /// The reason that a mail delivery ended without a message.

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// a connection and a login first. Without the margin, a late message would be one too many in the next minute.
 const MINUTE_WITH_MARGIN: Duration = Duration::from_secs(65);
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct ConfiguredRate {
     pub(super) per_second: Option<NonZeroU32>,
     pub(super) per_minute: Option<NonZeroU32>,

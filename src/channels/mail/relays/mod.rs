@@ -51,7 +51,7 @@ pub(crate) use self::attempt::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES,
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub use self::judge::{Stage, judge};
 #[cfg(feature = "embed")]
-pub(crate) use self::options::find_option_error;
+pub(crate) use self::options::{BulkOption, find_option_error};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;

@@ -10,7 +10,7 @@ use crate::model::mutex::IgnorePoison;
 /// The idle connections of each relay. A connection is either here or in use by a single transaction. A transaction that
 /// is dropped drops its connection too.
 pub(super) struct Pool<C> {
-    limits: ConnectionLimits,
+    pub(super) limits: ConnectionLimits,
     idle: Vec<Mutex<Vec<IdleConnection<C>>>>,
 }
 

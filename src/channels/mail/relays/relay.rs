@@ -8,8 +8,9 @@ use rustls::pki_types::ServerName;
 use url::{Host, Url};
 
 use super::api::ProviderApi;
+use super::configured_rate::ConfiguredRate;
 use super::login::RelayLogin;
-use super::options::RelayOptions;
+use super::options::{BulkOption, RelayOptions};
 
 /// The most bytes of user name and password together. AUTH PLAIN then fits in one command line of 512 octets (RFC 5321
 /// 4.5.3.1.4, RFC 4954 4).
@@ -89,6 +90,7 @@ pub struct Relay {
     login: Option<RelayLogin>,
     /// `None` for SMTP.
     api: Option<ProviderApi>,
+    rate: ConfiguredRate,
 }
 
 impl Relay {
@@ -110,9 +112,21 @@ impl Relay {
     /// - `ses://KEY_ID:SECRET@email.eu-west-1.amazonaws.com`, or another host with `?region=NAME`
     /// - `mailgun://DOMAIN:KEY@api.mailgun.net`
     ///
+    /// `?per-second=N` or `?per-minute=N` replaces the rates of [`Smtp`](super::Smtp) for this relay. The option `bulk=`
+    /// is only for `Settings`. If you build the channels yourself, give `Announcement` its own `Smtp` instead.
+    ///
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse(text: &str) -> Result<Self, RelayError> {
+        match Self::parse_with_bulk_option(text)? {
+            (relay, None) => Ok(relay),
+            // One `Smtp` is one list of relays, so it would ignore the option.
+            (_, Some(_)) => Err(RelayError::Trailing),
+        }
+    }
+
+    /// Like [`parse`](Self::parse), for a caller that builds a list of relays for each channel.
+    pub(crate) fn parse_with_bulk_option(text: &str) -> Result<(Self, Option<BulkOption>), RelayError> {
         if text.chars().any(|c| c.is_control() || c.is_whitespace()) {
             return Err(RelayError::Syntax); // the URL parser would drop them silently
         }
@@ -120,7 +134,7 @@ impl Relay {
             .map_err(|error| if has_unescaped_password(text) { RelayError::Credentials } else { error })
     }
 
-    fn parse_url(text: &str) -> Result<Self, RelayError> {
+    fn parse_url(text: &str) -> Result<(Self, Option<BulkOption>), RelayError> {
         let mut url = Url::parse(text).map_err(|error| match error {
             url::ParseError::InvalidPort => RelayError::Port,
             url::ParseError::EmptyHost | url::ParseError::InvalidDomainCharacter => RelayError::Host,
@@ -150,13 +164,20 @@ impl Relay {
         if api.is_some() && !matches!(login, Some(RelayLogin::Password(_) | RelayLogin::PasswordFile(..))) {
             return Err(RelayError::Credentials);
         }
-        Ok(Self { security, host, port, login, api })
+        Ok((Self { security, host, port, login, api, rate: options.rate }, options.bulk))
     }
 
     /// The server of an HTTPS URL, in the form that the resolver and the connector take.
     pub(super) fn https_server(url: &Url) -> Option<Self> {
         let host = url.host()?.to_owned();
-        Some(Self { security: Security::Implicit, host, port: url.port_or_known_default()?, login: None, api: None })
+        Some(Self {
+            security: Security::Implicit,
+            host,
+            port: url.port_or_known_default()?,
+            login: None,
+            api: None,
+            rate: ConfiguredRate::default(),
+        })
     }
 
     /// The protection of connections to this relay.
@@ -175,6 +196,10 @@ impl Relay {
 
     pub(super) const fn api(&self) -> Option<&ProviderApi> {
         self.api.as_ref()
+    }
+
+    pub(super) const fn rate(&self) -> ConfiguredRate {
+        self.rate
     }
 
     pub(super) const fn login(&self) -> Option<&RelayLogin> {

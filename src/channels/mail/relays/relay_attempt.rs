@@ -22,7 +22,7 @@ use crate::model::error_kinds::{BULK_LIMIT, RELAY_BUSY};
 use crate::model::receipt::Receipt;
 use crate::outbound::set_receipt;
 use crate::queue::READ_RETRY_DELAY;
-use crate::telemetry::metrics;
+use crate::telemetry::metrics::{self, RelayList};
 
 /// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
 /// and deferred at full speed.
@@ -142,7 +142,8 @@ impl RelayAttempt<'_> {
 
     /// Waits until the stated rate allows a message.
     async fn wait_for_rate_limit(&self, until: Instant) -> Result<(), RelayOutcome> {
-        let (Some(interval), Some(reads)) = (self.smtp.rate.interval(), self.deadline.context.database()) else {
+        let interval = self.smtp.relays[self.relay].rate().interval().or(self.smtp.rate.interval());
+        let (Some(interval), Some(reads)) = (interval, self.deadline.context.database()) else {
             return Ok(());
         };
         match self.budget.shared.wait_for_turn(reads, interval, self.mail.priority, until).await {
@@ -260,7 +261,7 @@ impl RelayAttempt<'_> {
         }
         let connection =
             RelaySession::open(connector, &relays[relay], self.deadline.step_deadline(self.time_budget)).await?;
-        metrics::count_relay_connection(relay);
+        metrics::count_relay_connection(self.smtp.list, relay);
         Ok(PooledConnection::new(connection))
     }
 
@@ -289,7 +290,13 @@ impl RelayAttempt<'_> {
         let passes_soon = error.limit().is_some_and(|limit| limit != RelayLimit::Quota);
         if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.mark_failed(self.relay) {
             let (reason, cause) = (error.reported_reason(), error.reported_cause().map(ErrorCause::message));
-            tracing::warn!(relay = self.relay, %reason, cause, "a mail relay failed; for 30 s the other relays are tried first");
+            tracing::warn!(
+                relay = self.relay,
+                %reason,
+                cause,
+                bulk = (self.smtp.list == RelayList::Bulk).then_some(true),
+                "a mail relay failed; for 30 s the other relays are tried first"
+            );
         }
         let wait = self.deadline.context.info().throttled_delay();
         OfferOutcome::Done(match (action, verdict) {

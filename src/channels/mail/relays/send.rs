@@ -21,13 +21,14 @@ use super::relay_attempt::{RelayAttempt, RelayOutcome};
 use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::session::RelaySession;
-use super::sharing::ReplicaCoordinator;
+use super::sharing::{ReplicaCoordinator, budget_names};
 use super::token_login::TokenLogin;
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::NO_STARTTLS;
 use crate::outbound::{NameFiles, set_last_cause, tls, track_last_request};
+use crate::telemetry::metrics::{self, RelayList};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
 const MAX_WAIT_TO_SKIP_FAILED_RELAYS: Duration = Duration::from_secs(60);
@@ -39,6 +40,7 @@ const MAX_WAIT_TO_SKIP_FAILED_RELAYS: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct Smtp {
     pub(super) relays: Vec<Relay>,
+    pub(super) list: RelayList,
     pub(super) connector: Arc<RelayConnector>,
     pub(super) coordinator: Arc<ReplicaCoordinator>,
     pub(super) relay_order: Arc<RelayOrder>,
@@ -83,9 +85,10 @@ impl Smtp {
             token_logins,
         };
         Ok(Self {
-            coordinator: Arc::new(ReplicaCoordinator::new(&config.relays, config.connections)),
+            coordinator: Arc::new(ReplicaCoordinator::new(budget_names(&config.relays), config.connections)),
             relay_order: Arc::new(RelayOrder::new(config.relays.len())),
             relays: config.relays,
+            list: RelayList::Main,
             connector: Arc::new(connector),
             hasher: RandomState::new(),
             total_timeout: config.total_timeout,
@@ -108,8 +111,25 @@ impl Smtp {
         Self { rate: ConfiguredRate { per_minute, ..self.rate }, ..self }
     }
 
-    pub(crate) fn relay_count(&self) -> usize {
-        self.relays.len()
+    /// A client that knows only the relays at `positions`, so the first of them is no spare.
+    ///
+    /// Each budget keeps its name. So two accounts at one server share no rate, and a relay that is in two lists is
+    /// shared as it is between replicas.
+    #[cfg(feature = "embed")]
+    pub(crate) fn select_relays(&self, positions: &[usize], list: RelayList) -> Self {
+        let all_names = budget_names(&self.relays);
+        let names = positions.iter().map(|position| all_names[*position].clone()).collect();
+        Self {
+            relays: positions.iter().map(|position| self.relays[*position].clone()).collect(),
+            list,
+            coordinator: Arc::new(ReplicaCoordinator::new(names, self.coordinator.pool.limits)),
+            relay_order: Arc::new(RelayOrder::new(positions.len())),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn init_metrics(&self) {
+        metrics::init_relay_counters(self.list, self.relays.len());
     }
 
     /// Sends a message once. Dropping the future ends the attempt and closes its connection.

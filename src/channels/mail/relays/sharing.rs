@@ -24,15 +24,21 @@ pub(super) struct ReplicaCoordinator {
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
+/// The names under which replicas share the budgets. A name has no login, so further accounts at the same server get a
+/// number.
+pub(super) fn budget_names(relays: &[Relay]) -> Vec<String> {
+    let names: Vec<String> = relays.iter().map(Relay::to_string).collect();
+    let numbered = names.iter().enumerate().map(|(index, name)| {
+        let earlier = names[..index].iter().filter(|other| *other == name).count();
+        if earlier == 0 { name.clone() } else { format!("{name} {}", earlier + 1) }
+    });
+    numbered.collect()
+}
+
 impl ReplicaCoordinator {
-    pub(super) fn new(relays: &[Relay], limits: ConnectionLimits) -> Self {
-        // A name has no login, so further accounts at the same server get a number.
-        let names: Vec<String> = relays.iter().map(Relay::to_string).collect();
-        let budgets = names.iter().enumerate().map(|(index, name)| {
-            let earlier = names[..index].iter().filter(|other| *other == name).count();
-            RelayBudget::new(if earlier == 0 { name.clone() } else { format!("{name} {}", earlier + 1) })
-        });
-        Self { budgets: budgets.collect(), pool: Pool::new(limits, relays.len()), task: Mutex::default() }
+    pub(super) fn new(budget_names: Vec<String>, limits: ConnectionLimits) -> Self {
+        let pool = Pool::new(limits, budget_names.len());
+        Self { budgets: budget_names.into_iter().map(RelayBudget::new).collect(), pool, task: Mutex::default() }
     }
 
     pub(super) fn ensure_polling(self: &Arc<Self>, reads: &Reads) {
