@@ -237,11 +237,23 @@ impl HttpsClient {
     /// Sends a GET, and returns only the status. A refusal's text is not logged, because it may repeat a secret URL.
     #[cfg(feature = "embed")]
     pub(crate) async fn get_status(&self, destination: &Destination, limit: Duration) -> Result<ReplyCode, Reason> {
+        let response = self.send_without_log(Method::GET, destination, HeaderMap::new(), Bytes::new(), limit).await;
+        response.map(|reply| reply.status)
+    }
+
+    /// Like [`send`](Self::send), for a request with a secret that a refusal may repeat.
+    pub(crate) async fn send_without_log(
+        &self,
+        method: Method,
+        destination: &Destination,
+        headers: HeaderMap,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Reply, Reason> {
         let start = Instant::now();
         let deadline = start + limit;
-        let request = build_request(Method::GET, destination, HeaderMap::new(), Bytes::new())?;
-        let response = timeout_at(deadline, self.attempt(start, deadline, destination, request)).await;
-        response.unwrap_or(Err(Reason::Timeout)).map(|reply| reply.status)
+        let request = build_request(method, destination, headers, body)?;
+        timeout_at(deadline, self.attempt(start, deadline, destination, request)).await.unwrap_or(Err(Reason::Timeout))
     }
 
     fn attempt<'a>(

@@ -8,6 +8,7 @@ use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::authorization::OAuthClients;
 use super::body::BodySelection;
 use super::content::is_enabled;
 use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
@@ -27,6 +28,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::identity::reference_lookups::track;
 use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::error_kinds::UP_TO_DATE;
+use crate::outbound::oauth::TokenError;
 use crate::outbound::{Destination, DestinationError, HttpsClient};
 use crate::queue::{Effect, Reads, newer_waits};
 
@@ -47,12 +49,13 @@ const MAX_CONFLICT_RETRIES: u32 = 3;
 pub(crate) struct ScimSender {
     client: HttpsClient,
     secrets: Arc<dyn Secrets>,
+    oauth_clients: OAuthClients,
     quirks: QuirkCache,
 }
 
 impl ScimSender {
     pub(crate) fn new(client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
-        Self { client, secrets, quirks: QuirkCache::default() }
+        Self { client, secrets, oauth_clients: OAuthClients::default(), quirks: QuirkCache::default() }
     }
 
     /// Brings `subject` up to date at the delivery's destination.
@@ -122,6 +125,11 @@ impl ScimSender {
                 );
                 let counted = lease.attempt_since_retry <= MAX_COUNTED_AUTH_FAILURES;
                 if counted { outcome } else { Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY } }
+            }
+            Outcome::Retry { reason, .. }
+                if TokenError::is_from_issuer(reason) && lease.attempt_since_retry > MAX_COUNTED_AUTH_FAILURES =>
+            {
+                Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY }
             }
             Outcome::Failed { reason }
                 if provisioner.may_lack_address
@@ -238,14 +246,15 @@ impl ScimSender {
         purpose: RequestPurpose<'a>,
     ) -> Result<ScimPeer<'a>, PeerSetupError> {
         let base = Destination::parse_with(&destination.base_url, self.client.policy()).map_err(PeerSetupError::Url)?;
-        let secret = self.secrets.resolve(&destination.secret).map_err(PeerSetupError::Secret)?;
+        let authorization =
+            self.oauth_clients.resolve(&*self.secrets, &destination.secret).map_err(PeerSetupError::Secret)?;
         Ok(ScimPeer {
             needed_404_proof: Arc::default(),
             proven_missing: Mutex::default(),
             client: &self.client,
             id: destination.id,
             base,
-            authorization: secret.header_value(),
+            authorization,
             purpose,
             quirk_cache: &self.quirks,
             has_sent_request: false.into(),

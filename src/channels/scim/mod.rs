@@ -19,6 +19,7 @@ struct Guide;
 struct SyncGuide;
 
 mod attempt;
+mod authorization;
 mod body;
 mod channel;
 mod comparison;
@@ -59,6 +60,8 @@ pub use self::subject::Subject;
 pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise};
 
 pub(crate) use self::attempt::ScimSender;
+#[cfg(feature = "embed")]
+pub(crate) use self::authorization::OAuthClients;
 pub(crate) use self::synchronise::SynchronisationRequested;
 
 /// If row security hid rows of these, an account would be deleted at the destination, or a member removed.

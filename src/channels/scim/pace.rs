@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::body::BodyError;
 use super::peer::ResponseResult;
 use crate::model::mutex::IgnorePoison;
+use crate::outbound::oauth::TokenError;
 
 /// The wait before the first repetition of a request. It doubles with each further one.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -17,6 +18,8 @@ const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(200);
 const MAX_RETRIES: u32 = 5;
 /// How often it is repeated if the destination limits its rate: for 100 s, or as long as it asks.
 const MAX_RATE_LIMITED_RETRIES: u32 = 9;
+/// How often it is repeated if the token issuer is unavailable: for 10 s.
+const MAX_TOKEN_RETRIES: u32 = 2;
 /// A destination that asks for a longer wait ends the comparison.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(900);
 
@@ -53,6 +56,8 @@ impl RequestPacer {
         let Outcome::Retry { reason, not_before } = outcome else { return false };
         let max_retries = match reason {
             Reason::AuthenticationFailed | Reason::Tls => 0,
+            _ if reason == TokenError::Refused.reason() => 0,
+            _ if reason == TokenError::Unavailable.reason() => MAX_TOKEN_RETRIES,
             Reason::Code(status) if status.get() == 501 => 0,
             Reason::Code(status) if status.get() == 429 || not_before.is_some() => MAX_RATE_LIMITED_RETRIES,
             _ => MAX_RETRIES,

@@ -7,18 +7,21 @@ use chrono::{DateTime, Utc};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use postrider_actors::{Delivery, Outcome, Reason};
 use serde_json::Value;
+use tokio::time::Instant;
 
+use super::authorization::Authorization;
 use super::body::{BodySelection, ParsedBody, Resource, SearchFilter};
 use super::content::quote_filter_value;
 use super::pace::RequestPacer;
 use super::quirks::{DestinationQuirks, QuirkCache};
-use super::response::ScimResponse;
+use super::response::{ScimResponse, UNAUTHORIZED_RETRY_DELAY};
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::UNCONFIRMED_DELETION;
 use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
-use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, judge, pass_on_trace};
+use crate::outbound::oauth::{FETCH_RETRY_DELAY, TokenError};
+use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, Reply, judge, pass_on_trace, set_last_code};
 
 const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/scim+json");
 
@@ -38,7 +41,7 @@ pub(super) struct ScimPeer<'a> {
     pub(super) client: &'a HttpsClient,
     pub(super) id: DestinationId,
     pub(super) base: Destination,
-    pub(super) authorization: HeaderValue,
+    pub(super) authorization: Authorization,
     pub(super) purpose: RequestPurpose<'a>,
     pub(super) quirk_cache: &'a QuirkCache,
     /// Set by the first request.
@@ -313,7 +316,7 @@ impl ScimPeer<'_> {
         selection: BodySelection<'_>,
     ) -> ResponseResult {
         let destination = self.base.below(path, query).map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
-        let mut headers = HeaderMap::from_iter([(ACCEPT, MEDIA_TYPE), (AUTHORIZATION, self.authorization.clone())]);
+        let mut headers = HeaderMap::from_iter([(ACCEPT, MEDIA_TYPE)]);
         headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, MEDIA_TYPE)));
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
         let body = body.unwrap_or_default();
@@ -324,9 +327,9 @@ impl ScimPeer<'_> {
                 RequestPurpose::Attempt(delivery) => pass_on_trace(&mut headers, delivery),
                 RequestPurpose::Comparison(pacer) => pacer.wait_until_ready().await,
             }
-            let result = match self.client.send(method.clone(), &destination, headers.clone(), body.clone()).await {
+            let result = match self.send_authorized(&method, &destination, &headers, &body).await {
                 Ok(reply) => Ok(ScimResponse::read(reply, selection).await),
-                Err(reason) => Err(judge(&Err(reason))),
+                Err(outcome) => Err(outcome),
             };
             if let Ok(response) = &result
                 && self.client.is_retry_status(response.status)
@@ -340,6 +343,36 @@ impl ScimPeer<'_> {
                 // Microsoft Entra ID refuses a DELETE that asks for JSON. Others may refuse one that does not.
                 _ if is_refused && method == Method::DELETE && headers.remove(ACCEPT).is_some() => {}
                 _ => return result,
+            }
+        }
+    }
+
+    /// Gets the header for each request, because a comparison can outlast a token. If the destination refuses a token
+    /// from before this call, the request is repeated with a new one.
+    async fn send_authorized(
+        &self,
+        method: &Method,
+        destination: &Destination,
+        headers: &HeaderMap,
+        body: &Bytes,
+    ) -> Result<Reply, Outcome> {
+        let began = Instant::now();
+        loop {
+            let (authorization, token) = self.authorization.header(self.client).await.map_err(|error| {
+                // The history must not show an earlier request's status beside this error.
+                set_last_code(None);
+                // All deliveries to the destination wait, because none of them would get a token.
+                let wait = if error == TokenError::Refused { UNAUTHORIZED_RETRY_DELAY } else { FETCH_RETRY_DELAY };
+                Outcome::Retry { reason: error.reason(), not_before: Some(wait) }
+            })?;
+            let mut headers = headers.clone();
+            headers.insert(AUTHORIZATION, authorization);
+            let sent = self.client.send(method.clone(), destination, headers, body.clone()).await;
+            let reply = sent.map_err(|reason| judge(&Err(reason)))?;
+            let Some(refused) = token.filter(|_| reply.status.get() == 401) else { return Ok(reply) };
+            self.authorization.forget(&refused);
+            if refused.received_at >= began {
+                return Ok(reply);
             }
         }
     }

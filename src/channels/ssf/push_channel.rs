@@ -262,8 +262,8 @@ impl PushSender {
         // An operator can fix keys and secrets, so the delivery waits for them.
         let authorization = stream.authorization.as_ref().filter(|_| is_registered_origin(stream, &destination));
         if let Some(reference) = authorization {
-            match self.secrets.resolve(reference) {
-                Ok(secret) => headers.insert(AUTHORIZATION, secret.header_value()),
+            match self.secrets.resolve(reference).and_then(|secret| secret.authorization_header()) {
+                Ok(header) => headers.insert(AUTHORIZATION, header),
                 Err(error) => {
                     tracing::warn!(stream = %stream.id, secret = %reference, error = %error, "the stream's secret is not available; its deliveries are retried");
                     return Outcome::retry(Reason::Secret);

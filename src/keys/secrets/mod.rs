@@ -5,6 +5,7 @@
 
 pub(crate) mod refused;
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -82,6 +83,21 @@ impl SecretText {
     /// Returns the text as a header value that is marked as sensitive.
     pub fn header_value(&self) -> HeaderValue {
         self.0.clone()
+    }
+
+    /// Like [`header_value`](Self::header_value), but refuses the line of an OAuth client. If an operator writes
+    /// `file:NAME` for `oauth:NAME`, the receiver must not get the client secret.
+    pub(crate) fn authorization_header(&self) -> Result<HeaderValue, SecretError> {
+        let text = self.to_text();
+        if text.contains("token-url=") && text.contains("client-secret=") {
+            let message = "it is an OAuth client and no header; name it as oauth:NAME, which only SCIM takes";
+            return Err(SecretError::Unreadable(io::Error::new(io::ErrorKind::InvalidData, message)));
+        }
+        Ok(self.header_value())
+    }
+
+    pub(crate) fn to_text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(self.0.as_bytes())
     }
 
     /// Returns whether `shown` is this secret. The comparison takes the same time however much of it matches.

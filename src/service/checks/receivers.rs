@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 
 use super::check::CheckResult;
-use crate::channels::scim::destinations;
+use crate::channels::scim::{OAuthClients, destinations};
 use crate::channels::webhook::WebhookKey;
 use crate::channels::webhook::key_check::WebhookKeyCheck;
 use crate::identity::{clients, streams};
@@ -21,24 +21,43 @@ pub async fn check_secrets(
         return Ok(Vec::new());
     }
     let destinations = destinations(&mut *connection).await?.into_iter().filter(|destination| !destination.is_paused);
-    let mut used: Vec<(String, SecretRef)> = destinations
-        .map(|destination| (format!("SCIM destination {}", destination.name), destination.secret))
+    let mut used: Vec<UsedSecret> = destinations
+        .map(|destination| UsedSecret {
+            receiver: format!("SCIM destination {}", destination.name),
+            secret: destination.secret,
+            is_for_scim: true,
+        })
         .collect();
     for stream in streams(connection).await?.into_iter().filter(|stream| stream.status == "enabled") {
         // A receiver that set up its own stream has no secret in a store.
         let stored = stream.secret.filter(|secret| !secret.starts_with("receiver:"));
         if let Some(secret) = stored.and_then(|secret| secret.parse().ok()) {
-            used.push((format!("event stream of {}", stream.receiver), secret));
+            used.push(UsedSecret {
+                receiver: format!("event stream of {}", stream.receiver),
+                secret,
+                is_for_scim: false,
+            });
         }
     }
     Ok((!used.is_empty()).then(|| check_secrets_resolve(&used, secrets)).into_iter().collect())
 }
 
-fn check_secrets_resolve(used: &[(String, SecretRef)], secrets: &dyn Secrets) -> CheckResult {
+struct UsedSecret {
+    receiver: String,
+    secret: SecretRef,
+    is_for_scim: bool,
+}
+
+fn check_secrets_resolve(used: &[UsedSecret], secrets: &dyn Secrets) -> CheckResult {
     const CHECK_NAME: &str = "secrets";
-    let missing = |(receiver, secret): &(String, SecretRef)| {
-        let error = secrets.resolve(secret).err()?;
+    let missing = |UsedSecret { receiver, secret, is_for_scim }: &UsedSecret| {
+        let error = if *is_for_scim {
+            OAuthClients::default().resolve(secrets, secret).err()?
+        } else {
+            secrets.resolve(secret).and_then(|text| text.authorization_header()).err()?
+        };
         let cause = match &error {
+            SecretError::NotConfigured if secret.as_str().starts_with("oauth:") => "only SCIM takes oauth:".to_owned(),
             SecretError::NotConfigured => "no folder of secrets is set".to_owned(),
             _ => error.to_string(),
         };
@@ -141,7 +160,11 @@ mod tests {
         let folder = support::temp_dir();
         std::fs::create_dir_all(folder.path().join("okta")).unwrap();
         std::fs::write(folder.path().join("slack"), "Bearer x").unwrap();
-        let used = ["slack", "okta", "aws"].map(|name| (name.to_uppercase(), format!("file:{name}").parse().unwrap()));
+        let used = ["slack", "okta", "aws"].map(|name| UsedSecret {
+            receiver: name.to_uppercase(),
+            secret: format!("file:{name}").parse().unwrap(),
+            is_for_scim: true,
+        });
         let check = check_secrets_resolve(&used, &LocalSecrets::new(Some(folder.path().to_owned())));
         assert_eq!(check.verdict, CheckVerdict::Warn);
         for part in ["OKTA (file:okta)", "/okta: it is a folder", "AWS (file:aws)", "/aws: the file does not exist"] {

@@ -365,6 +365,7 @@ mod tests {
             ("smtps://user@mail.example:12#34@relay.example", Credentials),
             ("smtps://relay.example/path", Trailing),
             ("smtps://relay.example?a=b", Trailing),
+            ("smtps://relay.example?bulk=only", Trailing),
             ("smtps://me@relay.example?password-file", Trailing),
             ("smtps://me@relay.example?token-file=a&token-file=b", Trailing),
             ("smtps://me@relay.example?token-file=", Credentials),

@@ -14,7 +14,7 @@ impl EditableReceiver for Destinations {
             Input::text("name", "Name", details.map(|details| details.name.as_str())).required(),
             Input::text("authorization", "Authorization", details.map(|details| details.authorization.as_str()))
                 .required()
-                .hint("The name of a secret, as `file:NAME` or `env:NAME`."),
+                .hint("The name of a secret, as `file:NAME`, `env:NAME` or `oauth:NAME`."),
             Input::select(
                 "method",
                 "Method",

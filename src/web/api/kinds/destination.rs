@@ -18,7 +18,7 @@ pub(in crate::web::api) struct Given {
     /// The base URL of the SCIM API. A new one must lead to the same service.
     #[schema(examples("https://chat.example.com/scim/v2"))]
     url: Option<String>,
-    /// The name of the secret for the Authorization header: `file:NAME` or `env:NAME`.
+    /// The name of the secret for the Authorization header: `file:NAME`, `env:NAME` or `oauth:NAME`.
     #[schema(examples("file:chat"))]
     authorization: Option<String>,
     /// The method that changes accounts and groups. Default: `auto`.

@@ -82,6 +82,9 @@ pub(super) fn comparison_failure(what: &str, error: &CompareError) -> Failure {
             (Exit::Failed, "pass --extra-roots FILE if `serve` has it")
         }
         CompareError::Request { reason: Reason::AuthenticationFailed, .. } => (Exit::Failed, "renew the secret"),
+        CompareError::Request { reason, .. } if reason.to_string().starts_with("token_") => {
+            (Exit::Failed, "check the token issuer and the client secret in oauth:NAME; the log has the cause")
+        }
         CompareError::Record(_) => (Exit::Failed, "run the command again"),
         _ => (Exit::Failed, "run the command again; if the destination cannot be read, --resend sends everything"),
     };

@@ -32,7 +32,8 @@ pub(crate) struct DestinationFlags {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// The secret for the Authorization header, named as file:NAME or env:NAME. It includes the scheme, such as Bearer.
-    /// A new destination needs it.
+    /// With oauth:NAME, Postrider fetches access tokens, and that file or variable has the line
+    /// token-url=URL&client-id=ID&scope=SCOPE&client-secret=SECRET. A new destination needs it.
     #[arg(long, value_name = "SECRET")]
     authorization: Option<SecretRef>,
     /// The HTTP method that changes accounts and groups there. auto uses the one that the destination declares, and tries
