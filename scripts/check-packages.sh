@@ -38,6 +38,9 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/peers/ma
 "$tools/bin/ruff" check --ignore ANN "${ruff[@]}"
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/mail_sdks
 
+# The issuer and the relay that judge fetched tokens.
+"$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/token_issuer.cjs
+
 # The scripts that compose and judge the shapes of mail.
 ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/peers/mail_shapes)
 "$tools/bin/ruff" format --check "${ruff[@]}"

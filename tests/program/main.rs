@@ -12,6 +12,7 @@ mod issuer;
 mod keys;
 mod manual;
 mod model;
+mod oauth;
 mod primary;
 mod queue;
 mod receivers;

@@ -3,4 +3,4 @@
 pub mod content;
 pub mod custom;
 pub mod email;
-mod relays;
+pub mod relays;

@@ -1,3 +1,4 @@
 //! Tests of `src/channels/mail/relays`. `tests/channels/mail/relays` has those of SMTP.
 
-mod api;
+pub mod api;
+mod bulk;

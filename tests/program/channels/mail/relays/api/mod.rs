@@ -21,10 +21,10 @@ macro_rules! for_each_provider {
 
 mod connection;
 mod delivery;
-mod mock;
+pub mod mock;
 mod operators;
 mod permissions;
 mod receipts;
 mod sdks;
-mod service;
+pub mod service;
 mod shapes;
