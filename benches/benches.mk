@@ -1,6 +1,7 @@
 # The benchmarks. benches/README.md describes them.
 
 .PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
+.PHONY: short-tokens blocked-bulk
 
 # bench prints the figures of docs/performance.md. It needs two cores that do nothing else.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
@@ -20,7 +21,7 @@ WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-post
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
 
-## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next seven take PROGRAM=FILE.
+## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next nine take PROGRAM=FILE.
 capacity: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
 
@@ -40,6 +41,14 @@ mail-api: measured-program
 ## Measure: The delay of password resets beside a newsletter, at four relays with limits.
 limited-relay: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/limited_relay.py $(MEASURED)
+
+## Measure: The delay of password resets beside a newsletter whose own relay has blocked the account.
+blocked-bulk: measured-program
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/blocked_bulk.py $(MEASURED)
+
+## Measure: Failed attempts and fetches, while mail flows for two minutes with access tokens that last 10 s.
+short-tokens: measured-program
+	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/short_tokens.py $(MEASURED)
 
 ## Measure: Recovery after an outage, round trips and connections, at a database that is 25 ms away.
 distant-database: measured-program

@@ -8,16 +8,13 @@ Each relay has a database and two replicas of `serve` with default settings. All
 import asyncio
 import math
 import os
-import socket
-import subprocess
 import sys
 import time
-from contextlib import AsyncExitStack, suppress
-from urllib.parse import urlsplit
+from contextlib import AsyncExitStack
 
 from relay import Relay
+from replicas import ask, start
 
-CLUSTER: str = os.environ["POSTRIDER_TEST_DATABASE_URL"]
 BULK: int = 3000
 RESETS: int = 100
 # In seconds: between resets, and for the last resets to arrive.
@@ -25,48 +22,9 @@ APART: float = 0.5
 PATIENCE: float = 10
 
 
-async def ask(psql: asyncio.subprocess.Process, query: str) -> int:
-    assert psql.stdin
-    assert psql.stdout
-    psql.stdin.write(f"{query};\n".encode())
-    return int(await psql.stdout.readline())
-
-
-async def end(process: asyncio.subprocess.Process) -> None:
-    with suppress(ProcessLookupError):
-        process.terminate()
-    await process.wait()
-
-
-async def start(stack: AsyncExitStack, program: str, relay: Relay) -> asyncio.subprocess.Process:
-    """Starts the relay and its replicas, and returns a psql that is connected to their database."""
-    relay_url = await relay.start()
-    silent_names = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-    silent_names.bind(("127.0.0.1", 0))
-    cluster, database = urlsplit(CLUSTER), f"relay_{urlsplit(relay_url).port}"
-    url = f"postgres://{cluster.netloc}/{database}?{cluster.query}"
-    environment = {"DATABASE_URL": url, "POSTRIDER_NAME_SERVER": f"127.0.0.1:{silent_names.getsockname()[1]}"}
-    await asyncio.to_thread(subprocess.run, ["psql", "-qX", CLUSTER, "-c", f"create database {database}"], check=True)
-    stack.callback(subprocess.run, ["psql", "-qX", CLUSTER, "-c", f"drop database {database} (force)"])
-    await asyncio.to_thread(subprocess.run, [program, "migrate"], env=environment, check=True, capture_output=True)
-    mail = ["--smtp-url", relay_url, "--mail-from", "post@idp.example"]
-    for _ in range(2):
-        serve = await asyncio.create_subprocess_exec(
-            program, "serve", *mail, "--listen", "127.0.0.1:0", env=environment, stderr=subprocess.DEVNULL
-        )
-        stack.push_async_callback(end, serve)
-    psql = await asyncio.create_subprocess_exec(
-        "psql", "-qXAt", "-v", "ON_ERROR_STOP=1", url, stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    )
-    stack.push_async_callback(end, psql)
-    while await ask(psql, "select count(*) from postrider.replicas") < 2:
-        await asyncio.sleep(0.1)
-    return psql
-
-
 async def measure(program: str, limit: str, relay: Relay, recorded: asyncio.Barrier) -> str:
     async with AsyncExitStack() as stack:
-        psql = await start(stack, program, relay)
+        psql = await start(stack, program, 2, "--smtp-url", await relay.start())
         news = "postrider.send_mail(array['reader' || n || '@rcpt.example'], 'News', 'Text', bulk => true)"
         await ask(psql, f"begin; select count({news}) from generate_series(1, {BULK}) n")
         await recorded.wait()

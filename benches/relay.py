@@ -5,20 +5,27 @@ import math
 import re
 import threading
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 
 LARGEST_MESSAGE: int = 32 << 20
+EHLO_REPLY: bytes = b"250-relay\r\n250-AUTH PLAIN XOAUTH2\r\n250 PIPELINING\r\n"
 
 
 @dataclass
 class Relay:
-    """Its refusals are from tests/data/smtp_limits.csv."""
+    """Its refusals at a limit are from tests/data/smtp_limits.csv."""
 
     answer_seconds: float = 0.1
     per_second: float = math.inf
     connections: float = math.inf
     messages_at_once: float = math.inf
+    # Judges a line with AUTH.
+    accepts_login: Callable[[str], bool] = lambda _: True
+    is_suspended: bool = False
+    # It hangs up after each message, so that each needs a login.
+    hangs_up: bool = False
     # The time at which the relay accepted each message, by the part before the @ of its recipient.
     arrivals: dict[str, float] = field(default_factory=dict)
     refusals: int = 0
@@ -51,17 +58,23 @@ class Relay:
         writer.write(b"220 relay\r\n")
         recipient = ""
         while (line := (await reader.readline()).decode()) and not line.startswith("QUIT"):
-            reply = b"250-relay\r\n250 PIPELINING\r\n" if line.startswith("EHLO") else b"250 ok\r\n"
+            reply = EHLO_REPLY if line.startswith("EHLO") else b"250 ok\r\n"
             if line.startswith("RCPT"):
                 recipient = re.split("[<@]", line)[1]
+            elif line.startswith("AUTH"):
+                reply = b"235 ok\r\n" if self.accepts_login(line) else self.refuse(b"535 5.7.3 no\r\n")
             elif line.startswith("DATA"):
                 writer.write(b"354 go on\r\n")
                 await reader.readuntil(b"\r\n.\r\n")
                 reply = await self.take(recipient)
             writer.write(reply)
+            if self.hangs_up and line.startswith("DATA"):
+                return
         writer.write(b"221 bye\r\n")
 
     async def take(self, recipient: str) -> bytes:
+        if self.is_suspended:
+            return self.refuse(b"554 Account suspended\r\n")
         now = time.monotonic()
         paid_at = max(self.paid_at, now) + 1 / self.per_second
         if paid_at > now + 1:
