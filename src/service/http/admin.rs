@@ -14,7 +14,7 @@ use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
 use crate::service::plan::webhooks::read_key;
 use crate::service::settings::Settings;
-use crate::web::admin::{Admin, Role, Visitor};
+use crate::web::admin::{Admin, Notice, Role, Visitor};
 
 pub(crate) enum AdminAuthentication {
     /// Visitors sign in.
@@ -73,6 +73,11 @@ impl AdminAuthentication {
         };
         let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?;
         let admin = admin.with_address_policy(settings.networks.policy());
+        let admin = match settings.admin_notice.clone() {
+            // The headline of a process that sends nothing on purpose would report that as a fault.
+            Some(text) => admin.with_notice(Notice { text, replaces_headline: !settings.send }),
+            None => admin,
+        };
         let admin = read_key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
         Ok(match self {
             Self::Credentials(logins) => {

@@ -149,6 +149,11 @@ pub struct Settings {
     #[arg(skip)]
     pub admin_accounts: Option<String>,
 
+    /// Says on the admin page's overview what this process is for. No release promises this.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub admin_notice: Option<String>,
+
     /// The API's rate limit: the most requests that this process accepts from one token in a second. The API is at
     /// /api/v1, and off until `postrider tokens add NAME` has made a token.
     #[arg(long, env = "POSTRIDER_API_PER_SECOND", value_name = "N", default_value_t = of_api::DEFAULT_REQUESTS_PER_SECOND)]

@@ -71,6 +71,7 @@ use sqlx::postgres::PgConnectOptions;
 
 use self::login::{Login, PasswordHashLookup};
 use self::operations::BulkOperationRunner;
+pub(crate) use self::overview::Notice;
 use crate::channels::body_limit::add_limit_message;
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
@@ -124,6 +125,7 @@ struct AdminInner {
     policy: AddressPolicy,
     webhook_key: Option<WebhookKey>,
     remark: Option<String>,
+    notice: Option<Notice>,
     has_logout: bool,
     login: Option<Arc<Login>>,
     password_hashes: Option<Box<PasswordHashLookup>>,
@@ -167,6 +169,7 @@ impl Admin {
             policy: AddressPolicy::default(),
             webhook_key: None,
             remark: None,
+            notice: None,
             has_logout: false,
             login: None,
             password_hashes: None,
@@ -204,6 +207,11 @@ impl Admin {
     /// Shows `remark` at the foot of every page. Call this before you clone or mount the page.
     pub fn with_remark(self, remark: impl Into<String>) -> Self {
         self.configure(|inner| inner.remark = Some(remark.into()))
+    }
+
+    #[cfg(feature = "service")]
+    pub(crate) fn with_notice(self, notice: Notice) -> Self {
+        self.configure(|inner| inner.notice = Some(notice))
     }
 
     /// Adds a button to log out. It posts to `logout` below the path of the page, and the host must serve that path.

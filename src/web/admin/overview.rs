@@ -2,18 +2,27 @@
 
 use axum::response::Response;
 use postrider_actors::Status;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::chart::{TimeRange, build_chart_with_latency};
 use super::context::RequestContext;
 use super::incidents::incidents_view;
 use super::problem::PageError;
-use super::replicas::summarize_states;
+use super::replicas::{describe_recovery, summarize_states};
 use super::view::time_view;
 use super::{announcements, holds};
 use crate::model::diagnosis::DeliveryHealth;
 use crate::queue::{self, ChannelActorHealth, Counted, Filter, QueueSnapshot};
 use crate::status::{format_delivered_ratio, read_status, success_label};
+
+/// The host's own words at the top of the overview.
+#[derive(Serialize)]
+#[cfg_attr(not(feature = "service"), allow(dead_code))]
+pub(crate) struct Notice {
+    pub(crate) text: String,
+    pub(crate) replaces_headline: bool,
+}
 
 pub(super) async fn show(context: RequestContext) -> Response {
     let page = build_page(&context).await;
@@ -34,6 +43,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let activity = queue::activity(&mut connection, range.length(), range.step()).await?;
     Ok(json!({
         "now": time_view(now, now),
+        "notice": context.admin.0.notice,
         "headline": status.headline,
         "wrong": incidents_view(context, &status, true),
         "announcements": announcements::in_progress_cards(context, &mut connection, now).await?,
@@ -55,9 +65,13 @@ fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value
         DeliveryHealth::Quiet => ("quiet", "cancelled"),
         DeliveryHealth::Sending => ("sending", "succeeded"),
     };
+    let recovery = describe_recovery(&snapshot.context.reports, name, snapshot.context.now);
     let (actors, are_well) = match ChannelActorHealth::from_reports(&snapshot.context.reports, name) {
         ChannelActorHealth::Running => ("Its actors are running.", true),
-        ChannelActorHealth::Degraded => ("Some of its actors have died. Others are running.", false),
+        ChannelActorHealth::Degraded => match &recovery {
+            Some(recovery) => (recovery.as_str(), true),
+            None => ("Some of its actors have died. Others are running.", false),
+        },
         ChannelActorHealth::Stopped => ("Its actors are down.", false),
         ChannelActorHealth::Absent => ("No replica sends here.", pending.least == 0),
     };

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::context::RequestContext;
 use super::problem::PageError;
 use super::view::time_view;
-use crate::queue::inspect::messages::format_duration;
+use crate::queue::inspect::messages::{ago, format_duration};
 use crate::queue::{self, ActorReport, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState};
 
 /// Among more replicas than this, only those with problems are expanded at first.
@@ -60,6 +60,29 @@ pub(super) fn summarize_states(replicas: &[ReplicaReport]) -> String {
             &format!(", {silent}{} silent", if silent >= usize::from(MAX_SILENT_REPLICAS) { " or more" } else { "" });
     }
     summary
+}
+
+/// Says when an actor of the channel was last restarted, if all of its actors are running again.
+pub(super) fn describe_recovery(replicas: &[ReplicaReport], channel: &str, now: DateTime<Utc>) -> Option<String> {
+    let troubled: Vec<&ActorReport> = replicas
+        .iter()
+        .filter(|replica| replica.state != ReplicaState::Silent)
+        .flat_map(|replica| &replica.actors)
+        .filter(|actor| actor.in_trouble && actor.channel_and_name().0 == Some(channel))
+        .collect();
+    if !troubled.iter().all(|actor| actor.has_state(ActorState::Running)) {
+        return None;
+    }
+    let latest = troubled.iter().filter_map(|actor| actor.last_restart_at).max()?;
+    Some(format!("Its actors are running. The supervisor restarted one {}.", ago(latest.min(now), now)))
+}
+
+/// Whether the supervisor has brought back every actor of the replica that died.
+pub(super) fn has_recovered(replica: &ReplicaReport) -> bool {
+    // The supervisor does not restart itself.
+    let is_back =
+        |actor: &ActorReport| actor.has_state(ActorState::Running) && actor.name != ChildId::Supervisor.kind();
+    replica.has_only_restarts() && replica.actors.iter().filter(|actor| actor.in_trouble).all(is_back)
 }
 
 fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {

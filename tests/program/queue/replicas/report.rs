@@ -66,7 +66,7 @@ async fn an_actor_that_is_down_in_a_host_is_named_everywhere_until_the_host_shut
 
     let name = format!("replica {} on {} (program-", host.replica(), machine.trim());
     let named = [name.as_str(), "webhook/sender 1 is down (1 restart, killed "];
-    shows(&serve.get("/admin").await.2, &named, &["Nothing is wrong"]);
+    shows(&serve.get("/admin").await.2, &named, &["Nothing is wrong", "The supervisor"]);
     shows(&serve.get("/admin/replicas").await.2, &["2 running (1 in trouble)", "sender 1 is down", "cleanup"], &[]);
     let summary = site.run(&["deliveries", "summary"]).await;
     shows(&summary.stderr, &[], &["nothing is wrong"]);
@@ -111,6 +111,10 @@ async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any
     ];
     for (name, silence, actors, ..) in &cases {
         register(&site, name, 1, silence, actors.clone()).await;
+        if *name == "stuck" {
+            let healed = ["The supervisor has restarted it.", "The supervisor restarted one 2m ago."];
+            shows(&serve.get("/admin").await.2, &healed, &["actors have died"]);
+        }
     }
     register(&site, "forgotten", 1, "25 hours", json!([])).await;
     site.sql("insert into postrider.replicas values ('old', '0.3.0', '{\"email\": {}}', now(), 'infinity')").await;
