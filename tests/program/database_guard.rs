@@ -88,7 +88,10 @@ async fn a_demo_follows_other_demos_but_no_service_that_came_after_them() {
     open_admin_page().await;
     run_command(site.command(&["demo"])).await.ok();
     site.database.execute(REMOVE_MARK).await;
+    // Those releases also left mail without its account.
+    site.database.execute("delete from postrider_identity.accounts where handle like '%-carol'").await;
     run_command(site.command(&["demo"])).await.ok();
+    assert_eq!(site.database.scalar::<i64>("select count(*) from postrider.deliveries").await, 17, "those of one demo");
 
     site.serve(&[]).await.terminate().await;
     site.assert_demo_is_refused().await;

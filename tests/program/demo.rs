@@ -45,11 +45,13 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();
     assert_eq!(listed.as_array().unwrap().len(), 17);
 
-    assert!(output.ends_with(&format!(" demo --admin --data {data}\n")), "{output}");
+    assert!(output.ends_with(&format!(" demo --live --data {data}\n")), "{output}");
     let serve = Serve::of(&scratch, command(&["demo", "--admin", "--data", &data, "--listen", "127.0.0.1:0"])).await;
     let (status, _, page) = serve.get("/admin").await;
-    assert!(status == 200 && page.contains("impostor"), "{page}");
+    assert!(status == 200 && page.contains("refusing") && page.contains("only shows a finished demo"), "{page}");
+    assert!(!page.contains("No replica sends resets") && !page.contains("--send off"), "{page}");
     let log = serve.terminate().await;
+    assert!(log.contains("only shows a finished demo") && !log.contains("--send"), "{log}");
     assert!(log.contains("INFO"), "the demo's log filter would hide the page's warnings: {log}");
 }
 
@@ -81,7 +83,7 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
         sqlx::query_scalar::<_, i64>(held).fetch_one(&mut connection).await.unwrap() == 0
     })
     .await;
-    assert!(demo(&database).await.ok().contains("Cancelled the pending deliveries of an earlier demo"));
+    assert!(demo(&database).await.ok().contains("Deleted the deliveries of an earlier demo"));
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod doctor;
 mod fixtures;
 mod issuer;
 mod keys;
+mod live_demo;
 mod manual;
 mod model;
 mod oauth;

@@ -129,7 +129,7 @@ pub(super) enum Command {
     },
     /// Catch all e-mail and webhooks, and show them in the browser. Needs no settings.
     Dev(Box<DevArguments>),
-    /// Deliver to local receivers that work, fail and hang. Takes about 15 seconds.
+    /// Deliver to local receivers that work, fail and hang. With --live, watch it heal.
     Demo(DemoArguments),
     /// See what is wrong (summary); list, explain, retry, cancel, hold.
     #[command(subcommand)]

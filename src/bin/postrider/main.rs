@@ -139,6 +139,7 @@ async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<Command
         Command::Demo(arguments) if arguments.admin => {
             commands::demo::serve_admin_page(global, arguments, signals).await
         }
+        Command::Demo(arguments) if arguments.live => commands::demo::run_live(global, arguments, signals).await,
         Command::Demo(_) => run_until_interrupted(signals, commands::demo::run(global)).await,
         Command::Migrate(arguments) => run_until_interrupted(signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, signals).await,

@@ -4,13 +4,16 @@ use std::error::Error;
 use std::net::SocketAddr;
 
 use clap::Args;
+use postrider::internal::bind;
 use postrider::local::postgres::default_data_folder;
+use tokio_util::sync::CancellationToken;
 
 use super::deliveries::table::terminal_width;
 use crate::arguments::{GlobalArguments, addresses};
 use crate::connection::{ConnectAttempts, connect};
 use crate::database::CommandDatabase;
 use crate::database_guard::{DatabaseGuard, GuardedCommand};
+use crate::demo::LiveDemo;
 use crate::failure::{Exit, Failure};
 use crate::or_fail::OrFail;
 use crate::public_listen::PublicListenArguments;
@@ -20,22 +23,32 @@ use crate::{demo, run_until_interrupted, serve};
 
 #[derive(Debug, Args)]
 pub(crate) struct DemoArguments {
-    /// Do not run the demo, but serve the admin page on its deliveries. Sends nothing.
-    #[arg(long)]
+    /// Run until Ctrl-C, with the admin page: messages flow while actors are killed and receivers go down.
+    #[arg(long, group = "page")]
+    pub(crate) live: bool,
+
+    /// Only show a finished demo on the admin page. Sends nothing.
+    #[arg(long, group = "page")]
     pub(crate) admin: bool,
 
-    /// The address of that page.
-    #[arg(long, requires = "admin", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
+    /// The address of the admin page and the health routes, on this machine.
+    #[arg(long, requires = "page", value_name = "ADDR:PORT", default_value = "127.0.0.1:8642",
           value_parser = addresses::parse_listen_address)]
     listen: SocketAddr,
 }
 
-pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
+/// Opens the database, and migrates it if the guard accepts it.
+async fn open_database(global: &GlobalArguments) -> Result<(CommandDatabase, DatabaseGuard), Failure> {
     let database = CommandDatabase::open_or_create(&with_demo_folder(global)?).await?;
     let command = GuardedCommand::Demo { is_in_own_folder: is_in_own_folder(global), is_admin_page: false };
     let guard = DatabaseGuard::acquire(&database, command).await?;
     let migrated = postrider::migrate(&mut connect(&database, ConnectAttempts::Once).await?).await;
     migrated.or_exit(Exit::Failed)?;
+    Ok((database, guard))
+}
+
+pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
+    let (database, guard) = open_database(global).await?;
     let connection = connect(&database, ConnectAttempts::Once).await?;
     let as_expected = demo::run(&database.primary, connection, guard).await.map_err(to_failure)?;
     database.close().await?;
@@ -43,13 +56,51 @@ pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
     let program = std::env::args().next().unwrap_or_else(|| "postrider".into());
-    let command = format!("  {program} demo --admin");
+    let command = format!("  {program} demo --live");
     let flags = database_flags();
     let is_long = terminal_width().is_some_and(|width| command.len() + flags.len() > width);
     let line_break = if is_long && !flags.is_empty() { " \\\n   " } else { "" };
     Ok(format!(
-        "\nEverything went as expected. To see it at http://127.0.0.1:8642/admin, run:\n{command}{line_break}{flags}\n"
+        "\nEverything went as expected. To watch Postrider heal in your browser, run:\n{command}{line_break}{flags}\n"
     ))
+}
+
+/// The first signal after the start ends the demo in order, and a second one ends it at once.
+pub(crate) async fn run_live(
+    global: &GlobalArguments,
+    arguments: &DemoArguments,
+    signals: &mut ShutdownSignals,
+) -> Result<String, Failure> {
+    check_listen_address(arguments.listen)?;
+    let (listener, _) = bind(arguments.listen).await?;
+    let (database, mut guard) = run_until_interrupted(signals, open_database(global)).await?;
+    let start = async {
+        let connection = connect(&database, ConnectAttempts::Once).await?;
+        let start = LiveDemo::start(&database.primary, connection, &mut guard, listener, is_in_own_folder(global));
+        start.await.map_err(to_failure)
+    };
+    let demo = run_until_interrupted(signals, Box::pin(start)).await?;
+    let stop = CancellationToken::new();
+    let second_signal = async {
+        signals.next().await;
+        stop.cancel();
+        signals.next().await;
+    };
+    tokio::select! {
+        ended = demo.run(guard, &stop) => ended.map_err(to_failure)?,
+        () = second_signal => return Err(Failure::interrupted()),
+    }
+    database.close().await?;
+    Ok(String::new())
+}
+
+fn check_listen_address(listen: SocketAddr) -> Result<(), Failure> {
+    if listen.ip().is_loopback() {
+        return Ok(());
+    }
+    let what = format!("--listen {listen} would open the demo's admin page to other machines without authentication");
+    let advice = format!("use 127.0.0.1:{}, and reach it from another machine with `ssh -L`", listen.port());
+    Err(Failure::new(Exit::Usage, what).advise(advice))
 }
 
 pub(crate) async fn serve_admin_page(
@@ -57,6 +108,7 @@ pub(crate) async fn serve_admin_page(
     arguments: &DemoArguments,
     signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
+    check_listen_address(arguments.listen)?;
     let command = GuardedCommand::Demo { is_in_own_folder: is_in_own_folder(global), is_admin_page: true };
     let global = with_demo_folder(global)?;
     let check_existence = async {
@@ -91,5 +143,16 @@ fn to_failure(error: Box<dyn Error + Send + Sync>) -> Failure {
         // A `Failure` already prints its causes.
         Some(failure) => Failure::new(Exit::Failed, failure.to_string()),
         None => Failure::of(Exit::Failed, &*error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_listens_only_on_this_machine() {
+        let is_accepted = |address: [u8; 4]| check_listen_address((address, 8642).into()).is_ok();
+        assert_eq!([[127, 0, 0, 2], [0, 0, 0, 0], [192, 0, 2, 1]].map(is_accepted), [true, false, false]);
     }
 }

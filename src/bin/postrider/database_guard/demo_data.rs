@@ -2,8 +2,16 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
-/// The start of the names of all demos' clients, accounts and customers, in every release.
+/// The start of the names of all demos' clients, accounts, customers and operators, in every release.
 pub(crate) const DEMO_NAME_PREFIX: &str = "postrider-demo-";
+
+/// The condition that the delivery `d` is an e-mail of an earlier demo. Up to 0.8.0, each demo deleted the accounts
+/// that the one before wrote to, so only its kind and time identify their mail.
+pub(crate) const EARLIER_DEMO_MAIL_SQL: &str = "d.channel in ('email', 'announcement')
+    and d.payload #>> '{message,kind}' is distinct from 'mail'
+    and exists (select from postrider_identity.oidc_clients c
+                 where starts_with(c.id, $1)
+                   and d.created_at between c.created_at and c.created_at + interval '10 minutes')";
 
 /// Names the data of another program that the demo would send, or send to.
 pub(super) async fn find_foreign_data(connection: &mut PgConnection) -> Result<Option<&'static str>, sqlx::Error> {
@@ -12,10 +20,11 @@ pub(super) async fn find_foreign_data(connection: &mut PgConnection) -> Result<O
     }
     let owned_by_demo = owned_by_demo_sql(connection).await?;
     let pending = format!("d where d.status = 'pending' and not ({owned_by_demo})");
+    let endpoints = format!("where id::text not in ({})", demo_owners_sql(connection).await?);
     let kinds = [
         ("pending deliveries", "postrider.deliveries", pending.as_str()),
         ("active accounts", "postrider_identity.accounts", "where state = 'active' and not starts_with(handle, $1)"),
-        ("webhook endpoints", "postrider.webhook_endpoints", "where not starts_with(owner, $1)"),
+        ("webhook endpoints", "postrider.webhook_endpoints", endpoints.as_str()),
     ];
     for (what, table, filter) in kinds {
         if has_row(connection, table, filter).await? {
@@ -41,27 +50,39 @@ pub(super) async fn has_only_unmarked_demos(connection: &mut PgConnection) -> Re
         return Ok(false);
     }
     let owned_by_demo = owned_by_demo_sql(connection).await?;
-    // Each demo deletes the accounts that the one before wrote to, so only its kind and time identify their mail.
-    let foreign = format!(
-        "d where not ({owned_by_demo})
-             and not (d.channel in ('email', 'announcement')
-                      and d.payload #>> '{{message,kind}}' is distinct from 'mail'
-                      and exists (select from postrider_identity.oidc_clients c
-                                   where starts_with(c.id, $1)
-                                     and d.created_at between c.created_at and c.created_at + interval '10 minutes'))"
-    );
+    let foreign = format!("d where not ({owned_by_demo}) and not ({EARLIER_DEMO_MAIL_SQL})");
     Ok(!has_row(connection, "postrider.deliveries", &foreign).await?)
 }
 
 /// The condition that the delivery `d` is for a client, an account or an endpoint of a demo.
 async fn owned_by_demo_sql(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
-    let mut conditions = vec!["starts_with(d.owner, $1)".to_owned()];
-    for (table, name) in [("postrider_identity.accounts", "handle"), ("postrider.webhook_endpoints", "owner")] {
+    Ok(format!("starts_with(d.owner, $1) or d.owner in ({})", demo_owners_sql(connection).await?))
+}
+
+/// The ids of all demos' accounts and receivers. A client may be missing, but its id has the prefix.
+pub(crate) async fn demo_owners(connection: &mut PgConnection) -> Result<Vec<String>, sqlx::Error> {
+    let query = demo_owners_sql(connection).await?;
+    sqlx::query_scalar(AssertSqlSafe(query)).bind(DEMO_NAME_PREFIX).fetch_all(connection).await
+}
+
+async fn demo_owners_sql(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
+    let sources = [
+        ("postrider_identity.accounts", "o.id::text", "starts_with(o.handle, $1)"),
+        ("postrider.webhook_endpoints", "o.id::text", "starts_with(o.owner, $1)"),
+        // On the live demo's page, the viewer can add and rename receivers, under any name.
+        (
+            "postrider.events",
+            "o.payload ->> 'owner'",
+            "o.kind = 'receiver_added' and o.payload ? 'owner' and starts_with(o.payload ->> 'by', $1)",
+        ),
+    ];
+    let mut queries = Vec::new();
+    for (table, id, condition) in sources {
         if has_table(connection, table).await? {
-            conditions.push(format!("d.owner in (select o.id::text from {table} o where starts_with(o.{name}, $1))"));
+            queries.push(format!("select {id} from {table} o where {condition}"));
         }
     }
-    Ok(conditions.join(" or "))
+    Ok(queries.join(" union all "))
 }
 
 /// `filter` follows the table's name, and has the prefix as `$1`. A missing table has no row.

@@ -9,7 +9,7 @@ use postrider::identity::{
     register_client, revoke_sessions,
 };
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
-use postrider::local::https::{Answer, Receiver, Request};
+use postrider::local::https::{Answer, Receiver};
 use postrider::{Key, Settings};
 use postrider_actors::{ActorState, ChildId};
 use serde_json::Value;
@@ -20,7 +20,7 @@ use super::results::{ExpectedResult, ResultsTable, wait_until_settled};
 use super::{DemoContext, LOOPBACK, Result, policy_allowing, print, wait_for};
 
 const ISSUER: &str = "https://id.example.com";
-const ALGORITHM: SigningAlgorithm = SigningAlgorithm::Es256;
+pub(super) const ALGORITHM: SigningAlgorithm = SigningAlgorithm::Es256;
 
 /// A client's reaction to a valid token.
 #[derive(Clone, Copy)]
@@ -81,7 +81,7 @@ const CLIENTS: [DemoClient; 8] = [
 ];
 
 pub(super) struct LogoutDemo {
-    keys: SigningKeys,
+    pub(super) keys: SigningKeys,
 }
 
 impl LogoutDemo {
@@ -113,8 +113,11 @@ impl LogoutDemo {
         for (client, receiver) in &receivers {
             let id = demo.unique_name(client.name);
             let found = wait_until_settled(&mut demo.connection, &id, client.expected.result).await?;
-            let tokens: Vec<Value> =
-                receiver.requests().iter().filter_map(|request| verify_logout_token(request, &jwks, &id)).collect();
+            let tokens: Vec<Value> = receiver
+                .requests()
+                .iter()
+                .filter_map(|request| verify_logout_token(&request.body, &jwks, &id))
+                .collect();
             let arrivals = |delivery: &str| tokens.iter().filter(|token| token["jti"] == delivery).count();
             results.check_delivery((client.name, client.behaviour), client.expected, &found, arrivals);
             sessions.extend(tokens.iter().map(|token| token["sid"].clone()));
@@ -132,7 +135,7 @@ impl LogoutDemo {
         let (id, name, narrator) = (demo.unique_name(client.name), client.name, demo.narrator);
         let (audience, jwks) = (id.clone(), self.keys.jwks());
         let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, before| {
-            let reaction = match verify_logout_token(request, &jwks, &audience) {
+            let reaction = match verify_logout_token(&request.body, &jwks, &audience) {
                 Some(_) => client.script.get(before).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
                 None => ClientReaction::Responds(StatusCode::UNAUTHORIZED),
             };
@@ -171,10 +174,10 @@ fn build_response(reaction: ClientReaction) -> (String, Answer) {
     }
 }
 
-/// The claims of the request's logout token, if the published key has signed it for this client.
-fn verify_logout_token(request: &Request, jwks: &Value, client_id: &str) -> Option<Value> {
+/// The claims of the logout token in a request's body, if the published key has signed it for this client.
+pub(super) fn verify_logout_token(body: &[u8], jwks: &Value, client_id: &str) -> Option<Value> {
     let decode = |text: &str| BASE64_URL_SAFE_NO_PAD.decode(text).ok();
-    let (_, token) = url::form_urlencoded::parse(&request.body).find(|(name, _)| name == "logout_token")?;
+    let (_, token) = url::form_urlencoded::parse(body).find(|(name, _)| name == "logout_token")?;
     let (signed, signature) = token.rsplit_once('.')?;
     let key = &jwks["keys"][0];
     let point = [vec![4], decode(key["x"].as_str()?)?, decode(key["y"].as_str()?)?].concat();

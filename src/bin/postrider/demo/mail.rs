@@ -33,7 +33,7 @@ const SCENARIOS: [(&str, &str, InjectFault, ExpectedResult); 4] = [
 ];
 
 pub(super) struct MailDemo {
-    server: Mailbox,
+    pub(super) server: Mailbox,
     keys: LinkKeys,
 }
 

@@ -3,6 +3,7 @@
 //! The database, the actors, TLS and the signatures are real. Each part compares its results with the expected ones.
 
 mod database;
+mod live;
 mod logout;
 mod mail;
 mod results;
@@ -17,18 +18,24 @@ use postrider::local::ca::Ca;
 use postrider::local::https::Receiver;
 use postrider::outbound::AddressPolicy;
 use postrider::primary::Primary;
+use postrider::service::Builder;
 use postrider::{Postrider, Settings};
 use postrider_actors::{Backoff, ChildId};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+pub(crate) use self::live::LiveDemo;
 use self::logout::LogoutDemo;
 use self::mail::MailDemo;
 use self::webhooks::WebhookDemo;
+use crate::connection::query_failure;
 use crate::database_guard::{DEMO_NAME_PREFIX, DatabaseGuard};
 
 /// Any error ends the demo.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+const FINISHED_DEMO_NOTICE: &str =
+    "This page only shows a finished demo. For a running one, use `postrider demo --live`.";
 
 const LOOPBACK: &str = "127.0.0.1";
 /// Every destination is an address, so the demo also works on a machine without a name server.
@@ -42,7 +49,6 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(40);
 /// Runs the demo in a migrated database, and describes on stdout what happens. Returns whether all results are the
 /// expected ones.
 pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut guard: DatabaseGuard) -> Result<bool> {
-    let leftovers = database::clean_up(&mut connection).await?;
     let narrator = Narrator { started_at: Instant::now() };
     print(format_args!(
         "Postrider demo: an identity provider sends logout tokens, e-mail and webhooks.\n\
@@ -51,15 +57,12 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut gua
          \x20 - times are short: send timeout {SEND_TIMEOUT:?} (default 10s), backoff up to {:?} (1h).",
         BACKOFF.cap
     ));
-    if leftovers > 0 {
-        print(format_args!("Cancelled the pending deliveries of an earlier demo: {leftovers}."));
-    }
-    let ca = Ca::try_new().map_err(|error| format!("cannot write a temporary file: {error}; check TMPDIR"))?;
+    let ca = create_ca()?;
     let mut settings = base_settings(&ca);
     let logouts = LogoutDemo::new(&mut settings)?;
     let mail = MailDemo::new(&mut settings, &ca).await?;
     let webhooks = WebhookDemo::new(&mut settings)?;
-    let post = guard.start(Postrider::builder(settings).following(primary).start()).await?;
+    let post = start_afresh(Postrider::builder(settings).following(primary), &mut connection, &mut guard).await?;
     let run_id = Uuid::new_v4().simple().to_string()[..8].to_owned();
     let mut demo = DemoContext { connection, post, ca, narrator, receivers: Vec::new(), run_id };
 
@@ -71,7 +74,27 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut gua
         failure = guard.wait_for_real_service() => Err(failure.into()),
     };
     demo.post.shut_down().await;
-    Ok(!as_expected?.contains(&false))
+    let cancelled = database::cancel_pending(&mut demo.connection).await;
+    let as_expected = as_expected?;
+    cancelled?;
+    Ok(!as_expected.contains(&false))
+}
+
+fn create_ca() -> Result<Ca> {
+    Ok(Ca::try_new().map_err(|error| format!("cannot write a temporary file: {error}; check TMPDIR"))?)
+}
+
+/// Deletes what earlier demos left, and starts the actors. The guard marks the database first, because nothing but
+/// those rows identifies an unmarked one as the demo's.
+async fn start_afresh(builder: Builder, connection: &mut PgConnection, guard: &mut DatabaseGuard) -> Result<Postrider> {
+    let start = async {
+        let deleted = database::clean_up(connection).await.map_err(query_failure("deleting an earlier demo's data"))?;
+        if deleted > 0 {
+            print(format_args!("Deleted the deliveries of an earlier demo: {deleted}."));
+        }
+        builder.start().await
+    };
+    Ok(guard.start(start).await?)
 }
 
 /// The settings of a process that only shows the demo's deliveries.
@@ -80,6 +103,7 @@ pub(crate) fn admin_page_settings() -> Result<Settings> {
     settings.send = false;
     settings.migrate = false;
     settings.admin_page = true;
+    settings.admin_notice = Some(FINISHED_DEMO_NOTICE.into());
     // A look must not clean up, in case another program has left its history here.
     let ten_years = Duration::from_secs(3650 * 86_400);
     settings.keep_succeeded = ten_years;

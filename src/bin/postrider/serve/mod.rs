@@ -100,7 +100,9 @@ impl RunningService {
         if let Some(command) = self.database.psql_command() {
             print_stderr(format!("  private PostgreSQL; open it with: {command}"));
         }
-        self.post.description().iter().for_each(|line| print_stderr(format!("  {line}")));
+        // A command with a notice has chosen the settings itself, so their description would name flags that it lacks.
+        let description = settings.admin_notice.clone().map_or_else(|| self.post.description(), |notice| vec![notice]);
+        description.iter().for_each(|line| print_stderr(format!("  {line}")));
         if let Some(address) = self.public_address {
             print_stderr(format!("  public port on http://{address}: {}", describe_public_routes(settings)));
         }
