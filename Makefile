@@ -2,14 +2,23 @@
 
 include scripts/settings.mk
 
-.PHONY: demo help help-all clean test test-long test-peers chaos lint api release-check openapi schema scorecard
+.PHONY: demo demo-live help help-all clean test test-long test-peers chaos lint api release-check openapi schema scorecard picture
+
+# The demo gets a database of its own, whatever the shell has set.
+UNSET_DATABASE = unset DATABASE_URL POSTRIDER_DATA POSTRIDER_SETTINGS CREDENTIALS_DIRECTORY
+DEMO_PROGRAM = "$$(scripts/target-folder.sh)/debug/postrider"
 
 ## Start: Show deliveries being made, on a PostgreSQL of its own. The first build takes a few minutes. A bare `make` does
 ## this.
 demo: prerequisites
 	@$(BUILD_PROGRAM)
-	@unset DATABASE_URL POSTRIDER_DATA POSTRIDER_SETTINGS CREDENTIALS_DIRECTORY; \
-		"$$(scripts/target-folder.sh)/debug/postrider" demo
+	@$(UNSET_DATABASE); $(DEMO_PROGRAM) demo
+
+## Start: Watch actors and receivers break and heal, in the terminal and on the admin page, until Ctrl-C.
+## LISTEN=127.0.0.1:9000 moves the page.
+demo-live: prerequisites
+	@$(BUILD_PROGRAM)
+	@$(UNSET_DATABASE); exec $(DEMO_PROGRAM) demo --live $(if $(LISTEN),--listen $(LISTEN))
 
 ## Start: Print this list. help-all adds the benchmarks, the packaging and the single steps of the checks.
 help help-all:
@@ -70,5 +79,10 @@ schema: prerequisites
 scorecard: prerequisites
 	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program -- \
 		--include-ignored the_scorecard_is_up_to_date
+
+## Renew generated files: docs/admin.png, after a change of the admin page's overview.
+picture: prerequisites peers
+	@$(BUILD_PROGRAM)
+	$(UNSET_DATABASE); target/peers/bin/python -B tests/peers/admin/readme_picture.py $(DEMO_PROGRAM) docs/admin.png
 
 include tests/tests.mk scripts/checks.mk benches/benches.mk packaging/packaging.mk
