@@ -118,9 +118,11 @@ async fn it_counts_what_the_viewer_holds_and_cancels_and_the_next_demo_starts_he
     database
         .execute(
             "update postrider.deliveries set status = 'failed', last_error = '400' where status = 'succeeded';
-             insert into postrider.replicas values ('killed', '0.8.0', '{\"email\": {}}', now(), now() - interval '1 minute');
+             insert into postrider.replicas
+             values ('killed', '0.8.0', '{\"email\": {}}', now(), now() - interval '1 minute');
              insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status)
-             values (gen_random_uuid(), gen_random_uuid(), 'webhook', 'other', 'https://127.0.0.2/', '{}', 'succeeded')",
+             values (gen_random_uuid(), gen_random_uuid(), 'webhook', 'other', 'https://127.0.0.2/', '{}',
+                     'succeeded')",
         )
         .await;
     let demo = LiveDemo::start(&flags).await;
@@ -128,11 +130,13 @@ async fn it_counts_what_the_viewer_holds_and_cancels_and_the_next_demo_starts_he
     assert!(page.contains("This is the live demo") && page.contains("Nothing is wrong now"), "{page}");
     assert_eq!([count(&database, "status = 'failed'").await, count(&database, "owner = 'other'").await], [0, 1]);
 
+    run(&[&["clients", "remove", "postrider-demo-shop"], &flags[..]].concat()).await.ok();
     demo.submit("/holds", "act=hold-mail").await;
     let unsent = first_id(&database, HELD_MAIL).await;
     database.execute(&format!("update postrider.deliveries set status = 'succeeded' where id = '{unsent}'")).await;
     let done = demo.stop(Signal::TERM).await;
     assert_eq!((done.code, total(&done.stdout, "lost")), (Some(1), 1), "{done:?}");
+    assert!(!done.stderr.contains("WARN"), "a removed client must not flood the terminal: {done:?}");
 }
 
 #[tokio::test]

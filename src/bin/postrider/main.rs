@@ -74,7 +74,7 @@ fn main() -> ExitCode {
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
     if matches!(&arguments.command, Command::Demo(demo) if !demo.admin) && has_usual_log {
         // The demo causes faults on purpose, and describes them itself.
-        arguments.global.log = "error,postrider_actors::root=off".into();
+        arguments.global.log = "error,postrider_actors::root=off,sqlx=error".into();
     }
     if matches!(arguments.command, Command::Dev(_)) && has_usual_log {
         // `dev` describes each failure itself.

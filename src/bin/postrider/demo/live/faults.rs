@@ -150,7 +150,7 @@ impl FaultScript<'_> {
         if self.tally.count(Peer::Shop).failed == 0 {
             let Some(request) = self.catch_request(Peer::Shop, Trap::Refuse).await else { return };
             let page = Page::Delivery(request.id);
-            self.screen.say(Label::Broke, "the demo made shop answer a logout with 400, a final no", page);
+            self.screen.say(Label::Broke, "the demo made shop refuse one logout (400 is final)", page);
             poll_until(EVENT_TIMEOUT, || self.tally.count_ids(&[request.id]).waiting == 0).await;
             let counts = self.tally.count_ids(&[request.id]);
             if counts.failed == 0 {
