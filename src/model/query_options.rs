@@ -15,6 +15,11 @@ pub(crate) enum OptionError {
     Invalid { name: &'static str, expected: &'static str },
     #[error("an option is unknown, or a value has an & that is not written as %26")]
     Unknown,
+    #[error(
+        "the option {0} has a ? or a ; in its value. Join options with &, and URLs with a comma, or else write %3F \
+         and %3B"
+    )]
+    Separator(&'static str),
 }
 
 impl QueryOptions {
@@ -44,6 +49,12 @@ impl QueryOptions {
         let value = percent_decode_str(encoded).decode_utf8().ok();
         let printable = value.filter(|value| !value.is_empty() && !value.contains(char::is_control));
         printable.and_then(|value| parse(&value)).map(Some).ok_or(OptionError::Invalid { name, expected })
+    }
+
+    /// After a wrong separator, a value would swallow the next option, or the next URL with its password.
+    pub(crate) fn refuse_separators_in(&self, name: &'static str) -> Result<(), OptionError> {
+        let mut values = self.0.iter().filter_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+        if values.any(|value| value.contains(['?', ';'])) { Err(OptionError::Separator(name)) } else { Ok(()) }
     }
 
     /// `None` if all options were taken.

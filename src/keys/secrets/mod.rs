@@ -28,7 +28,10 @@ pub struct SecretRef(String);
 /// The error for a text that is not a valid reference. It never shows the text, which may be a secret that was pasted
 /// in the wrong place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the name of a secret: expected file:NAME or env:NAME, with letters, digits, '_', '-' and '.' in NAME")]
+#[error(
+    "not the name of a secret: expected file:NAME or env:NAME, with letters, digits, '_', '-' and '.' in NAME; SCIM \
+     also takes oauth:NAME"
+)]
 pub struct InvalidSecretRef;
 
 impl SecretRef {
@@ -88,7 +91,7 @@ impl SecretText {
     /// Like [`header_value`](Self::header_value), but refuses the line of an OAuth client. If an operator writes
     /// `file:NAME` for `oauth:NAME`, the receiver must not get the client secret.
     pub(crate) fn authorization_header(&self) -> Result<HeaderValue, SecretError> {
-        let text = self.to_text();
+        let text = self.to_text().replace('_', "-");
         if text.contains("token-url=") && text.contains("client-secret=") {
             let message = "it is an OAuth client and no header; name it as oauth:NAME, which only SCIM takes";
             return Err(SecretError::Unreadable(io::Error::new(io::ErrorKind::InvalidData, message)));

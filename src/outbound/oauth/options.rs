@@ -14,6 +14,9 @@ pub(crate) struct ClientOptions {
 impl ClientOptions {
     /// `None` if there is none of `token-url`, `client-id` and `scope`.
     pub(crate) fn take_from(options: &mut QueryOptions) -> Result<Option<Self>, OptionError> {
+        for name in ["token-url", "client-id", "scope"] {
+            options.refuse_separators_in(name)?;
+        }
         let token_url = options.take_with("token-url", "an https:// URL without a user or a #", parse_token_url)?;
         let client_id = options.take("client-id")?;
         let scope = options.take("scope")?;

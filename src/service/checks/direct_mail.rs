@@ -61,8 +61,9 @@ async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>>
         | Outcome::Failed { reason }
         | Outcome::Cancelled { reason } => reason,
     };
-    // With two servers in a login, a refusal's text does not say which setting is wrong.
-    let concerns_token = TokenError::is_from_issuer(reason) || last.cause == Some(ErrorCause::FreshTokenRefused);
+    // A refusal's text does not say which of the settings for OAuth is wrong or missing.
+    let concerns_token = TokenError::is_from_issuer(reason)
+        || matches!(last.cause, Some(ErrorCause::FreshTokenRefused | ErrorCause::TokenRequired));
     if details.is_empty() || concerns_token {
         details.push(AttemptError::from_reason(reason, last.cause).describe(names::EMAIL));
     }

@@ -89,8 +89,11 @@ fn describe_stray_text(url: &str) -> Option<&'static str> {
     let is_invisible = |c: char| c.is_control() || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
     // The login may contain anything, so most checks look only behind it.
     let after_login = url.rsplit('@').next().unwrap_or(url);
-    // An option such as token-url has a URL as its value.
-    let before_options = url.split('?').next().unwrap_or(url);
+    // The options token-url and scope have URLs as their values.
+    let begins_a_url = |(at, _): &(usize, &str)| {
+        let before_scheme = url[..*at].trim_end_matches(|c: char| c.is_ascii_alphabetic());
+        !before_scheme.ends_with('=') && !before_scheme.ends_with("%20")
+    };
     Some(if url.trim().is_empty() {
         "it is empty"
     } else if url.split_once("://").is_some_and(|(scheme, _)| scheme.contains('=')) {
@@ -101,7 +104,7 @@ fn describe_stray_text(url: &str) -> Option<&'static str> {
         UNEXPANDED_VARIABLE
     } else if url.starts_with(['<', '[', '(']) || after_login.contains(['<', '>']) {
         "it has brackets around it, or around a placeholder"
-    } else if before_options.matches("://").count() > 1 {
+    } else if url.match_indices("://").filter(begins_a_url).count() > 1 {
         "it has more than one ://; separate several URLs with commas only"
     } else if url.contains(" #") {
         "it ends with a comment; move that to a line of its own"
@@ -151,6 +154,9 @@ fn describe_wrong_part(url: &str, error: RelayError) -> String {
         }
         RelayError::Trailing if address.contains('#') => "it has a # after the host",
         RelayError::Trailing if Url::parse(url).is_ok_and(|url| url.path().len() > 1) => "it has a path after the host",
+        RelayError::Trailing if address.contains("secret=") => {
+            "the secret is no option, but takes the password's place"
+        }
         RelayError::Trailing if is_api => "it has an option that is unknown, repeated or invalid",
         RelayError::Trailing => {
             "it has an option that is unknown or repeated; TLS needs none, because the scheme chooses it"

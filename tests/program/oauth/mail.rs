@@ -126,6 +126,8 @@ async fn doctor_and_a_direct_test_tell_the_issuers_refusal_from_the_relays() {
         test_directly(&tenant, &url, name_server()).await.failed(1, &[cause, reply]);
     }
     assert_eq!(tenant.state().logins, 2, "a new token is offered once, and a password never");
+    let with_password = url.split('?').next().unwrap();
+    test_directly(&tenant, with_password, name_server()).await.failed(1, &["535 5.7.3", "?token-url=URL"]);
     let misspelt = url.replace("client-id", "client_id");
     test_directly(&tenant, &misspelt, name_server()).await.failed(2, &["client-id is missing", "&client-id=ID&"]);
 }

@@ -24,6 +24,8 @@ pub struct TenantState {
     pub status: Option<StatusCode>,
     pub is_silent: bool,
     pub lacks_permission: bool,
+    /// A destination answers 403 to this token.
+    pub narrow_token: Option<String>,
     pub valid_tokens: Vec<String>,
     /// The commands AUTH that the relay has got.
     pub logins: usize,

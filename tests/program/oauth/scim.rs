@@ -11,8 +11,8 @@ use super::mocks::{ENCODED_SECRET, Tenant, assert_no_leak, max_attempt};
 use crate::channels::mail::relays::api::service::Service;
 use crate::doctor::doctor;
 use crate::fixtures::name_server;
-use support::program::{command, run, run_command};
-use support::{TempDirExt, temp_dir};
+use support::program::{TIMEOUT, command, run, run_command};
+use support::{TempDirExt, eventually, temp_dir};
 
 const THIS_MACHINE: &str = "--allow-network-for-tests-and-demos=127.0.0.1/32";
 
@@ -28,12 +28,17 @@ impl Provisioning {
     async fn start(authorization: &str) -> Self {
         let tenant = Tenant::start().await;
         let state = Arc::clone(&tenant.shared);
-        let answer = move |request: &Request, number| match request.method.as_str() {
-            _ if !state.lock().unwrap().accepts(request.header("authorization").unwrap()) => {
-                Answer::with(StatusCode::UNAUTHORIZED)
+        let answer = move |request: &Request, number| {
+            let state = state.lock().unwrap();
+            let header = request.header("authorization").unwrap();
+            match request.method.as_str() {
+                _ if !state.accepts(header) => Answer::with(StatusCode::UNAUTHORIZED),
+                _ if header.strip_prefix("Bearer ") == state.narrow_token.as_deref() => {
+                    Answer::with(StatusCode::FORBIDDEN)
+                }
+                "GET" => Answer::with(r#"{"totalResults":0}"#),
+                _ => Answer::with(format!(r#"{{"id":"{number}"}}"#)),
             }
-            "GET" => Answer::with(r#"{"totalResults":0}"#),
-            _ => Answer::with(format!(r#"{{"id":"{number}"}}"#)),
         };
         let destination = Receiver::start(tenant.ca.certify(&["127.0.0.1"]), answer).await.unwrap();
         let secrets = temp_dir();
@@ -101,11 +106,40 @@ async fn a_new_token_that_is_refused_ends_the_attempt() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn a_token_that_lacks_a_permission_is_replaced_long_before_its_end() {
+    let scim = Provisioning::start("oauth:APP").await;
+    scim.put_accounts(1, 1).await;
+    scim.service.wait_for("1 succeeded").await;
+    let first = scim.tenant.state().valid_tokens[0].clone();
+    scim.tenant.state().narrow_token = Some(first);
+    scim.put_accounts(2, 2).await;
+    eventually(TIMEOUT, "an operator's retry succeeds", async || {
+        scim.service.deliveries(&["retry", "--channel", "scim", "--yes"]).await;
+        scim.service.states().await == "2 succeeded"
+    })
+    .await;
+    assert_eq!(scim.tenant.fetches(), 2);
+}
+
+#[tokio::test]
+async fn a_long_outage_of_the_issuer_causes_no_long_backoff() {
+    let scim = Provisioning::start("oauth:APP").await;
+    scim.tenant.state().status = Some(StatusCode::SERVICE_UNAVAILABLE);
+    let old_change = "select postrider.put_account('1', 'ada'); update postrider.deliveries set attempt = 20";
+    scim.service.database.execute(old_change).await;
+    scim.service.wait_for("1 pending token_unavailable").await;
+    let is_due_soon = "select due_at < now() + interval '2 minutes' from postrider.deliveries";
+    assert!(scim.service.database.scalar::<bool>(is_due_soon).await);
+}
+
+#[tokio::test]
 async fn a_client_that_is_named_as_a_plain_secret_is_not_sent() {
     let scim = Provisioning::start("file:APP").await;
     scim.put_accounts(1, 1).await;
     scim.service.wait_for("1 pending secret").await;
     assert!(scim.destination.requests().is_empty());
+    std::fs::write(scim.secrets.join("APP"), scim.line.replace('-', "_")).unwrap();
     assert!(scim.check_secrets().await.contains("name it as oauth:NAME"));
 }
 
@@ -115,7 +149,7 @@ async fn an_issuer_at_a_refused_address_is_not_asked_and_fails_no_delivery() {
     std::fs::write(scim.secrets.join("APP"), scim.line.replace("127.0.0.1", "127.0.0.2")).unwrap();
     scim.put_accounts(1, 1).await;
     scim.service.wait_for("1 pending token_unavailable").await;
-    assert!(scim.service.serve.stderr().contains("reason=refused_destination"));
+    eventually(TIMEOUT, "the log", async || scim.service.serve.stderr().contains("reason=refused_destination")).await;
 }
 
 #[tokio::test]

@@ -49,7 +49,7 @@ pub(super) struct RelaySendError {
     pub(super) affects_other_mail: bool,
     /// The relay may have the message, but would recognise a repeat.
     pub(super) is_safe_to_repeat: bool,
-    /// The refusal of an API with its HTTP status, or of a token issuer. `reason` is then only its translation for the rules.
+    /// The refusal of an API with its HTTP status, or of a token issuer. `reason` is then only its translation.
     pub(super) api_reason: Option<Reason>,
 }
 

@@ -112,8 +112,9 @@ impl Relay {
     /// - `ses://KEY_ID:SECRET@email.eu-west-1.amazonaws.com`, or another host with `?region=NAME`
     /// - `mailgun://DOMAIN:KEY@api.mailgun.net`
     ///
-    /// `?per-second=N` or `?per-minute=N` replaces the rates of [`Smtp`](super::Smtp) for this relay. The option `bulk=`
-    /// is only for `Settings`. If you build the channels yourself, give `Announcement` its own `Smtp` instead.
+    /// `?per-second=N` or `?per-minute=N` replaces the rates of [`Smtp`](super::Smtp) for this relay. The option
+    /// `bulk=` is only for `Settings`. If you build the channels yourself, give `Email` and `Announcement` mailers that
+    /// differ only in their `Smtp`.
     ///
     /// # Errors
     /// The first fault found, as a closed kind.
