@@ -266,10 +266,20 @@ impl<Q: Queue> Claimer<Q> {
     fn discard_expired_outcomes(&self, lapsed: &[UnwrittenOutcome<Q::Effect>]) {
         free_slots(lapsed, SuccessorLeases::new());
         if !lapsed.is_empty() {
-            tracing::warn!(channel = %self.channel.name, deliveries = lapsed.len(), "outcomes lost: their leases expired before the database was reachable again; the deliveries will be sent again");
+            tracing::warn!(
+                channel = %self.channel.name,
+                deliveries = lapsed.len(),
+                "outcomes lost: their leases expired before the database was reachable again; the deliveries will be \
+                 sent again"
+            );
         }
         for outcome in lapsed {
-            tracing::debug!(target: "postrider::delivery", channel = %self.channel.name, delivery = %outcome.ended.delivery, "outcome lost");
+            tracing::debug!(
+                target: "postrider::delivery",
+                channel = %self.channel.name,
+                delivery = %outcome.ended.delivery,
+                "outcome lost"
+            );
         }
     }
 
@@ -374,10 +384,18 @@ impl<Q: Queue> Claimer<Q> {
             }
             Settled::Unrecorded => {}
             Settled::LeaseLost => {
-                tracing::warn!(%channel, %delivery, "outcome discarded: an operator changed the delivery, or another worker claimed it");
+                tracing::warn!(
+                    %channel,
+                    %delivery,
+                    "outcome discarded: an operator changed the delivery, or another worker claimed it"
+                );
             }
             Settled::EffectFailed => {
-                tracing::warn!(%channel, %delivery, "outcome not recorded because its effect failed; the delivery is sent again when its lease expires");
+                tracing::warn!(
+                    %channel,
+                    %delivery,
+                    "outcome not recorded because its effect failed; the delivery is sent again when its lease expires"
+                );
             }
         }
     }

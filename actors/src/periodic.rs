@@ -147,7 +147,12 @@ impl<Q: Queue> GaugeActor<Q> {
             Ok(findings) => {
                 for FindingCount { kind, channel, found } in findings {
                     let channel = channel.as_ref().map(ChannelName::as_str);
-                    tracing::warn!(%kind, channel, found, "the audit found a problem; `postrider audit` shows the deliveries");
+                    tracing::warn!(
+                        %kind,
+                        channel,
+                        found,
+                        "the audit found a problem; `postrider audit` shows the deliveries"
+                    );
                 }
             }
             Err(error) => {

@@ -89,7 +89,12 @@ pub(super) async fn needs_host_directory(connection: &mut PgConnection, lease: &
     let channel = &lease.delivery.channel;
     let has_host_sent = was_ever_served_from(connection, channel, DirectoryTables::Host).await?;
     if !has_host_sent && WARNED_CHANNELS.locked().insert(channel.clone()) {
-        tracing::warn!(%channel, "a service with its own directory records in this channel but has never sent in it, so Postrider's tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the service send in this channel");
+        tracing::warn!(
+            %channel,
+            "a service with its own directory records in this channel but has never sent in it, so Postrider's \
+             tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the \
+             service send in this channel"
+        );
     }
     Ok(has_host_sent)
 }

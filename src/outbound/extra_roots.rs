@@ -51,7 +51,12 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
             "CERTIFICATE" | "X509 CERTIFICATE" => roots.push(section.into_contents().into()),
             "TRUSTED CERTIFICATE" => return Err(unusable(PemSectionError::OpensslForm(line))),
             other => {
-                tracing::warn!(file = %path.display(), line, section = other, "ignoring a section that is no certificate");
+                tracing::warn!(
+                    file = %path.display(),
+                    line,
+                    section = other,
+                    "ignoring a section that is no certificate"
+                );
             }
         }
     }

@@ -489,7 +489,10 @@ impl Queue for PgQueue {
                 match self.unregistered.refresh(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
                     Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(error = %error, "cannot count the deliveries of channels that are not registered here")
+                        tracing::warn!(
+                            error = %error,
+                            "cannot count the deliveries of channels that are not registered here"
+                        )
                     }
                     refreshed => refreshed?,
                 }

@@ -100,7 +100,13 @@ impl ProblemWatch {
         for (receiver, Problem { channel, owner, cause, deliveries, since, .. }) in bad {
             let is_flaky = recovered_at.contains_key(&receiver) && now - *since < FLAKY_LOG_DELAY;
             if !is_flaky && !logged.contains_key(&receiver) {
-                tracing::warn!(%channel, owner, %cause, deliveries, "the receiver does not accept deliveries; they are tried again");
+                tracing::warn!(
+                    %channel,
+                    owner,
+                    %cause,
+                    deliveries,
+                    "the receiver does not accept deliveries; they are tried again"
+                );
                 logged.insert(receiver, cause.clone());
             }
         }

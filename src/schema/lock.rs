@@ -97,7 +97,11 @@ async fn wait_for_lock(connection: &mut PgConnection, key: i64, timeout: Duratio
         }
         if now >= log_at {
             let holder = holder_pid(connection, key).await?;
-            tracing::info!(holder, waited = ?now - started, "waiting for another process that is migrating this database");
+            tracing::info!(
+                holder,
+                waited = ?now - started,
+                "waiting for another process that is migrating this database"
+            );
             log_at = now + LOG_INTERVAL;
         }
         sleep(if now - started < SLOW_RETRY_INTERVAL * 10 { RETRY_INTERVAL } else { SLOW_RETRY_INTERVAL }).await;

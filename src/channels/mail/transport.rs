@@ -128,7 +128,11 @@ impl AttemptContext for MailAttempt<'_> {
             Ok(true) => Some(until),
             Ok(false) => None,
             Err(error) => {
-                tracing::warn!(delivery = %self.lease.delivery.id, error = %error, "no more time for a slow mail relay: the message may be sent twice");
+                tracing::warn!(
+                    delivery = %self.lease.delivery.id,
+                    error = %error,
+                    "no more time for a slow mail relay: the message may be sent twice"
+                );
                 None
             }
         }

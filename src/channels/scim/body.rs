@@ -223,19 +223,18 @@ pub(super) struct BodyReader<'a> {
 impl<'a> BodyReader<'a> {
     pub(super) fn new(selection: BodySelection<'a>) -> Self {
         let parser = LowLevelJsonParser::new().with_max_stack_size(MAX_JSON_DEPTH);
-        let (pending, path, names, email, item, body) = Default::default();
         Self {
             selection,
             parser,
-            pending,
+            pending: Vec::new(),
             reparse_threshold: 0,
-            path,
-            names,
+            path: Vec::new(),
+            names: Vec::new(),
             is_bare_list: false,
             retained_bytes: 0,
-            email,
-            item,
-            body,
+            email: Default::default(),
+            item: Resource::default(),
+            body: ParsedBody::default(),
         }
     }
 

@@ -36,8 +36,15 @@ pub(super) struct ResourceLink {
 impl ResourceLink {
     /// A link to a resource whose content is not known.
     pub(super) fn with_unknown_content(remote_id: String, etag: Option<String>) -> Self {
-        let (content, members, missing, dirty) = Default::default();
-        Self { remote_id, etag, content, members, missing, unread_members: None, dirty }
+        Self {
+            remote_id,
+            etag,
+            content: Json::default(),
+            members: RemoteIds::default(),
+            missing: Vec::new(),
+            unread_members: None,
+            dirty: DirtyMarks::default(),
+        }
     }
 
     /// A link to a resource that another client may have created. A group may have any members.

@@ -67,8 +67,17 @@ pub(super) struct MemberSync {
 impl MemberSync {
     fn new(group: Subject, link: &ResourceLink, wanted: RemoteIds) -> Self {
         let (before, dirty) = (link.members.union(&link.dirty.members), link.dirty.members.clone());
-        let (cursor, refused, in_flight) = Default::default();
-        Self { group, before, dirty, wanted, are_removals_done: false, is_complete: false, cursor, refused, in_flight }
+        Self {
+            group,
+            before,
+            dirty,
+            wanted,
+            are_removals_done: false,
+            is_complete: false,
+            cursor: String::new(),
+            refused: Vec::new(),
+            in_flight: Vec::new(),
+        }
     }
 
     /// The members to change with the next request.
@@ -300,7 +309,11 @@ impl Provisioner<'_> {
                 Ok(MemberListStatus::Complete) => None,
                 Ok(MemberListStatus::EmptyOrHidden | MemberListStatus::Refused) => {
                     let (destination, group) = (self.destination.id, group.id());
-                    tracing::warn!(%destination, %group, "cannot read or replace the members of a group; it may keep some who do not belong");
+                    tracing::warn!(
+                        %destination,
+                        %group,
+                        "cannot read or replace the members of a group; it may keep some who do not belong"
+                    );
                     link.dirty.members = link.dirty.members.union(&link.members);
                     None
                 }

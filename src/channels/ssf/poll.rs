@@ -96,7 +96,6 @@ impl Poll {
         secrets: Arc<dyn Secrets>,
         pool: PgPool,
     ) -> Self {
-        let (long_polls, failures) = Default::default();
         Self(
             Arc::new(PollState {
                 directory,
@@ -104,8 +103,8 @@ impl Poll {
                 keys,
                 secrets,
                 pool,
-                long_polls,
-                failures,
+                long_polls: Mutex::default(),
+                failures: StandaloneFailureLog::default(),
                 threads: SigningThreads::default(),
             }),
             None,
@@ -235,7 +234,12 @@ impl PollState {
         let reference = stream.as_ref().and_then(|stream| stream.authorization.as_ref());
         if let Some(reference) = reference.filter(|reference| reference.as_str() != ACCESS_TOKEN_SENTINEL) {
             let secret = self.secrets.resolve(reference).map_err(|error| {
-                tracing::warn!(stream = %id, secret = %reference, error = %error, "the stream's secret is not available; its receiver is told to try again");
+                tracing::warn!(
+                    stream = %id,
+                    secret = %reference,
+                    error = %error,
+                    "the stream's secret is not available; its receiver is told to try again"
+                );
                 PollError::TryAgain
             })?;
             if secret.is(authorization.as_bytes()) {
@@ -306,7 +310,10 @@ impl PollState {
         waiting.truncate(max_events as usize);
         for delivery in waiting {
             let Ok(payload) = serde_json::from_str::<StoredSetPayload>(&delivery.payload) else {
-                tracing::warn!(delivery = %delivery.id, "a newer release wrote this event, so this one does not send it; finish the upgrade");
+                tracing::warn!(
+                    delivery = %delivery.id,
+                    "a newer release wrote this event, so this one does not send it; finish the upgrade"
+                );
                 continue;
             };
             if !enabled && !payload.event.is_status_event() {
@@ -317,11 +324,18 @@ impl PollState {
             let signing =
                 self.threads.sign_token(None, payload.algorithm, move || payload.sign(&issuer, delivery.id, &keys));
             let signed = signing.await.map_err(|_| {
-                tracing::warn!(stream = %stream.id, "no thread was free to sign a security event token; the receiver is told to try again");
+                tracing::warn!(
+                    stream = %stream.id,
+                    "no thread was free to sign a security event token; the receiver is told to try again"
+                );
                 PollError::TryAgain
             })?;
             let token = signed.map_err(|reason| {
-                tracing::warn!(stream = %stream.id, %reason, "cannot sign a security event token; the receiver is told to try again");
+                tracing::warn!(
+                    stream = %stream.id,
+                    %reason,
+                    "cannot sign a security event token; the receiver is told to try again"
+                );
                 PollError::TryAgain
             })?;
             response.sets.insert(delivery.id.to_string(), token);
@@ -338,7 +352,10 @@ async fn with_database_timeout<T>(work: impl Future<Output = Result<T, sqlx::Err
     match tokio::time::timeout(DATABASE_TIMEOUT, work).await {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(error)) => {
-            tracing::warn!(error = %describe_sqlx_error(&error), "cannot read a stream's events; the receiver is told to try again");
+            tracing::warn!(
+                error = %describe_sqlx_error(&error),
+                "cannot read a stream's events; the receiver is told to try again"
+            );
             tracing::debug!(%error, "the whole error of the read");
         }
         Err(_) => tracing::warn!("the database did not answer in time; the receiver is told to try again"),

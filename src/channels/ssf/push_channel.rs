@@ -215,7 +215,8 @@ impl PushTransport {
                 }
                 return Ok(removed());
             };
-            if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await? {
+            if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await?
+            {
                 return Ok(PushDecision::Skip(attempted));
             }
             let url = &lease.delivery.destination;
@@ -225,7 +226,11 @@ impl PushTransport {
             };
             let Some(sealed) = sealed else { return Ok(PushDecision::Send(stream, None)) };
             let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream.id, url, &sealed)) else {
-                tracing::warn!(stream = %stream.id, "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are retried");
+                tracing::warn!(
+                    stream = %stream.id,
+                    "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are \
+                     retried"
+                );
                 return Ok(PushDecision::Skip(Outcome::retry(Reason::Secret).into()));
             };
             Ok(PushDecision::Send(stream, Some(header)))
@@ -265,7 +270,12 @@ impl PushSender {
             match self.secrets.resolve(reference).and_then(|secret| secret.authorization_header()) {
                 Ok(header) => headers.insert(AUTHORIZATION, header),
                 Err(error) => {
-                    tracing::warn!(stream = %stream.id, secret = %reference, error = %error, "the stream's secret is not available; its deliveries are retried");
+                    tracing::warn!(
+                        stream = %stream.id,
+                        secret = %reference,
+                        error = %error,
+                        "the stream's secret is not available; its deliveries are retried"
+                    );
                     return Outcome::retry(Reason::Secret);
                 }
             };

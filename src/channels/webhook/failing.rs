@@ -208,7 +208,10 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
         return Ok(());
     }
     for id in &held {
-        tracing::warn!(endpoint = %id, "the endpoint is gone or keeps failing, and is held; `postrider webhooks release {id}` sends again");
+        tracing::warn!(
+            endpoint = %id,
+            "the endpoint is gone or keeps failing, and is held; `postrider webhooks release {id}` sends again"
+        );
     }
     sqlx::query(
         "select postrider.send_webhook(owner => $2, type => 'endpoint.held', data => pg_catalog.jsonb_build_object(

@@ -21,7 +21,11 @@ pub(crate) struct RefusedSecretLog(Mutex<HashMap<Uuid, Instant>>);
 impl RefusedSecretLog {
     pub(crate) fn warn_if_unauthorized(&self, receiver: Uuid, secret: &SecretRef, outcome: &Outcome) {
         if self.should_warn(receiver, outcome) {
-            tracing::warn!(%receiver, %secret, "the receiver answers 401: it refuses this secret; replace it, here or there");
+            tracing::warn!(
+                %receiver,
+                %secret,
+                "the receiver answers 401: it refuses this secret; replace it, here or there"
+            );
         }
     }
 

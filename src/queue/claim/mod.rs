@@ -231,7 +231,10 @@ impl ClaimContext<'_> {
         match unblocked.and(cancelled) {
             // The server refused but is reachable. The next claim tries again, and due deliveries can be claimed now.
             Err(error @ sqlx::Error::Database(_)) => {
-                tracing::warn!(error = %error, "cannot unblock ordering keys or cancel replaced deliveries yet; trying again with the next claim");
+                tracing::warn!(
+                    error = %error,
+                    "cannot unblock ordering keys or cancel replaced deliveries yet; trying again with the next claim"
+                );
                 // This sends the rollback, which frees the keys.
                 connection.ping().await
             }

@@ -213,7 +213,11 @@ impl SessionSettings {
         for (bit, set) in wanted {
             match sqlx::raw_sql(AssertSqlSafe(set.clone())).execute(&mut *connection).await {
                 Err(sqlx::Error::Database(error)) => {
-                    tracing::debug!(setting = %set, error = %error, "the server does not accept a setting; connections go without it");
+                    tracing::debug!(
+                        setting = %set,
+                        error = %error,
+                        "the server does not accept a setting; connections go without it"
+                    );
                     self.refused.fetch_or(bit, Ordering::Relaxed);
                 }
                 done => {

@@ -29,7 +29,12 @@ impl UnregisteredChannels {
         for count in &counts {
             if !last.iter().any(|known| known.channel == count.channel) {
                 let PendingCount { channel, pending, .. } = count;
-                tracing::warn!(%channel, pending, "deliveries stay pending: their channel is not registered in this program, so another one must send them");
+                tracing::warn!(
+                    %channel,
+                    pending,
+                    "deliveries stay pending: their channel is not registered in this program, so another one must \
+                     send them"
+                );
             }
         }
         *last = counts;

@@ -60,7 +60,11 @@ impl LockedOutcomes {
             sleep(Duration::from_millis(20)).await;
         }
         for LockedOutcome { channel, ended } in std::mem::take(&mut self.state().outcomes) {
-            tracing::warn!(channel = %channel.name, delivery = %ended.delivery, "outcome lost: another session still locks the delivery's row; the delivery will be sent again");
+            tracing::warn!(
+                channel = %channel.name,
+                delivery = %ended.delivery,
+                "outcome lost: another session still locks the delivery's row; the delivery will be sent again"
+            );
         }
     }
 
@@ -103,7 +107,11 @@ impl LockedOutcomes {
 impl PgQueue {
     /// Takes over an outcome that cannot be written now.
     pub(in crate::queue) fn keep_locked_outcome(&self, channel: &ChannelPolicy, ended: &Ended<Effect>) {
-        tracing::warn!(channel = %channel.name, delivery = %ended.delivery, "another session locks the delivery's row; the outcome is recorded when the lock is released");
+        tracing::warn!(
+            channel = %channel.name,
+            delivery = %ended.delivery,
+            "another session locks the delivery's row; the outcome is recorded when the lock is released"
+        );
         let mut state = self.locked_outcomes.state();
         state.outcomes.push(LockedOutcome { channel: channel.clone(), ended: ended.clone() });
         if !std::mem::replace(&mut state.is_writer_running, true) {
@@ -159,7 +167,10 @@ impl PgQueue {
                     let result = sqlx::query("select pg_advisory_unlock_all()").execute(guard.get()?).await;
                     // A connection that failed is closed, which unlocks too.
                     if let Err(error) = guard.finish(result.map(drop)) {
-                        tracing::debug!(error = %error, "the connection ended, and the locks on recorded outcomes with it");
+                        tracing::debug!(
+                            error = %error,
+                            "the connection ended, and the locks on recorded outcomes with it"
+                        );
                     }
                     return Ok(());
                 }
@@ -196,7 +207,12 @@ impl PgQueue {
         let (ended, settled) = (std::slice::from_ref(outcome), [settled]);
         self.meters.for_channel(&channel.name).observe_outcomes(ended, &settled);
         self.observers.notify_outcomes(&channel.name, ended, &settled, Effect::why_not_sent);
-        tracing::info!(channel = %channel.name, delivery = %outcome.delivery, outcome = ?settled[0], "the lock on the delivery's row was released; outcome recorded");
+        tracing::info!(
+            channel = %channel.name,
+            delivery = %outcome.delivery,
+            outcome = ?settled[0],
+            "the lock on the delivery's row was released; outcome recorded"
+        );
     }
 }
 

@@ -330,7 +330,12 @@ pub(in crate::queue) async fn store_with_effect(
         Err(failed) if failed.database_error().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
         Err(failed) => {
             let (delivery, channel) = (outcomes[0].delivery, &channel.name);
-            tracing::warn!(%channel, %delivery, cause = failed.describe_cause(), "cannot record an outcome because its effect failed");
+            tracing::warn!(
+                %channel,
+                %delivery,
+                cause = failed.describe_cause(),
+                "cannot record an outcome because its effect failed"
+            );
             tracing::debug!(error = ?failed, %delivery, "effect failed");
             failed_effect::store_failure(connection, &queue.replica, outcomes).await;
             all_are(Settled::EffectFailed)

@@ -114,9 +114,17 @@ async fn pause_owners(
         "insert into postrider.delivery_lanes as l (channel, owner, failures, stands, turn_at)
          select $1, f.owner, $4, true, statement_timestamp() + $3 from unnest($2::text[]) as f (owner) order by f.owner
              on conflict (channel, owner) do update
-            set failures = greatest(l.failures, excluded.failures), stands = true, turn_at = greatest(l.turn_at, excluded.turn_at)
+            set failures = greatest(l.failures, excluded.failures), stands = true,
+                turn_at = greatest(l.turn_at, excluded.turn_at)
           where postrider.lane_state(l) <> 'starting'",
-    ).bind(channel.as_str()).bind(owners).bind(interval(PROBE_INTERVAL)).bind(FAILURES_BEFORE_PAUSE.cast_signed()).execute(connection).await.map(drop)
+    )
+    .bind(channel.as_str())
+    .bind(owners)
+    .bind(interval(PROBE_INTERVAL))
+    .bind(FAILURES_BEFORE_PAUSE.cast_signed())
+    .execute(connection)
+    .await
+    .map(drop)
 }
 
 /// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later response says the

@@ -36,8 +36,12 @@ impl Refusal {
 
     /// A refusal by Rust, with the code that the SQL functions have for such a mistake.
     pub(crate) fn new(code: &str, rule: &str) -> Self {
-        let (detail, hint) = Default::default();
-        Self(SqlDiagnostics { code: code.to_owned(), message: format!("postrider: {rule}"), detail, hint })
+        Self(SqlDiagnostics {
+            code: code.to_owned(),
+            message: format!("postrider: {rule}"),
+            detail: String::new(),
+            hint: String::new(),
+        })
     }
 
     /// Refuses a NUL as PostgreSQL does in a parameter of the type `text`. Inside JSON it would get another code.

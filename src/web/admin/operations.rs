@@ -57,7 +57,11 @@ impl BulkOperationRunner {
                     Ok(Some(StoredPlan { state: PlanState::Running, .. })) => {}
                     Ok(_) => break,
                     Err(problem) => {
-                        tracing::warn!(?problem, operation = %plan, "a database error stopped an operation on many deliveries");
+                        tracing::warn!(
+                            ?problem,
+                            operation = %plan,
+                            "a database error stopped an operation on many deliveries"
+                        );
                         return Some(problem);
                     }
                 }

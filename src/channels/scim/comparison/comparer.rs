@@ -75,8 +75,17 @@ impl<'a> Comparer<'a> {
         comparison: Comparison,
         progress: &'a mut (dyn FnMut(ComparisonProgress) + Send),
     ) -> Self {
-        let (lists, attributes, memberships) = Default::default();
-        Self { connection, directory, peer, links_by_name, progress, lists, attributes, memberships, comparison }
+        Self {
+            connection,
+            directory,
+            peer,
+            links_by_name,
+            progress,
+            lists: Default::default(),
+            attributes: AttributeComparer::default(),
+            memberships: MembershipComparer::default(),
+            comparison,
+        }
     }
 
     pub(super) async fn run(mut self) -> Result<Comparison, CompareError> {

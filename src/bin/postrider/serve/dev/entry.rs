@@ -61,9 +61,18 @@ pub(super) struct DevInboxEntry {
 impl DevInboxEntry {
     fn new(kind: EntryKind, to: String, subject: String) -> Self {
         let summary = EntrySummary { id: Uuid::now_v7(), kind, at: Utc::now(), to, subject };
-        let (headers, attachments, attachment_sizes, raw) = Default::default();
-        let (from, text, html, error, delivery) = Default::default();
-        Self { summary, from, headers, text, html, attachments, attachment_sizes, error, delivery, raw }
+        Self {
+            summary,
+            from: None,
+            headers: Vec::new(),
+            text: None,
+            html: None,
+            attachments: Vec::new(),
+            attachment_sizes: Vec::new(),
+            error: None,
+            delivery: None,
+            raw: Vec::new(),
+        }
     }
 
     pub(super) fn from_mail(received: Received) -> Self {

@@ -88,18 +88,17 @@ impl WalkPosition<'_> {
 
 impl<'a> TemplateWalker<'a> {
     pub(super) fn new(format: TemplateFormat, partials: &'a Partials) -> Self {
-        let (used, included, translatable, guards, custom_mail, schema, conditions) = Default::default();
         Self {
             format,
             partials,
             scanner: HtmlScanner::new(),
-            used,
-            included,
-            translatable,
-            guards,
-            custom_mail,
-            schema,
-            conditions,
+            used: UsedVariables::default(),
+            included: BTreeSet::default(),
+            translatable: BTreeSet::default(),
+            guards: Vec::new(),
+            custom_mail: None,
+            schema: None,
+            conditions: Vec::new(),
         }
     }
 

@@ -180,7 +180,11 @@ impl ApiConnection {
         let built = if message.bytes().len() < MIN_OFFLOAD_BYTES { build() } else { offload(build).await };
         built.map_err(|UnsupportedError(part)| {
             let delivery = delivery.map(tracing::field::display);
-            tracing::warn!(relay = %self.relay, delivery, "a mail provider's API cannot carry a message that has {part}");
+            tracing::warn!(
+                relay = %self.relay,
+                delivery,
+                "a mail provider's API cannot carry a message that has {part}"
+            );
             ProviderRefusal::UnsupportedMessage
         })
     }

@@ -177,15 +177,14 @@ impl Replica {
 
 /// Each replica has an endless batch in `slots`. The second starts late, and so finds the relay taken.
 fn run(capacity: RelayCapacity, batch: Priority, slots: usize) -> LimitedRelay {
-    let (recently_accepted, reset_latencies) = Default::default();
     let mut relay = LimitedRelay {
         capacity,
         tokens: f64::MAX,
-        recently_accepted,
+        recently_accepted: VecDeque::default(),
         open: 0,
         accepted: 0,
         refused: 0,
-        reset_latencies,
+        reset_latencies: Vec::new(),
     };
     let (start, mut replicas) = (Instant::now(), [Replica::default(), Replica::default()]);
     let (mut priority, mut connection) = (start, start);
