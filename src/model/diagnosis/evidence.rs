@@ -354,6 +354,7 @@ impl Finding {
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
             outcomes.bounced_people += counts.lately.min(1);
+            outcomes.has_declared_bounces |= self.group.account.is_some();
         } else if is_deferred && self.is_old_with_later_success(&outcomes.delivered, now) {
             // A mistyped domain is deferred for a day, but successes count only for an hour. So only many of these are a problem.
             outcomes.bounced += 1;

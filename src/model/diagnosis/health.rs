@@ -74,6 +74,8 @@ pub(crate) struct ChannelOutcomes {
     pub(crate) bounced: i64,
     /// The people whose mail has bounced in the period that is counted.
     pub(crate) bounced_people: i64,
+    /// The bounces are those of a simple channel, whose own code has blamed the recipient.
+    pub(crate) has_declared_bounces: bool,
     /// The missing mails whose attempts hang. No list of problems has them.
     pub(crate) hanging: i64,
     /// Deliveries that wait on purpose, or were deferred only a moment ago.
@@ -131,6 +133,10 @@ impl ChannelOutcomes {
 
     /// A relay's policy refuses with the same codes as a missing mailbox, so only the share tells them apart.
     pub(crate) fn has_many_bounces(&self) -> bool {
+        // One person may try a mistyped number again and again.
+        if self.has_declared_bounces && self.bounced_people < MIN_AFFECTED_DELIVERIES {
+            return false;
+        }
         let is_half = self.bounced >= MIN_AFFECTED_RECIPIENTS.max(self.delivered.count);
         let is_a_fifth = self.bounced_people * 5 >= self.delivered.count + self.bounced_people;
         is_half || (is_a_fifth && self.bounced_people >= MIN_AFFECTED_RECIPIENTS)

@@ -77,10 +77,9 @@ impl DeliveryGroup {
         }
     }
 
-    /// The old failures that need no operator, because a retry is of no use and they block no key. A sample that is cut
-    /// has none, so that the failures beyond it keep alerting.
+    /// The old failures that need no operator, because a retry is of no use and they block no key.
     pub(crate) fn count_obsolete(&self) -> i64 {
-        let is_obsolete = self.is_old && self.obsolete_reason().is_some() && !self.counts.is_truncated;
+        let is_obsolete = self.is_old && self.obsolete_reason().is_some();
         if is_obsolete { self.counts.deliveries - self.counts.ordered } else { 0 }
     }
 

@@ -34,16 +34,16 @@ async fn an_old_failure_is_obsolete_unless_it_can_be_retried_or_blocks_a_key() {
 }
 
 #[tokio::test]
-async fn no_failure_is_obsolete_while_unread_ones_may_need_a_retry() {
+async fn a_failure_stays_obsolete_behind_more_bounces_than_are_read() {
     let stage = Stage::new().await;
     assert!(counts_obsolete(&gauges_after_failure(&stage, 25, "expires_at = status_since").await));
     let copies = "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status,
                                                     status_since, last_error, expires_at)
                   select gen_random_uuid(), event_id, channel, owner, destination, payload, status,
-                         status_since, last_error, expires_at
+                         now() - interval '2 hours', 'invalid_address', expires_at
                     from postrider.deliveries, generate_series(1, 10001) where status = 'failed'";
     stage.database.execute(copies).await;
-    assert!(!counts_obsolete(&stage.gauges().await));
+    assert!(counts_obsolete(&stage.gauges().await));
 }
 
 #[tokio::test]

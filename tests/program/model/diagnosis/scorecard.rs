@@ -160,6 +160,9 @@ const HEALTHY: &[Kind] = &[
         site.lately("webhook", &["elm"], 1..6, Fate::Retrying("500"));
     }),
     Kind::new("codes to a mistyped number bounce", |site| site.codes(&["ada"], 3..6, Fate::Failed("invalid_address"))),
+    Kind::new("one person keeps trying a mistyped number", |site| {
+        site.codes(&["ada"], 30..41, Fate::Failed("invalid_address"))
+    }),
     Kind::new("five people mistype their numbers", |site| site.codes(PEOPLE, 5..6, Fate::Failed("invalid_address"))),
     Kind::new("people with full mailboxes replace their resets", |site| {
         site.replace("email", "ada ben eve", "mailbox_full")
