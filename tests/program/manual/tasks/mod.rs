@@ -288,10 +288,11 @@ async fn an_erasure_takes_one_persons_mail_and_leaves_her_logout() -> Done {
     assert_eq!(Expected::in_channel("email").about("42").count(tx).await?, 1);
 
     assert_eq!(blocks::erase::erase(tx, 42, ADA).await?, 1);
-    blocks::assert_no_mail::assert_no_mail(tx, 42).await?;
+    assert_eq!(Expected::in_channel("email").about("42").count(tx).await?, 0);
     assert!(mail_of(tx, ADA).await?.is_empty());
     assert_eq!(mail_of(tx, "43").await?.len(), 1);
-    Ok(())
+    blocks::erase::erase(tx, 43, "bob@rcpt.example").await?;
+    Ok(blocks::assert_no_mail::assert_no_mail(tx).await?)
 }
 
 #[tokio::test]
