@@ -138,6 +138,9 @@ impl Mailbox {
     }
 
     /// Refuses the next RCPT for `address` with `code` and accepts later ones, as a greylisting server does.
+    ///
+    /// After a 4xx on a used connection, Postrider tries a new one within the same attempt. To keep a mail waiting, use
+    /// [`set_down`](Self::set_down).
     pub fn refuse_once(&self, address: &str, code: u16) {
         self.state
             .refusals

@@ -2,435 +2,445 @@
 
 // docs/existing-provider.md
 pub mod add_client {
-    use postrider::channels::logout::{ClientSettings, Clients};
-    use postrider::keys::signing::SigningAlgorithm;
-    use postrider::receivers::{self, ReceiverError};
-    use postrider::{Logout, Postrider, SendError, queue::Operator};
-    use sqlx::PgConnection;
+use postrider::channels::logout::{ClientSettings, Clients};
+use postrider::keys::signing::SigningAlgorithm;
+use postrider::receivers::{self, ReceiverError};
+use postrider::{Logout, Postrider, SendError, queue::Operator};
+use sqlx::PgConnection;
 
-    pub async fn add_client(
-        post: &Postrider,
-        tx: &mut PgConnection,
-        uri: &str,
-        by: &Operator,
-    ) -> Result<(), ReceiverError> {
-        let mut settings = ClientSettings::default();
-        settings.id = Some("shop".into());
-        settings.algorithm = Some(SigningAlgorithm::Es256); // that of its ID tokens
-        receivers::add(&Clients, tx, Some(uri), &settings, &post.address_policy(), by).await?;
-        Ok(())
-    }
+pub async fn add_client(
+    post: &Postrider,
+    tx: &mut PgConnection,
+    uri: &str,
+    by: &Operator,
+) -> Result<(), ReceiverError> {
+    let mut settings = ClientSettings::default();
+    settings.id = Some("shop".into());
+    settings.algorithm = Some(SigningAlgorithm::Es256); // that of its ID tokens
+    receivers::add(&Clients, tx, Some(uri), &settings, &post.address_policy(), by).await?;
+    Ok(())
+}
 
-    pub async fn log_out(post: &Postrider, tx: &mut PgConnection, user: i64, sid: &str) -> Result<(), SendError> {
-        post.send(tx, Logout::registered_clients().subject(user).session(sid)).await?;
-        Ok(())
-    }
+pub async fn log_out(post: &Postrider, tx: &mut PgConnection, user: i64, sid: &str) -> Result<(), SendError> {
+    post.send(tx, Logout::registered_clients().subject(user).session(sid)).await?;
+    Ok(())
+}
 }
 
 // docs/mail.md
 pub mod welcome {
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
 
-    pub async fn welcome(post: &Postrider, tx: &mut PgConnection, user: i64, to: &str) -> Result<(), SendError> {
-        let mail = Mail::new("Welcome", "Hello, Ada.")
-            .with_html("<p>Hello, Ada.</p>")
-            .with_reply_to("help@idp.example")
-            .about(user.to_string())
-            .to(to);
-        post.send(tx, mail).await?;
-        Ok(())
-    }
+pub async fn welcome(post: &Postrider, tx: &mut PgConnection, user: i64, to: &str) -> Result<(), SendError> {
+    let mail = Mail::new("Welcome", "Hello, Ada.")
+        .with_html("<p>Hello, Ada.</p>")
+        .with_reply_to("help@idp.example")
+        .about(user.to_string())
+        .to(to);
+    post.send(tx, mail).await?;
+    Ok(())
+}
 }
 
 // docs/mail.md
 pub mod send_news {
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
 
-    pub async fn send_news(post: &Postrider, tx: &mut PgConnection, readers: &[String]) -> Result<(), SendError> {
-        for hundred in readers.chunks(100) {
-            let mail = Mail::new("News", "We have moved.").bulk();
-            post.send(tx, hundred.iter().fold(mail, Mail::to)).await?;
-        }
-        Ok(())
+pub async fn send_news(post: &Postrider, tx: &mut PgConnection, readers: &[String]) -> Result<(), SendError> {
+    for hundred in readers.chunks(100) {
+        let mail = Mail::new("News", "We have moved.").bulk();
+        post.send(tx, hundred.iter().fold(mail, Mail::to)).await?;
     }
+    Ok(())
+}
 }
 
 // docs/mail.md
 pub mod announce {
-    use postrider::Postrider;
-    use postrider::identity::{AnnouncementDraft, draft_announcement, send_announcement};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::Postrider;
+use postrider::identity::{AnnouncementDraft, draft_announcement, send_announcement};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    pub async fn announce(post: &Postrider, tx: &mut PgConnection) -> Result<u64, Box<dyn Error>> {
-        let draft = AnnouncementDraft { subject: "News", text: "We have moved.", essential: false, created_by: "shop" };
-        let id = draft_announcement(tx, &draft).await?;
-        Ok(send_announcement(tx, &post.recorder(), id, &mut |_progress| ()).await?.deliveries())
-    }
+pub async fn announce(post: &Postrider, tx: &mut PgConnection) -> Result<u64, Box<dyn Error>> {
+    let draft = AnnouncementDraft { subject: "News", text: "We have moved.", essential: false, created_by: "shop" };
+    let id = draft_announcement(tx, &draft).await?;
+    Ok(send_announcement(tx, &post.recorder(), id, &mut |_progress| ()).await?.deliveries())
+}
 }
 
 // docs/mail.md
 pub mod remind {
-    use postrider::send::DeliveryId;
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
-    use std::time::Duration;
+use postrider::send::DeliveryId;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
+use std::time::Duration;
 
-    pub async fn remind(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<DeliveryId, SendError> {
-        let mail = Mail::new("Finish signing up", "One step is left.").after(Duration::from_secs(3600)).to(to);
-        Ok(post.send(tx, mail).await?[0])
-    }
+pub async fn remind(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<DeliveryId, SendError> {
+    let mail = Mail::new("Finish signing up", "One step is left.").after(Duration::from_secs(3600)).to(to);
+    Ok(post.send(tx, mail).await?[0])
+}
 }
 
 // docs/mail.md
 pub mod send_code {
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
-    use std::time::Duration;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
+use std::time::Duration;
 
-    pub async fn send_code(post: &Postrider, tx: &mut PgConnection, to: &str, code: &str) -> Result<(), SendError> {
-        let mail = Mail::new("Your code", format!("It is {code}.")).to(to);
-        post.send(tx, mail.with_max_age(Duration::from_secs(600)).replacing("sign-in code")).await?;
-        Ok(())
-    }
+pub async fn send_code(post: &Postrider, tx: &mut PgConnection, to: &str, code: &str) -> Result<(), SendError> {
+    let mail = Mail::new("Your code", format!("It is {code}.")).to(to);
+    post.send(tx, mail.with_max_age(Duration::from_secs(600)).replacing("sign-in code")).await?;
+    Ok(())
+}
 }
 
 // docs/mail.md
 pub mod send_invoice {
-    use postrider::{Attachment, Mail, Postrider, SendError};
-    use sqlx::PgConnection;
+use postrider::{Attachment, Mail, Postrider, SendError};
+use sqlx::PgConnection;
 
-    pub async fn send_invoice(post: &Postrider, tx: &mut PgConnection, to: &str, pdf: &[u8]) -> Result<(), SendError> {
-        let file = Attachment::new("invoice-7.pdf", "application/pdf", pdf);
-        post.send(tx, Mail::new("Invoice 7", "Here is your invoice.").with_attachment(file).to(to)).await?;
-        Ok(())
-    }
+pub async fn send_invoice(post: &Postrider, tx: &mut PgConnection, to: &str, pdf: &[u8]) -> Result<(), SendError> {
+    let file = Attachment::new("invoice-7.pdf", "application/pdf", pdf);
+    post.send(tx, Mail::new("Invoice 7", "Here is your invoice.").with_attachment(file).to(to)).await?;
+    Ok(())
+}
 }
 
 // docs/operations.md
 pub mod hold_mail {
-    use postrider::channels::{Announcement, Email, owners_meant};
-    use postrider::queue::{self, Operator};
-    use sqlx::PgConnection;
+use postrider::channels::{Announcement, Email, owners_meant};
+use postrider::queue::{self, Operator};
+use sqlx::PgConnection;
 
-    pub async fn hold_mail(tx: &mut PgConnection, account: &str, address: &str, by: &Operator) -> sqlx::Result<()> {
-        for channel in [Announcement::channel_name(), Email::channel_name()] {
-            for name in [account, address] {
-                for owner in owners_meant(tx, &channel, name).await? {
-                    queue::hold(tx, &channel, &owner, by).await?;
-                }
+pub async fn hold_mail(tx: &mut PgConnection, account: &str, address: &str, by: &Operator) -> sqlx::Result<()> {
+    for channel in [Announcement::channel_name(), Email::channel_name()] {
+        for name in [account, address] {
+            for owner in owners_meant(tx, &channel, name).await? {
+                queue::hold(tx, &channel, &owner, by).await?;
             }
         }
-        Ok(())
     }
+    Ok(())
+}
 }
 
 // docs/rust-tasks.md
 pub mod status_of {
-    use postrider::queue::{self, OperateError, Operator};
-    use postrider::send::DeliveryId;
-    use sqlx::PgConnection;
+use postrider::queue::{self, OperateError, Operator};
+use postrider::send::DeliveryId;
+use sqlx::PgConnection;
 
-    pub async fn status_of(tx: &mut PgConnection, id: DeliveryId) -> sqlx::Result<Option<String>> {
-        Ok(queue::get(tx, id).await?.map(|row| row.status))
-    }
+pub async fn status_of(tx: &mut PgConnection, id: DeliveryId) -> sqlx::Result<Option<String>> {
+    Ok(queue::get(tx, id).await?.map(|row| row.status))
+}
 
-    /// Returns false if the delivery has succeeded, or was already cancelled or deleted.
-    pub async fn cancel(tx: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<bool, OperateError> {
-        match queue::cancel(tx, id, by).await {
-            Ok(()) => Ok(true),
-            Err(OperateError::NotAllowed { .. } | OperateError::NotFound(_)) => Ok(false),
-            Err(error) => Err(error),
-        }
+/// Returns false if the delivery has succeeded, or was already cancelled or deleted.
+pub async fn cancel(tx: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<bool, OperateError> {
+    match queue::cancel(tx, id, by).await {
+        Ok(()) => Ok(true),
+        Err(OperateError::NotAllowed { .. } | OperateError::NotFound(_)) => Ok(false),
+        Err(error) => Err(error),
     }
+}
 
-    pub async fn retry(tx: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
-        queue::retry(tx, id, by).await
-    }
+pub async fn retry(tx: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
+    queue::retry(tx, id, by).await
+}
 }
 
 // docs/rust-tasks.md
 pub mod mail_of {
-    use postrider::channels::{Email, owners_meant};
-    use postrider::queue::{self, DeliveryRow, Filter};
-    use sqlx::PgConnection;
+use postrider::channels::{Email, owners_meant};
+use postrider::queue::{self, DeliveryRow, Filter};
+use sqlx::PgConnection;
 
-    pub async fn mail_of(tx: &mut PgConnection, person: &str) -> sqlx::Result<Vec<DeliveryRow>> {
-        let mut rows = Vec::new();
-        for owner in owners_meant(tx, &Email::channel_name(), person).await? {
-            let filter = Filter { channel: Some(Email::channel_name()), owner: Some(owner), ..Filter::default() };
-            rows.extend(queue::search(tx, &filter, 50).await?.rows);
-        }
-        rows.sort_by_key(|row| std::cmp::Reverse(row.created_at));
-        Ok(rows)
+pub async fn mail_of(tx: &mut PgConnection, person: &str) -> sqlx::Result<Vec<DeliveryRow>> {
+    let mut rows = Vec::new();
+    for owner in owners_meant(tx, &Email::channel_name(), person).await? {
+        let filter = Filter { channel: Some(Email::channel_name()), owner: Some(owner), ..Filter::default() };
+        rows.extend(queue::search(tx, &filter, 50).await?.rows);
     }
+    rows.sort_by_key(|row| std::cmp::Reverse(row.created_at));
+    Ok(rows)
+}
+}
+
+// docs/rust-tasks.md
+pub mod events_of {
+use postrider::queue::{self, DeliveryRow, Filter};
+use sqlx::PgConnection;
+
+pub async fn events_of(tx: &mut PgConnection, user: &str) -> sqlx::Result<Vec<DeliveryRow>> {
+    let uuid: String = sqlx::query_scalar("select postrider.account_id($1)::text").bind(user).fetch_one(&mut *tx).await?;
+    let mut rows = Vec::new();
+    for (channel, subject) in [("backchannel_logout", user), ("ssf_push", user), ("ssf_poll", user), ("scim", &uuid)] {
+        let filter = Filter { channel: channel.parse().ok(), subject: Some(subject.into()), ..Filter::default() };
+        rows.extend(queue::search(tx, &filter, 50).await?.rows);
+    }
+    Ok(rows)
+}
 }
 
 // docs/rust-tasks.md
 pub mod erase {
-    use sqlx::PgConnection;
+use sqlx::PgConnection;
 
-    pub async fn erase(tx: &mut PgConnection, user: i64, address: &str) -> sqlx::Result<i64> {
-        let call = sqlx::query_scalar("select remaining from postrider.erase(account => $1, address => $2)");
-        call.bind(user.to_string()).bind(address).fetch_one(tx).await
-    }
+pub async fn erase(tx: &mut PgConnection, user: i64, address: &str) -> sqlx::Result<i64> {
+    let call = sqlx::query_scalar("select remaining from postrider.erase(account => $1, address => $2)");
+    call.bind(user.to_string()).bind(address).fetch_one(tx).await
+}
 }
 
 // docs/scim.md
 pub mod put_user {
-    use sqlx::PgConnection;
+use sqlx::PgConnection;
 
-    pub async fn put_user(
-        tx: &mut PgConnection,
-        user: i64,
-        name: &str,
-        address: &str,
-        active: bool,
-    ) -> sqlx::Result<()> {
-        let call = sqlx::query("select postrider.put_account($1, $2, $3, active => $4)");
-        call.bind(user.to_string()).bind(name).bind(address).bind(active).execute(tx).await?;
-        Ok(())
-    }
+pub async fn put_user(tx: &mut PgConnection, user: i64, name: &str, address: &str, active: bool) -> sqlx::Result<()> {
+    let call = sqlx::query("select postrider.put_account($1, $2, $3, active => $4)");
+    call.bind(user.to_string()).bind(name).bind(address).bind(active).execute(tx).await?;
+    Ok(())
+}
 }
 
 // docs/scim.md
 pub mod add_destination {
-    use postrider::channels::scim::{DestinationSettings, Destinations};
-    use postrider::{outbound::AddressPolicy, queue::Operator, receivers};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::channels::scim::{DestinationSettings, Destinations};
+use postrider::{outbound::AddressPolicy, queue::Operator, receivers};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    pub async fn add_destination(
-        tx: &mut PgConnection,
-        policy: &AddressPolicy,
-        by: &Operator,
-    ) -> Result<(), Box<dyn Error>> {
-        let mut settings = DestinationSettings::default();
-        settings.name = Some("app".into());
-        settings.authorization = Some("file:app".parse()?);
-        receivers::add(&Destinations, tx, Some("https://app.example/scim/v2"), &settings, policy, by).await?;
-        Ok(())
-    }
+pub async fn add_destination(
+    tx: &mut PgConnection,
+    policy: &AddressPolicy,
+    by: &Operator,
+) -> Result<(), Box<dyn Error>> {
+    let mut settings = DestinationSettings::default();
+    settings.name = Some("app".into());
+    settings.authorization = Some("file:app".parse()?);
+    receivers::add(&Destinations, tx, Some("https://app.example/scim/v2"), &settings, policy, by).await?;
+    Ok(())
+}
 }
 
 // docs/ssf.md
 pub mod add_stream {
-    use postrider::channels::ssf::{StreamSettings, Streams};
-    use postrider::{Postrider, queue::Operator, receivers};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::channels::ssf::{StreamSettings, Streams};
+use postrider::{Postrider, queue::Operator, receivers};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    pub async fn add_stream(
-        post: &Postrider,
-        tx: &mut PgConnection,
-        url: &str,
-        by: &Operator,
-    ) -> Result<(), Box<dyn Error>> {
-        let mut settings = StreamSettings::default();
-        settings.name = Some("Wiki".into());
-        settings.audience = Some("https://wiki.example".into());
-        settings.authorization = Some("file:wiki".parse()?);
-        receivers::add(&Streams, tx, Some(url), &settings, &post.address_policy(), by).await?;
-        Ok(())
-    }
+pub async fn add_stream(
+    post: &Postrider,
+    tx: &mut PgConnection,
+    url: &str,
+    by: &Operator,
+) -> Result<(), Box<dyn Error>> {
+    let mut settings = StreamSettings::default();
+    settings.name = Some("Wiki".into());
+    settings.audience = Some("https://wiki.example".into());
+    settings.authorization = Some("file:wiki".parse()?);
+    receivers::add(&Streams, tx, Some(url), &settings, &post.address_policy(), by).await?;
+    Ok(())
+}
 
-    pub async fn password_changed(tx: &mut PgConnection, user: i64) -> sqlx::Result<()> {
-        let details = serde_json::json!({ "credential": "password", "change": "update", "by": "user" });
-        let call = sqlx::query("select postrider.tell_streams('credential-change', $1, $2)");
-        call.bind(user.to_string()).bind(details).execute(tx).await?;
-        Ok(())
-    }
+pub async fn password_changed(tx: &mut PgConnection, user: i64) -> sqlx::Result<()> {
+    let details = serde_json::json!({ "credential": "password", "change": "update", "by": "user" });
+    let call = sqlx::query("select postrider.tell_streams('credential-change', $1, $2)");
+    call.bind(user.to_string()).bind(details).execute(tx).await?;
+    Ok(())
+}
 }
 
 // docs/templates.md
 pub mod invite {
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
 
-    #[derive(serde::Serialize)]
-    struct Invitation<'a> {
-        team: Team<'a>,
-        roles: &'a [&'a str],
-        address: &'a str,
-        token: &'a str,
-    }
+#[derive(serde::Serialize)]
+struct Invitation<'a> {
+    team: Team<'a>,
+    roles: &'a [&'a str],
+    address: &'a str,
+    token: &'a str,
+}
 
-    #[derive(serde::Serialize)]
-    struct Team<'a> {
-        name: &'a str,
-    }
+#[derive(serde::Serialize)]
+struct Team<'a> {
+    name: &'a str,
+}
 
-    pub async fn invite(post: &Postrider, tx: &mut PgConnection, address: &str, token: &str) -> Result<(), SendError> {
-        let fields = Invitation { team: Team { name: "Talmühle" }, roles: &[], address, token };
-        post.send(tx, Mail::template_from("invitation", &fields)?.in_language("de-CH").to(address)).await?;
-        Ok(())
-    }
+pub async fn invite(post: &Postrider, tx: &mut PgConnection, address: &str, token: &str) -> Result<(), SendError> {
+    let fields = Invitation { team: Team { name: "Talmühle" }, roles: &[], address, token };
+    post.send(tx, Mail::template_from("invitation", &fields)?.in_language("de-CH").to(address)).await?;
+    Ok(())
+}
 }
 
 // docs/templates.md
 pub mod notify_of_sign_in {
-    use postrider::{Mail, Postrider, SendError};
-    use sqlx::PgConnection;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
 
-    pub async fn notify_of_sign_in(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<(), SendError> {
-        let fields = serde_json::json!({ "handle": "ada", "device": "Firefox", "page": "https://idp.example/account" });
-        post.send(tx, Mail::template_from("new_sign_in", &fields)?.to(to)).await?;
-        Ok(())
-    }
+pub async fn notify_of_sign_in(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<(), SendError> {
+    let fields = serde_json::json!({ "handle": "ada", "device": "Firefox", "page": "https://idp.example/account" });
+    post.send(tx, Mail::template_from("new_sign_in", &fields)?.to(to)).await?;
+    Ok(())
+}
 }
 
 // docs/testing.md
 pub mod the_link_arrives {
-    use postrider::host::testing::all_mail_sent;
-    use postrider::local::mailbox::Mailbox;
-    use postrider::{Mail, Postrider, Settings};
-    use sqlx::PgPool;
-    use std::error::Error;
+use postrider::host::testing::all_mail_sent;
+use postrider::local::mailbox::Mailbox;
+use postrider::{Mail, Postrider, Settings};
+use sqlx::PgPool;
+use std::error::Error;
 
-    pub async fn the_link_arrives(pool: PgPool) -> Result<(), Box<dyn Error>> {
-        let relay = Mailbox::start(None).await?;
-        let mut settings = Settings::default();
-        settings.mail_from = Some("no-reply@shop.example".into());
-        settings.smtp_urls = vec![format!("smtp+plain://{}", relay.address())];
-        let post = Postrider::builder(settings).database_of(&pool).start().await?;
+pub async fn the_link_arrives(pool: PgPool) -> Result<(), Box<dyn Error>> {
+    let relay = Mailbox::start(None).await?;
+    let mut settings = Settings::default();
+    settings.mail_from = Some("no-reply@shop.example".into());
+    settings.smtp_urls = vec![format!("smtp+plain://{}", relay.address())];
+    let post = Postrider::builder(settings).database_of(&pool).start().await?;
 
-        // Your code sends and commits.
-        let mut transaction = pool.begin().await?;
-        let text = "Open https://shop.example/confirm?token=Zq71.";
-        post.send(&mut transaction, Mail::new("Confirm your address", text).to("ada@example.com")).await?;
-        transaction.commit().await?;
+    // Your code sends and commits.
+    let mut transaction = pool.begin().await?;
+    let text = "Open https://shop.example/confirm?token=Zq71.";
+    post.send(&mut transaction, Mail::new("Confirm your address", text).to("ada@example.com")).await?;
+    transaction.commit().await?;
 
-        all_mail_sent(&post.subsystem()).await?;
-        let mail = &relay.received_by("ada@example.com")[0];
-        assert_eq!(mail.subject().unwrap(), "Confirm your address");
-        assert_eq!(mail.links(), ["https://shop.example/confirm?token=Zq71"]);
-        post.shut_down().await;
-        Ok(())
-    }
+    all_mail_sent(&post.subsystem()).await?;
+    let mail = &relay.received_by("ada@example.com")[0];
+    assert_eq!(mail.subject().unwrap(), "Confirm your address");
+    assert_eq!(mail.links(), ["https://shop.example/confirm?token=Zq71"]);
+    post.shut_down().await;
+    Ok(())
+}
 }
 
 // docs/testing.md
 pub mod assert_no_mail {
-    use postrider::host::testing::Expected;
-    use sqlx::PgConnection;
+use postrider::host::testing::Expected;
+use sqlx::PgConnection;
 
-    pub async fn assert_no_mail(tx: &mut PgConnection) -> sqlx::Result<()> {
-        assert_eq!(Expected::in_channel("email").count(tx).await?, 0);
-        Ok(())
-    }
+pub async fn assert_no_mail(tx: &mut PgConnection) -> sqlx::Result<()> {
+    assert_eq!(Expected::in_channel("email").count(tx).await?, 0);
+    Ok(())
+}
 }
 
 // docs/testing.md
 pub mod mock_resend {
-    use postrider::Settings;
-    use postrider::local::ca::Ca;
-    use postrider::local::https::{Answer, Receiver};
+use postrider::Settings;
+use postrider::local::ca::Ca;
+use postrider::local::https::{Answer, Receiver};
 
-    pub async fn mock_resend(settings: &mut Settings) -> std::io::Result<(Receiver, Ca)> {
-        let ca = Ca::try_new()?;
-        let api = Receiver::start(ca.certify(&["127.0.0.1"]), |_, _| Answer::with(r#"{"id": "1"}"#)).await?;
-        settings.smtp_urls = vec![format!("resend://api:KEY@{}", api.address())];
-        settings.extra_roots = Some(ca.path().into());
-        Ok((api, ca))
-    }
+pub async fn mock_resend(settings: &mut Settings) -> std::io::Result<(Receiver, Ca)> {
+    let ca = Ca::try_new()?;
+    let api = Receiver::start(ca.certify(&["127.0.0.1"]), |_, _| Answer::with(r#"{"id": "1"}"#)).await?;
+    settings.smtp_urls = vec![format!("resend://api:KEY@{}", api.address())];
+    settings.extra_roots = Some(ca.path().into());
+    Ok((api, ca))
+}
 }
 
 // docs/webhooks.md
 pub mod add_endpoint {
-    use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, endpoint_secret};
-    use postrider::{Postrider, queue::Operator, receivers};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, endpoint_secret};
+use postrider::{Postrider, queue::Operator, receivers};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    pub async fn add_endpoint(
-        post: &Postrider,
-        tx: &mut PgConnection,
-        customer: &str,
-        url: &str,
-        by: &Operator,
-    ) -> Result<String, Box<dyn Error>> {
-        let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
-        let mut settings = EndpointSettings::default();
-        settings.customer = Some(customer.into());
-        let id = receivers::add(&Endpoints, tx, Some(url), &settings, &post.address_policy(), by).await?;
-        Ok(endpoint_secret(tx, &key, EndpointId(id.parse()?)).await?.ok_or("no such endpoint")?.to_text())
-    }
+pub async fn add_endpoint(
+    post: &Postrider,
+    tx: &mut PgConnection,
+    customer: &str,
+    url: &str,
+    by: &Operator,
+) -> Result<String, Box<dyn Error>> {
+    let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
+    let mut settings = EndpointSettings::default();
+    settings.customer = Some(customer.into());
+    let id = receivers::add(&Endpoints, tx, Some(url), &settings, &post.address_policy(), by).await?;
+    Ok(endpoint_secret(tx, &key, EndpointId(id.parse()?)).await?.ok_or("no such endpoint")?.to_text())
+}
 }
 
 // docs/webhooks.md
 pub mod send_paid {
-    use postrider::{Postrider, WebhookEvent};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::{Postrider, WebhookEvent};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    #[derive(serde::Serialize)]
-    struct Paid {
-        invoice: i64,
-    }
+#[derive(serde::Serialize)]
+struct Paid {
+    invoice: i64,
+}
 
-    pub async fn send_paid(post: &Postrider, tx: &mut PgConnection, customer: &str) -> Result<(), Box<dyn Error>> {
-        let data = serde_json::to_value(Paid { invoice: 7 })?;
-        post.send(tx, WebhookEvent::new(customer, "invoice.paid", &data).with_reference("invoice 7")).await?;
-        Ok(())
-    }
+pub async fn send_paid(post: &Postrider, tx: &mut PgConnection, customer: &str) -> Result<(), Box<dyn Error>> {
+    let data = serde_json::to_value(Paid { invoice: 7 })?;
+    post.send(tx, WebhookEvent::new(customer, "invoice.paid", &data).with_reference("invoice 7")).await?;
+    Ok(())
+}
 }
 
 // docs/webhooks.md
 pub mod webhooks_of {
-    use postrider::channels::webhook;
-    use postrider::queue::{self, DeliveryRow, Filter};
-    use sqlx::PgConnection;
+use postrider::channels::webhook;
+use postrider::queue::{self, DeliveryRow, Filter};
+use sqlx::PgConnection;
 
-    pub async fn webhooks_of(tx: &mut PgConnection, customer: &str) -> sqlx::Result<Vec<DeliveryRow>> {
-        let mut rows = Vec::new();
-        for endpoint in webhook::endpoints(tx, Some(customer)).await? {
-            let owner = Some(endpoint.id.to_string());
-            let filter = Filter { owner, subject: Some(customer.into()), ..Filter::default() };
-            rows.extend(queue::search(tx, &filter, 50).await?.rows);
-        }
-        Ok(rows)
+pub async fn webhooks_of(tx: &mut PgConnection, customer: &str) -> sqlx::Result<Vec<DeliveryRow>> {
+    let mut rows = Vec::new();
+    for endpoint in webhook::endpoints(tx, Some(customer)).await? {
+        let owner = Some(endpoint.id.to_string());
+        let filter = Filter { owner, subject: Some(customer.into()), ..Filter::default() };
+        rows.extend(queue::search(tx, &filter, 50).await?.rows);
     }
+    Ok(rows)
+}
 }
 
 // docs/webhooks.md
 pub mod manage_endpoint {
-    use postrider::Postrider;
-    use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, Replay, rotate_endpoint_secret};
-    use postrider::queue::{Operator, Period};
-    use postrider::receivers::{self, Change};
-    use sqlx::PgConnection;
-    use std::error::Error;
+use postrider::Postrider;
+use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, Replay, rotate_endpoint_secret};
+use postrider::queue::{Operator, Period};
+use postrider::receivers::{self, Change};
+use sqlx::PgConnection;
+use std::error::Error;
 
-    pub async fn manage_endpoint(
-        post: &Postrider,
-        tx: &mut PgConnection,
-        id: EndpointId,
-        by: &Operator,
-    ) -> Result<String, Box<dyn Error>> {
-        let endpoint = receivers::get(&Endpoints, tx, &id.to_string()).await?.ok_or("no such endpoint")?;
+pub async fn manage_endpoint(
+    post: &Postrider,
+    tx: &mut PgConnection,
+    id: EndpointId,
+    by: &Operator,
+) -> Result<String, Box<dyn Error>> {
+    let endpoint = receivers::get(&Endpoints, tx, &id.to_string()).await?.ok_or("no such endpoint")?;
 
-        // Pause it, record a test message, and resume it.
-        receivers::hold(tx, &endpoint, by).await?;
-        receivers::test(&Endpoints, tx, &endpoint).await?;
-        receivers::release(&Endpoints, tx, &endpoint, by).await?;
+    // Pause it, record a test message, and resume it.
+    receivers::hold(tx, &endpoint, by).await?;
+    receivers::test(&Endpoints, tx, &endpoint).await?;
+    receivers::release(&Endpoints, tx, &endpoint, by).await?;
 
-        // Change its URL, also for the messages that wait.
-        let mut change = Change::<EndpointSettings>::default();
-        change.url = Some("https://hooks.acme.example/new".into());
-        change.redirect_waiting = true;
-        receivers::change(&Endpoints, tx, &endpoint, &change, &post.address_policy(), by).await?;
+    // Change its URL, also for the messages that wait.
+    let mut change = Change::<EndpointSettings>::default();
+    change.url = Some("https://hooks.acme.example/new".into());
+    change.redirect_waiting = true;
+    receivers::change(&Endpoints, tx, &endpoint, &change, &post.address_policy(), by).await?;
 
-        // Send its failed messages again.
-        Replay::of(Period::default()).send(tx, id, by).await?;
+    // Send its failed messages again. Release it too if it is held, as it is after a 410.
+    Replay::of(Period::default()).send(tx, id, by).await?;
 
-        // Rotate its secret.
-        let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
-        let secret = rotate_endpoint_secret(tx, &key, id, by).await?.ok_or("no such endpoint")?;
+    // Rotate its secret. For a day, each message is signed with the old one too.
+    let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
+    let secret = rotate_endpoint_secret(tx, &key, id, by).await?.ok_or("no such endpoint")?;
 
-        // Remove it, which cancels its pending and failed messages.
-        receivers::remove(&Endpoints, tx, &endpoint, by).await?;
-        Ok(secret.to_text())
-    }
+    // Remove it, which cancels its pending and failed messages.
+    receivers::remove(&Endpoints, tx, &endpoint, by).await?;
+    Ok(secret.to_text())
+}
 }

@@ -315,6 +315,7 @@ async fn a_logout_and_a_security_event_name_a_user_by_the_same_id() -> Done {
     assert_eq!(host.claims_sent_to("/logout").await["sub"], "42");
     let subject = host.claims_sent_to("/events").await["sub_id"].to_string();
     assert!(subject.contains(r#""sub":"42""#), "{subject}");
+    assert_eq!(blocks::events_of::events_of(tx, "42").await?.len(), 2);
     Ok(())
 }
 
@@ -327,6 +328,7 @@ async fn a_copied_user_is_provisioned_and_gets_an_announcement() -> Done {
     blocks::add_destination::add_destination(tx, &post.address_policy(), &operator()).await?;
     blocks::put_user::put_user(tx, 42, "ada", ADA, true).await?;
     assert_eq!(Expected::in_channel("scim").count(tx).await?, 1);
+    assert_eq!(blocks::events_of::events_of(tx, "42").await?.len(), 1);
 
     let mut transaction = host.database.pool().begin().await?;
     assert_eq!(blocks::announce::announce(post, &mut transaction).await?, 1);
