@@ -1,6 +1,7 @@
 //! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
 
 pub use crate::model::cause::parse_cause_filter;
+pub use crate::queue::inspect::problems::TEST_SUBJECT;
 pub use crate::queue::operate::make_due::make_due_by_cause;
 pub use crate::queue::other_senders::{has_other_sender, last_heartbeat_of_other_senders};
 #[cfg(feature = "service")]
@@ -59,7 +60,7 @@ pub mod failure {
 #[cfg(feature = "embed")]
 pub mod settings {
     pub use crate::service::settings::{
-        addresses, admin_accounts, clean, invalid_value, key_variables, networks, parse_channel_number, parse_max_age,
-        redaction, secret_arguments, warnings,
+        addresses, admin_accounts, admin_notice, clean, invalid_value, key_variables, networks, parse_channel_number,
+        parse_max_age, redaction, secret_arguments, set_admin_notice, warnings,
     };
 }

@@ -91,7 +91,8 @@ async fn a_demo_follows_other_demos_but_no_service_that_came_after_them() {
     // Those releases also left mail without its account.
     site.database.execute("delete from postrider_identity.accounts where handle like '%-carol'").await;
     run_command(site.command(&["demo"])).await.ok();
-    assert_eq!(site.database.scalar::<i64>("select count(*) from postrider.deliveries").await, 17, "those of one demo");
+    let deliveries: i64 = site.database.scalar("select count(*) from postrider.deliveries").await;
+    assert_eq!(deliveries, 17 + 1, "those of one demo, and the mail that may be another program's");
 
     site.serve(&[]).await.terminate().await;
     site.assert_demo_is_refused().await;

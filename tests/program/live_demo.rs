@@ -93,6 +93,7 @@ async fn first_id(database: &TestDatabase, condition: &str) -> String {
     database.scalar(&format!("select min(id::text) from postrider.deliveries where {condition}")).await
 }
 
+const HELD_CHANNELS: &str = "select count(held_since) from postrider.channels";
 const HELD_MAIL: &str = "channel = 'email' and status = 'pending' and attempt = 0
                          and created_at > (select held_since from postrider.channels where name = 'email')";
 
@@ -108,11 +109,13 @@ async fn it_counts_what_the_viewer_holds_and_cancels_and_the_next_demo_starts_he
     demo.wait_for_line("added endpoint mine").await;
     first_id(&database, HELD_MAIL).await;
     let output = demo.stop(Signal::TERM).await.ok();
-    for (column, condition) in
-        [("recorded", "true"), ("arrived", "status = 'succeeded'"), ("waiting", "status = 'pending'")]
-    {
-        assert_eq!(total(&output, column), count(&database, condition).await, "{column} in {output}");
-    }
+    assert_eq!(total(&output, "recorded"), count(&database, "true").await, "{output}");
+    // After a kill, one message may have arrived and still wait.
+    let unconfirmed = total(&output, "arrived") - count(&database, "status = 'succeeded'").await;
+    assert!((0..=1).contains(&unconfirmed), "{output}");
+    assert_eq!(total(&output, "waiting") + 1 + unconfirmed, count(&database, "status = 'cancelled'").await, "{output}");
+    let left = "select count(*) from postrider.webhook_endpoints where owner = 'mine'";
+    assert_eq!(database.scalar::<i64>(left).await, 0);
     assert_eq!([total(&output, "cancelled"), total(&output, "lost")], [1, 0], "{output}");
 
     database
@@ -149,8 +152,21 @@ async fn it_stops_for_a_real_service_and_leaves_it_nothing_to_send() {
     let done = demo.ended().await;
     assert!(done.code == Some(1) && done.stderr.contains("a real service has started"), "{done:?}");
     assert_eq!(count(&database, "status = 'pending'").await, 0);
+    assert_eq!(database.scalar::<i64>(HELD_CHANNELS).await, 0);
     let again = run(&["demo", "--live", "--listen", "127.0.0.1:0", "--database-url", &database.url()]).await;
     again.failed(1, &["a real service has delivered"]);
+}
+
+#[tokio::test]
+async fn it_stops_for_an_applications_mail_and_keeps_an_operators_hold() {
+    let database = support::granted_database().await;
+    let flags = ["--database-url", &database.url()];
+    let demo = LiveDemo::start(&flags).await;
+    run(&[&["deliveries", "hold", "--all-mail"], &flags[..]].concat()).await.ok();
+    database.execute("select postrider.send_mail('{ida@rcpt.example}', 'Reset', 'Link')").await;
+    let done = demo.ended().await;
+    assert!(done.code == Some(1) && done.stderr.contains("another program has recorded"), "{done:?}");
+    assert_eq!([count(&database, "status = 'pending'").await, database.scalar(HELD_CHANNELS).await], [1, 2]);
 }
 
 #[tokio::test]

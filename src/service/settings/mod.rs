@@ -149,10 +149,9 @@ pub struct Settings {
     #[arg(skip)]
     pub admin_accounts: Option<String>,
 
-    /// Says on the admin page's overview what this process is for. No release promises this.
+    /// Says on the admin page's overview what this process is for.
     #[arg(skip)]
-    #[doc(hidden)]
-    pub admin_notice: Option<String>,
+    pub(super) admin_notice: Option<String>,
 
     /// The API's rate limit: the most requests that this process accepts from one token in a second. The API is at
     /// /api/v1, and off until `postrider tokens add NAME` has made a token.
@@ -497,6 +496,16 @@ pub struct Settings {
 
     #[arg(skip)]
     pub(super) naming: SettingNameStyle,
+}
+
+/// Puts a text at the top of the admin page's overview. This is no method, because no release promises it.
+pub fn set_admin_notice(settings: &mut Settings, text: &str) {
+    settings.admin_notice = Some(text.to_owned());
+}
+
+/// The text that [`set_admin_notice`] has set.
+pub fn admin_notice(settings: &Settings) -> Option<String> {
+    settings.admin_notice.clone()
 }
 
 impl Settings {

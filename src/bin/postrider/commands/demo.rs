@@ -76,7 +76,7 @@ pub(crate) async fn run_live(
     let (database, mut guard) = run_until_interrupted(signals, open_database(global)).await?;
     let start = async {
         let connection = connect(&database, ConnectAttempts::Once).await?;
-        let start = LiveDemo::start(&database.primary, connection, &mut guard, listener, is_in_own_folder(global));
+        let start = LiveDemo::start(&database.primary, connection, &mut guard, listener);
         start.await.map_err(to_failure)
     };
     let demo = run_until_interrupted(signals, Box::pin(start)).await?;

@@ -89,6 +89,10 @@ impl DatabaseGuard {
         Ok(guard)
     }
 
+    pub(crate) const fn is_in_own_folder(&self) -> bool {
+        matches!(self.command, GuardedCommand::Demo { is_in_own_folder: true, .. })
+    }
+
     /// Takes both locks, but keeps only this command's, so that the next process can say which command runs.
     async fn lock(&mut self) -> Result<(), Failure> {
         let locks = [(DEV_LOCK_KEY, "`postrider dev`"), (DEMO_LOCK_KEY, "demo")];

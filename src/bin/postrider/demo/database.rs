@@ -1,7 +1,9 @@
 //! Clears what demos leave. A demo's receivers and keys end with it, so its rows would only look like problems.
 
-use postrider::queue::{OperateError, Operator, cancel};
-use postrider_actors::DeliveryId;
+use chrono::{DateTime, Utc};
+use postrider::internal::TEST_SUBJECT;
+use postrider::queue::{OperateError, Operator, cancel, release, release_channel};
+use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use uuid::Uuid;
 
@@ -24,8 +26,55 @@ pub(super) fn operator(role: &str) -> Result<Operator> {
     Ok(Operator::new(format!("{DEMO_NAME_PREFIX}{role}")).ok_or("the operator's name is not valid")?)
 }
 
-/// Cancels the demo's pending deliveries.
-pub(super) async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
+/// Leaves the next program on this database nothing of the demo's to send, and no hold.
+pub(super) async fn finish(connection: &mut PgConnection) -> Result<()> {
+    cancel_pending(connection).await?;
+    release_holds(connection).await?;
+    // The viewer may have added an endpoint for a real customer. Later messages to it would pass for the demo's.
+    sqlx::query("delete from postrider.webhook_endpoints where id::text = any ($2) and not starts_with(owner, $1)")
+        .bind(DEMO_NAME_PREFIX)
+        .bind(demo_owners(connection).await?)
+        .execute(connection)
+        .await?;
+    Ok(())
+}
+
+/// Ends the holds that were set on the live demo's page. Those of an operator stay.
+async fn release_holds(connection: &mut PgConnection) -> Result<()> {
+    let holds: Vec<(String, Option<String>)> = sqlx::query_as(
+        "select channel, owner from postrider.delivery_holds where starts_with(held_by, $1)
+          union all
+         select name, null from postrider.channels where starts_with(held_by, $1)",
+    )
+    .bind(DEMO_NAME_PREFIX)
+    .fetch_all(&mut *connection)
+    .await?;
+    let by = operator("script")?;
+    for (channel, owner) in holds {
+        let channel: ChannelName = channel.parse()?;
+        match owner {
+            Some(owner) => release(connection, &channel, &owner, &by).await?,
+            None => release_channel(connection, &channel, &by).await?,
+        };
+    }
+    Ok(())
+}
+
+/// Finds a message of another program that the demo may send, or has sent lately.
+pub(super) async fn find_foreign_delivery(connection: &mut PgConnection, since: DateTime<Utc>) -> Result<Option<Uuid>> {
+    let query = sqlx::query_scalar(
+        "select d.id from postrider.deliveries d
+          where d.channel = any ($3) and d.status in ('pending', 'succeeded', 'failed')
+            and d.status_since > greatest($4, now() - interval '1 minute')
+            and not starts_with(d.owner, $1) and d.owner <> all ($2) and d.subject is distinct from $5
+          limit 1",
+    );
+    let query = query.bind(DEMO_NAME_PREFIX).bind(demo_owners(connection).await?).bind(DEMO_CHANNELS);
+    // A plan that was kept while the table was small would read all of it.
+    Ok(query.bind(since).bind(TEST_SUBJECT).persistent(false).fetch_optional(connection).await?)
+}
+
+async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
     let pending: Vec<Uuid> = sqlx::query_scalar(
         "select d.id from postrider.deliveries d
           where d.status = 'pending' and (starts_with(d.owner, $1) or d.owner = any ($2))",
@@ -45,10 +94,12 @@ pub(super) async fn cancel_pending(connection: &mut PgConnection) -> Result<()> 
 }
 
 /// Deletes the data of earlier demos, and returns the number of their deliveries. Those of other programs stay.
-pub(super) async fn clean_up(connection: &mut PgConnection) -> sqlx::Result<i64> {
+pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<i64> {
+    // A demo that was killed has not done this.
+    release_holds(connection).await?;
     let mut transaction = connection.begin().await?;
     let owners = demo_owners(&mut transaction).await?;
-    let deleted = delete_deliveries(&mut transaction, &owners).await?;
+    let deleted = delete_deliveries(&mut transaction, &owners, is_in_own_folder).await?;
     for (table, owner) in OWNER_COLUMNS {
         let delete = format!("delete from {table} where starts_with({owner}, $1) or {owner} = any ($2)");
         sqlx::query(AssertSqlSafe(delete)).bind(DEMO_NAME_PREFIX).bind(&owners).execute(&mut *transaction).await?;
@@ -63,9 +114,6 @@ pub(super) async fn clean_up(connection: &mut PgConnection) -> sqlx::Result<i64>
         sqlx::query(statement).bind(DEMO_NAME_PREFIX).execute(&mut *transaction).await?;
     }
     for statement in [
-        // The guard has seen that no other program's delivery waits behind such a hold.
-        "update postrider.channels set held_since = null, held_by = null
-          where name = any ($1) and held_since is not null",
         // A killed demo would be reported as silent. A replica that runs writes its row again.
         "delete from postrider.replicas r where r.channels ?| $1",
         "delete from postrider.channel_activity a
@@ -77,17 +125,28 @@ pub(super) async fn clean_up(connection: &mut PgConnection) -> sqlx::Result<i64>
     Ok(deleted)
 }
 
-async fn delete_deliveries(connection: &mut PgConnection, owners: &[String]) -> sqlx::Result<i64> {
+/// Mail without an account is only probably a demo's, so it stays in a database that other programs may use.
+async fn delete_deliveries(
+    connection: &mut PgConnection,
+    owners: &[String],
+    is_in_own_folder: bool,
+) -> sqlx::Result<i64> {
     let delete = format!(
         "with deleted as (
              delete from postrider.deliveries d
               where starts_with(d.owner, $1) or d.owner = any ($2)
-                 or (d.owner not in (select a.id::text from postrider_identity.accounts a) and {EARLIER_DEMO_MAIL_SQL})
+                 or ($3 and d.owner not in (select a.id::text from postrider_identity.accounts a)
+                        and {EARLIER_DEMO_MAIL_SQL})
           returning d.channel, d.ordering_key),
          keys as (
              delete from postrider.delivery_orderings o using deleted d
               where o.channel = d.channel and o.ordering_key = d.ordering_key)
          select count(*) from deleted"
     );
-    sqlx::query_scalar(AssertSqlSafe(delete)).bind(DEMO_NAME_PREFIX).bind(owners).fetch_one(connection).await
+    sqlx::query_scalar(AssertSqlSafe(delete))
+        .bind(DEMO_NAME_PREFIX)
+        .bind(owners)
+        .bind(is_in_own_folder)
+        .fetch_one(connection)
+        .await
 }

@@ -94,8 +94,12 @@ impl MailDemo {
         set_announcements(&mut demo.connection, bob, false).await?;
 
         demo.narrator.say(format_args!("an operator announces {SUBJECT:?} to every account"));
-        let draft =
-            AnnouncementDraft { subject: SUBJECT, text: "Add one today.", essential: false, created_by: "demo" };
+        let draft = AnnouncementDraft {
+            subject: SUBJECT,
+            text: "Add one today.",
+            essential: false,
+            created_by: "postrider-demo-script",
+        };
         let mut transaction = demo.connection.begin().await?;
         let announcement = draft_announcement(&mut transaction, &draft).await?;
         let sent = send_announcement(&mut transaction, &demo.post.recorder(), announcement, &mut |_| ()).await?;

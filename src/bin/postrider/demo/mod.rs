@@ -14,6 +14,7 @@ use std::io::{Write, stdout};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use postrider::internal::settings::set_admin_notice;
 use postrider::local::ca::Ca;
 use postrider::local::https::Receiver;
 use postrider::outbound::AddressPolicy;
@@ -28,14 +29,17 @@ pub(crate) use self::live::LiveDemo;
 use self::logout::LogoutDemo;
 use self::mail::MailDemo;
 use self::webhooks::WebhookDemo;
-use crate::connection::query_failure;
 use crate::database_guard::{DEMO_NAME_PREFIX, DatabaseGuard};
+use crate::failure::{Exit, Failure};
 
 /// Any error ends the demo.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 const FINISHED_DEMO_NOTICE: &str =
     "This page only shows a finished demo. For a running one, use `postrider demo --live`.";
+
+/// A demo must not clean up, in case another program has left its history here.
+const RETENTION: Duration = Duration::from_secs(3650 * 86_400);
 
 const LOOPBACK: &str = "127.0.0.1";
 /// Every destination is an address, so the demo also works on a machine without a name server.
@@ -74,9 +78,9 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut gua
         failure = guard.wait_for_real_service() => Err(failure.into()),
     };
     demo.post.shut_down().await;
-    let cancelled = database::cancel_pending(&mut demo.connection).await;
+    let finished = database::finish(&mut demo.connection).await;
     let as_expected = as_expected?;
-    cancelled?;
+    finished?;
     Ok(!as_expected.contains(&false))
 }
 
@@ -87,8 +91,11 @@ fn create_ca() -> Result<Ca> {
 /// Deletes what earlier demos left, and starts the actors. The guard marks the database first, because nothing but
 /// those rows identifies an unmarked one as the demo's.
 async fn start_afresh(builder: Builder, connection: &mut PgConnection, guard: &mut DatabaseGuard) -> Result<Postrider> {
+    let is_in_own_folder = guard.is_in_own_folder();
     let start = async {
-        let deleted = database::clean_up(connection).await.map_err(query_failure("deleting an earlier demo's data"))?;
+        let deleted = database::clean_up(connection, is_in_own_folder).await;
+        let deleted = deleted
+            .map_err(|error| Failure::new(Exit::Failed, "cannot delete an earlier demo's data").because(&*error))?;
         if deleted > 0 {
             print(format_args!("Deleted the deliveries of an earlier demo: {deleted}."));
         }
@@ -103,11 +110,9 @@ pub(crate) fn admin_page_settings() -> Result<Settings> {
     settings.send = false;
     settings.migrate = false;
     settings.admin_page = true;
-    settings.admin_notice = Some(FINISHED_DEMO_NOTICE.into());
-    // A look must not clean up, in case another program has left its history here.
-    let ten_years = Duration::from_secs(3650 * 86_400);
-    settings.keep_succeeded = ten_years;
-    settings.keep_failed = ten_years;
+    set_admin_notice(&mut settings, FINISHED_DEMO_NOTICE);
+    settings.keep_succeeded = RETENTION;
+    settings.keep_failed = RETENTION;
     settings.name_server = Some(NO_NAME_SERVER.into());
     LogoutDemo::new(&mut settings)?;
     WebhookDemo::new(&mut settings)?;
@@ -145,6 +150,8 @@ fn base_settings(ca: &Ca) -> Settings {
     let mut settings = Settings::default();
     // The command has migrated, because the mark and the cleanup need the schema.
     settings.migrate = false;
+    settings.keep_succeeded = RETENTION;
+    settings.keep_failed = RETENTION;
     settings.send_timeout = SEND_TIMEOUT;
     (settings.backoff_first, settings.backoff_cap) = (BACKOFF.first, BACKOFF.cap);
     settings.networks.allow_network_for_tests_and_demos = vec![IpAddr::from([127, 0, 0, 1]).into()];

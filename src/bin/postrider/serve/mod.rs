@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::process::exit;
 
 use postrider::internal::database::migrate;
+use postrider::internal::settings::admin_notice;
 use postrider::queue::Operator;
 use postrider::service::Builder;
 use postrider::{Postrider, Settings};
@@ -101,7 +102,7 @@ impl RunningService {
             print_stderr(format!("  private PostgreSQL; open it with: {command}"));
         }
         // A command with a notice has chosen the settings itself, so their description would name flags that it lacks.
-        let description = settings.admin_notice.clone().map_or_else(|| self.post.description(), |notice| vec![notice]);
+        let description = admin_notice(settings).map_or_else(|| self.post.description(), |notice| vec![notice]);
         description.iter().for_each(|line| print_stderr(format!("  {line}")));
         if let Some(address) = self.public_address {
             print_stderr(format!("  public port on http://{address}: {}", describe_public_routes(settings)));

@@ -28,7 +28,7 @@ use crate::queue::replicas::report::ChannelActorHealth;
 const MAX_SEPARATE_OWNERS: usize = 5;
 
 /// The subject of test messages. No account has this name, so a test logout ends no session.
-pub(crate) const TEST_SUBJECT: &str = "postrider-test";
+pub const TEST_SUBJECT: &str = "postrider-test";
 
 /// Lists the problems, those that hold up most first. In each channel, it reads the oldest 10,000 pending deliveries, the latest
 /// 10,000 failed ones, and samples of the others.

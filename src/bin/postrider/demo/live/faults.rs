@@ -31,7 +31,7 @@ pub(super) struct FaultScript<'a> {
 impl FaultScript<'_> {
     pub(super) async fn run(&self) -> Infallible {
         let has_arrivals = || Peer::ALL.iter().all(|peer| self.tally.count(*peer).arrived > 0);
-        if poll_until(EVENT_TIMEOUT, has_arrivals).await {
+        if poll_until(BACKLOG_TIMEOUT, has_arrivals).await {
             self.screen.say(Label::Ok, "messages are arriving at all four receivers", Page::Overview);
         }
         loop {

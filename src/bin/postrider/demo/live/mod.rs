@@ -13,7 +13,9 @@ mod traffic;
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use postrider::Postrider;
+use postrider::internal::settings::set_admin_notice;
 use postrider::primary::Primary;
 use postrider_actors::ChildId;
 use sqlx::PgConnection;
@@ -43,6 +45,7 @@ pub(crate) struct LiveDemo {
     receivers: Receivers,
     tally: Tally,
     screen: Screen,
+    started_at: DateTime<Utc>,
 }
 
 impl LiveDemo {
@@ -52,18 +55,17 @@ impl LiveDemo {
         mut connection: PgConnection,
         guard: &mut DatabaseGuard,
         listener: TcpListener,
-        is_in_own_folder: bool,
     ) -> Result<Self> {
         let address = listener.local_addr()?;
         let ca = create_ca()?;
         let mut settings = base_settings(&ca);
         settings.listen = Some(address);
         settings.admin_page = true;
-        settings.admin_notice = Some(PAGE_NOTICE.into());
+        set_admin_notice(&mut settings, PAGE_NOTICE);
         // The viewer can type any URL into the page.
         settings.networks.is_confined = true;
         // Another database may have another program's history.
-        if is_in_own_folder {
+        if guard.is_in_own_folder() {
             settings.keep_succeeded = KEEP_SUCCEEDED;
         }
         let tally = Tally::default();
@@ -73,15 +75,17 @@ impl LiveDemo {
             .listener(listener)
             .install_metrics()
             .local_operator(Some(database::operator("viewer")?));
+        let started_at = sqlx::query_scalar("select now()").fetch_one(&mut connection).await?;
         let post = start_afresh(builder, &mut connection, guard).await?;
-        let mut demo = Self { post, connection, receivers, tally, screen: Screen::new(address) };
+        let mut demo = Self { post, connection, receivers, tally, screen: Screen::new(address), started_at };
         demo.receivers.register(&mut demo.connection).await?;
         Ok(demo)
     }
 
     /// Runs until `stop` is cancelled, and prints the totals.
     pub(crate) async fn run(mut self, mut guard: DatabaseGuard, stop: &CancellationToken) -> Result<()> {
-        let Self { post, connection, receivers, tally, screen } = &mut self;
+        let Self { post, connection, receivers, tally, screen, started_at } = &mut self;
+        let is_shared_database = !guard.is_in_own_folder();
         let mut traffic = Traffic::new(connection, post, receivers, tally, screen).await?;
         let mut actions = ActionWatcher::new(connection).await?;
         screen.print_introduction();
@@ -90,6 +94,9 @@ impl LiveDemo {
             let mut clock = interval(TICK);
             clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while stop.run_until_cancelled(clock.tick()).await.is_some() {
+                if is_shared_database {
+                    stop_for_foreign_delivery(connection, *started_at).await?;
+                }
                 with_deadline(actions.report_new(connection, screen)).await?;
                 with_deadline(traffic.observe(connection)).await?;
                 screen.show_progress(tally.total());
@@ -108,11 +115,12 @@ impl LiveDemo {
         post.shut_down().await;
         if ended.is_err() {
             // A real service must not send the demo's messages. If this fails too, the first error says why.
-            let _ = with_deadline(database::cancel_pending(connection)).await;
+            let _ = with_deadline(database::finish(connection)).await;
             return ended;
         }
         with_deadline(traffic.observe(connection)).await?;
         screen.print_totals(tally);
+        with_deadline(database::finish(connection)).await?;
         if tally.total().lost > 0 {
             return Err("some messages did not reach the demo's receivers, and no longer wait; \
                         unless you have edited a receiver or deleted deliveries, please report this"
@@ -129,7 +137,17 @@ impl Drop for LiveDemo {
     }
 }
 
-async fn with_deadline(step: impl Future<Output = Result<()>>) -> Result<()> {
+/// An application that only records is no service to the guard, but the demo would discard its messages.
+async fn stop_for_foreign_delivery(connection: &mut PgConnection, since: DateTime<Utc>) -> Result<()> {
+    let Some(id) = with_deadline(database::find_foreign_delivery(connection, since)).await? else { return Ok(()) };
+    let message = format!(
+        "stopped, because another program has recorded the message {id} in this database. The demo may have marked it \
+         as sent, so check it with `postrider deliveries show`. Unset DATABASE_URL to give the demo its own PostgreSQL"
+    );
+    Err(message.into())
+}
+
+async fn with_deadline<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
     let done =
         timeout(STEP_TIMEOUT, step).await.unwrap_or_else(|_| Err(format!("no answer in {STEP_TIMEOUT:?}").into()));
     done.map_err(|error| format!("the demo cannot use its database: {error}; check that, and start it again").into())

@@ -102,7 +102,9 @@ impl Screen {
              A login service records messages in PostgreSQL. Postrider's actors send them to\n\
              four receivers on this machine: e-mails to a mail relay, logouts to the app\n\
              shop, and webhooks to the customers acme and globex. The demo breaks one thing\n\
-             at a time, and cuts the longest backoff from 1h to {cap:?}. The page's buttons work.\n\n\
+             at a time, and cuts the longest backoff from 1h to {cap:?}. The page's buttons work.\n\
+             After a kill, a message arrives twice rather than never, with the same id.\n\
+             Type an id into the page's search box to see its attempts.\n\n\
              {bold} time        {:TEXT_WIDTH$} on the page{bold:#}",
             "what happened",
             url = self.url,
