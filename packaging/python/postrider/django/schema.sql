@@ -1,4 +1,4 @@
--- Postrider 0.8.0. Run this in one transaction. It applies only what the database lacks.
+-- Postrider 0.9.0. Run this in one transaction. It applies only what the database lacks.
 
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
