@@ -129,6 +129,8 @@ async fn a_reload_judges_the_admin_page_by_the_address_of_the_start() {
     let post = builder.local_operator(postrider::queue::Operator::new("ada")).start().await.unwrap();
     (settings.listen, settings.admin_page) = (Some("127.0.0.1:0".parse().unwrap()), true);
     let failure = post.reload(settings).await.unwrap_err().to_string();
-    assert!(failure.contains("without authentication"), "{failure}");
+    for part in ["without authentication", "admin accounts", "turn the page off"] {
+        assert!(failure.contains(part), "{failure}");
+    }
     post.shut_down().await;
 }

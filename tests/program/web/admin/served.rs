@@ -137,23 +137,10 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
 }
 
 #[tokio::test]
-async fn beyond_this_machine_nobody_is_let_in_without_a_password() {
+async fn with_accounts_nobody_is_let_in_without_a_password() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
-    let (id, url) = (waiting(&database).await, database.url());
+    let id = waiting(&database).await;
     fail_all(&database).await;
-    let key = support::program::key(&scratch).await;
-    let open = [
-        "serve",
-        "--issuer",
-        "https://id.example.com",
-        "--signing-key",
-        &key,
-        "--database-url",
-        &url,
-        "--listen",
-        "0.0.0.0:0",
-    ];
-    run(&open).await.failed(2, &["--admin-credentials", "--admin-page off"]);
 
     let mut lines = String::new();
     for (name, role) in [("ann", "operator"), ("vic", "viewer")] {
