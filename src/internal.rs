@@ -3,6 +3,7 @@
 pub use crate::model::cause::parse_cause_filter;
 pub use crate::queue::inspect::problems::TEST_SUBJECT;
 pub use crate::queue::operate::make_due::make_due_by_cause;
+pub use crate::queue::operate::purge::purge_owners;
 pub use crate::queue::other_senders::{has_other_sender, last_heartbeat_of_other_senders};
 #[cfg(feature = "service")]
 pub use crate::service::http::admin::is_local_request;

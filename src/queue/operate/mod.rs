@@ -7,7 +7,7 @@ pub(super) mod expire;
 pub(crate) mod make_due;
 pub(super) mod metadata;
 pub(super) mod plan;
-pub(super) mod purge;
+pub(crate) mod purge;
 pub(super) mod redirect;
 pub(super) mod relocate;
 mod retry;

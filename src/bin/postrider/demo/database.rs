@@ -1,7 +1,7 @@
 //! Clears what demos leave. A demo's receivers and keys end with it, so its rows would only look like problems.
 
 use chrono::{DateTime, Utc};
-use postrider::internal::TEST_SUBJECT;
+use postrider::internal::{TEST_SUBJECT, purge_owners};
 use postrider::queue::{OperateError, Operator, cancel, release, release_channel};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -11,15 +11,6 @@ use super::Result;
 use crate::database_guard::{DEMO_NAME_PREFIX, EARLIER_DEMO_MAIL_SQL, demo_owners};
 
 const DEMO_CHANNELS: [&str; 4] = ["announcement", "backchannel_logout", "email", "webhook"];
-
-/// The other tables with rows of an owner, each with the column that names the owner.
-const OWNER_COLUMNS: [(&str, &str); 5] = [
-    ("postrider.delivery_holds", "owner"),
-    ("postrider.delivery_lanes", "owner"),
-    ("postrider.owner_rates", "owner"),
-    ("postrider.webhook_endpoints", "id::text"),
-    ("postrider_identity.oidc_clients", "id"),
-];
 
 /// The prefix marks an operator's actions as the demo's.
 pub(super) fn operator(role: &str) -> Result<Operator> {
@@ -94,15 +85,20 @@ async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
 }
 
 /// Deletes the data of earlier demos, and returns the number of their deliveries. Those of other programs stay.
-pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<i64> {
+pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<usize> {
     // A demo that was killed has not done this.
     release_holds(connection).await?;
     let mut transaction = connection.begin().await?;
-    let owners = demo_owners(&mut transaction).await?;
-    let deleted = delete_deliveries(&mut transaction, &owners, is_in_own_folder).await?;
-    for (table, owner) in OWNER_COLUMNS {
-        let delete = format!("delete from {table} where starts_with({owner}, $1) or {owner} = any ($2)");
-        sqlx::query(AssertSqlSafe(delete)).bind(DEMO_NAME_PREFIX).bind(&owners).execute(&mut *transaction).await?;
+    let owners = find_earlier_owners(&mut transaction, is_in_own_folder).await?;
+    let mut deleted = 0;
+    for channel in DEMO_CHANNELS {
+        deleted += purge_owners(&mut transaction, &channel.parse()?, &owners).await?;
+    }
+    for statement in [
+        "delete from postrider.webhook_endpoints where id::text = any ($1)",
+        "delete from postrider_identity.oidc_clients where id = any ($1)",
+    ] {
+        sqlx::query(statement).bind(&owners).execute(&mut *transaction).await?;
     }
     for statement in [
         // Only one account can have verified an address, and each demo uses the same addresses.
@@ -126,27 +122,18 @@ pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bo
 }
 
 /// Mail without an account is only probably a demo's, so it stays in a database that other programs may use.
-async fn delete_deliveries(
-    connection: &mut PgConnection,
-    owners: &[String],
-    is_in_own_folder: bool,
-) -> sqlx::Result<i64> {
-    let delete = format!(
-        "with deleted as (
-             delete from postrider.deliveries d
-              where starts_with(d.owner, $1) or d.owner = any ($2)
-                 or ($3 and d.owner not in (select a.id::text from postrider_identity.accounts a)
-                        and {EARLIER_DEMO_MAIL_SQL})
-          returning d.channel, d.ordering_key),
-         keys as (
-             delete from postrider.delivery_orderings o using deleted d
-              where o.channel = d.channel and o.ordering_key = d.ordering_key)
-         select count(*) from deleted"
+async fn find_earlier_owners(connection: &mut PgConnection, is_in_own_folder: bool) -> sqlx::Result<Vec<String>> {
+    let query = format!(
+        "select unnest($2::text[])
+          union
+         select c.id from postrider_identity.oidc_clients c where starts_with(c.id, $1)
+          union
+         select d.owner from postrider.deliveries d
+          where starts_with(d.owner, $1)
+             or ($3 and d.owner not in (select a.id::text from postrider_identity.accounts a)
+                    and {EARLIER_DEMO_MAIL_SQL})"
     );
-    sqlx::query_scalar(AssertSqlSafe(delete))
-        .bind(DEMO_NAME_PREFIX)
-        .bind(owners)
-        .bind(is_in_own_folder)
-        .fetch_one(connection)
-        .await
+    let known = demo_owners(connection).await?;
+    let query = sqlx::query_scalar(AssertSqlSafe(query)).bind(DEMO_NAME_PREFIX).bind(known).bind(is_in_own_folder);
+    query.fetch_all(connection).await
 }
