@@ -81,6 +81,14 @@ impl Authorization {
         Ok((header, Some(token)))
     }
 
+    /// A token keeps the permissions that it was issued with, so a new one may end a 403 (RFC 6750 3.1). But a 403 may
+    /// also be about one resource, so the old token is not discarded.
+    pub(super) fn note_forbidden(&self) {
+        if let Self::OAuth(client) = self {
+            client.tokens.renew_early();
+        }
+    }
+
     /// Notes that the destination has refused this token.
     pub(super) fn forget(&self, refused: &AccessToken) {
         if let Self::OAuth(client) = self {

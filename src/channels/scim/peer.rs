@@ -20,7 +20,7 @@ use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::UNCONFIRMED_DELETION;
 use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
-use crate::outbound::oauth::{AccessToken, FETCH_RETRY_DELAY, TokenError};
+use crate::outbound::oauth::{FETCH_RETRY_DELAY, TokenError};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, Reply, judge, pass_on_trace, set_last_code};
 
 const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/scim+json");
@@ -369,22 +369,15 @@ impl ScimPeer<'_> {
             headers.insert(AUTHORIZATION, authorization);
             let sent = self.client.send(method.clone(), destination, headers, body.clone()).await;
             let reply = sent.map_err(|reason| judge(&Err(reason)))?;
-            let Some(refused) = token.filter(|token| refuses_token(&reply, token)) else { return Ok(reply) };
+            if reply.status.get() == 403 {
+                self.authorization.note_forbidden();
+            }
+            let Some(refused) = token.filter(|_| reply.status.get() == 401) else { return Ok(reply) };
             self.authorization.forget(&refused);
             if refused.received_at >= began {
                 return Ok(reply);
             }
         }
-    }
-}
-
-/// A token keeps the permissions that it was issued with, so a 403 may end with a new one (RFC 6750 3.1). But a 403 may
-/// also be about one resource or a rate limit, so it must not cause a fetch for each request.
-fn refuses_token(reply: &Reply, token: &AccessToken) -> bool {
-    match reply.status.get() {
-        401 => true,
-        403 => reply.retry_after.is_none() && token.received_at.elapsed() >= FETCH_RETRY_DELAY,
-        _ => false,
     }
 }
 

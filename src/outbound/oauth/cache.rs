@@ -9,6 +9,8 @@ use super::protocol::{IssuedToken, TokenError};
 
 /// After a failed fetch, the issuer is left alone for this long.
 pub(crate) const FETCH_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The least time between two fetches for a token that may only lack a permission.
+const EARLY_RENEWAL_DELAY: Duration = Duration::from_secs(30);
 /// A token must still be valid when it arrives. So it is not used in the last tenth of its life, up to this time.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
@@ -26,6 +28,8 @@ pub(super) enum TokenCache {
     Empty,
     Filled {
         token: AccessToken,
+        /// The last request to the issuer, also if it failed.
+        requested_at: Instant,
         renew_at: Instant,
         expires_at: Instant,
     },
@@ -61,6 +65,7 @@ impl TokenCache {
         let margin = MAX_EXPIRY_MARGIN.min(issued.lifetime / 10);
         *self = Self::Filled {
             token: token.clone(),
+            requested_at,
             renew_at: requested_at + issued.lifetime / 2,
             expires_at: requested_at + issued.lifetime - margin,
         };
@@ -71,7 +76,8 @@ impl TokenCache {
     pub(super) fn store_failure(&mut self, error: TokenError, now: Instant) -> Result<AccessToken, TokenError> {
         let retry_at = now + FETCH_RETRY_DELAY;
         match self {
-            Self::Filled { token, renew_at, expires_at } if now < *expires_at => {
+            Self::Filled { token, requested_at, renew_at, expires_at } if now < *expires_at => {
+                *requested_at = now;
                 *renew_at = retry_at;
                 Ok(token.clone())
             }
@@ -79,6 +85,12 @@ impl TokenCache {
                 *self = Self::Failed { error, retry_at };
                 Err(error)
             }
+        }
+    }
+
+    pub(super) fn renew_early(&mut self) {
+        if let Self::Filled { requested_at, renew_at, .. } = self {
+            *renew_at = (*renew_at).min(*requested_at + EARLY_RENEWAL_DELAY);
         }
     }
 

@@ -80,6 +80,11 @@ impl TokenSource {
         self.cache.locked().forget(refused);
     }
 
+    /// Notes that the token may lack a permission. It stays in use until there is a new one.
+    pub(crate) fn renew_early(&self) {
+        self.cache.locked().renew_early();
+    }
+
     fn decide(&self) -> CacheDecision {
         self.cache.locked().decide(Instant::now())
     }

@@ -94,6 +94,17 @@ async fn a_waiting_caller_takes_over_from_one_that_is_dropped_during_its_fetch()
     assert_eq!(waiting, Ok(2));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_token_in_doubt_is_renewed_early_and_kept_while_the_issuer_is_down() {
+    let client = Client::new();
+    client.number(Some(200)).await.unwrap();
+    for (wait, status, expected) in [(28, 200, 1), (1, 503, 1), (0, 200, 1), (5, 200, 3)] {
+        advance(wait * SECOND).await;
+        client.tokens.renew_early();
+        assert_eq!(client.number(Some(status)).await, Ok(expected), "after {wait} s");
+    }
+}
+
 #[test]
 fn the_form_encodes_each_value() {
     let (_, form) = build_request(&Client::new().tokens.options, "e&f=/");

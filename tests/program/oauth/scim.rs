@@ -114,7 +114,7 @@ async fn a_token_that_lacks_a_permission_is_replaced_long_before_its_end() {
     let first = scim.tenant.state().valid_tokens[0].clone();
     scim.tenant.state().narrow_token = Some(first);
     scim.put_accounts(2, 2).await;
-    eventually(TIMEOUT, "an operator's retry succeeds", async || {
+    eventually(TIMEOUT * 2, "an operator's retry succeeds", async || {
         scim.service.deliveries(&["retry", "--channel", "scim", "--yes"]).await;
         scim.service.states().await == "2 succeeded"
     })
