@@ -20,7 +20,7 @@ pub(super) fn operator(role: &str) -> Result<Operator> {
 /// Leaves the next program on this database nothing of the demo's to send, and no hold.
 pub(super) async fn finish(connection: &mut PgConnection) -> Result<()> {
     cancel_pending(connection).await?;
-    release_holds(connection).await?;
+    release_holds(connection, DEMO_NAME_PREFIX).await?;
     // The viewer may have added an endpoint for a real customer. Later messages to it would pass for the demo's.
     sqlx::query("delete from postrider.webhook_endpoints where id::text = any ($2) and not starts_with(owner, $1)")
         .bind(DEMO_NAME_PREFIX)
@@ -30,14 +30,13 @@ pub(super) async fn finish(connection: &mut PgConnection) -> Result<()> {
     Ok(())
 }
 
-/// Ends the holds that were set on the live demo's page. Those of an operator stay.
-async fn release_holds(connection: &mut PgConnection) -> Result<()> {
+async fn release_holds(connection: &mut PgConnection, author_prefix: &str) -> Result<()> {
     let holds: Vec<(String, Option<String>)> = sqlx::query_as(
         "select channel, owner from postrider.delivery_holds where starts_with(held_by, $1)
           union all
          select name, null from postrider.channels where starts_with(held_by, $1)",
     )
-    .bind(DEMO_NAME_PREFIX)
+    .bind(author_prefix)
     .fetch_all(&mut *connection)
     .await?;
     let by = operator("script")?;
@@ -86,8 +85,8 @@ async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
 
 /// Deletes the data of earlier demos, and returns the number of their deliveries. Those of other programs stay.
 pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<usize> {
-    // A demo that was killed has not done this.
-    release_holds(connection).await?;
+    // A demo that was killed has not done this. In the demo's own folder, no hold protects anything.
+    release_holds(connection, if is_in_own_folder { "" } else { DEMO_NAME_PREFIX }).await?;
     let mut transaction = connection.begin().await?;
     let owners = find_earlier_owners(&mut transaction, is_in_own_folder).await?;
     let mut deleted = 0;
