@@ -69,7 +69,8 @@ const EXPECTED_PLAN_EFFECTS: &[(&str, &str, &str, &[&str])] = &[
 /// The settings whose effect no plan shows, by the test in `tests/program` that sees it. Each is a flag and its variable.
 #[rustfmt::skip]
 const SETTINGS_BY_PROGRAM_TEST: &[(&str, &str)] = &[
-    ("with_accounts_nobody_is_let_in_without_a_password", "admin-credentials=ADMIN_CREDENTIALS admin-page=ADMIN_PAGE listen=LISTEN"),
+    ("with_accounts_nobody_is_let_in_without_a_password", "admin-credentials=ADMIN_CREDENTIALS listen=LISTEN"),
+    ("doctor_names_accounts_that_are_damaged_or_have_no_page", "admin-page=ADMIN_PAGE"),
     ("the_public_port_answers_strangers_only_at_the_listed_routes", "public-listen=PUBLIC_LISTEN"),
     ("a_monitor_is_pinged_at_the_start_and_its_silence_delays_nothing", "monitor-url=MONITOR_URL"),
     ("an_alert_links_to_the_pages_of_the_settings", "alerts-page=ALERTS_PAGE pages=PAGES link-key=LINK_KEYS service-name=SERVICE_NAME"),

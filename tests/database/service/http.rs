@@ -120,6 +120,16 @@ async fn a_path_parameter_is_read_below_any_prefix() {
     post.shut_down().await;
 }
 
+/// The listener is on this machine whatever the setting says.
+#[tokio::test]
+async fn an_admin_page_without_a_login_does_not_start_on_all_addresses() {
+    let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
+    (settings.listen, settings.admin_page) = (Some("0.0.0.0:0".parse().unwrap()), true);
+    let builder = with_own_channel(&settings, &database).listener(TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let started = builder.local_operator(postrider::queue::Operator::new("ada")).start().await;
+    assert!(started.err().unwrap().to_string().contains("without authentication"));
+}
+
 /// As in `serve`, but the port is on this machine whatever the setting says.
 #[tokio::test]
 async fn a_reload_judges_the_admin_page_by_the_address_of_the_start() {
