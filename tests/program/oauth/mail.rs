@@ -27,12 +27,15 @@ async fn mail_shares_one_token_and_a_revoked_one_costs_no_attempt() {
     let tenant = Tenant::start().await;
     let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &[]).await;
     eventually(TIMEOUT, "the check at the start", async || tenant.state().logins == 1).await;
-    service.record("early", 10, false).await;
-    service.wait_for("10 succeeded").await;
+    // With several kept connections, the rules for relays would hide the refused login.
+    service.record("early", 1, false).await;
+    service.wait_for("1 succeeded").await;
     assert_eq!(tenant.fetches(), 2);
     tenant.state().valid_tokens.clear();
-    service.record("late", 10, false).await;
-    service.wait_for("20 succeeded").await;
+    service.record("late", 1, false).await;
+    service.wait_for("2 succeeded").await;
+    service.record("burst", 10, false).await;
+    service.wait_for("12 succeeded").await;
     assert_eq!((tenant.fetches(), max_attempt(&service).await), (3, 1));
     assert_no_leak(&service).await;
 }
