@@ -265,6 +265,8 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     for help in ["--help", "migrate --help", "serve --help", "test logout --help", "test webhook --help"] {
         suggested.extend(commands(&operator.enter(help).await.ok()));
     }
+    // It runs until it is stopped, so live_demo.rs tries it.
+    assert!(suggested.remove("demo --live"));
     let with_a_relay = suggested.take("test email --to ADDRESS").unwrap();
     let direct = suggested.take("test email --direct --to ADDRESS").unwrap();
     let values = [

@@ -185,7 +185,7 @@ async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_
     let receiving = Receiving::content(&scratch).await;
     let (mailbox, link) = (Mailbox::start(None).await.unwrap(), scratch.arg("link.key"));
     run(&["keys", "generate-link-key", &link]).await.ok();
-    let (url, relay) = (database.url(), format!("smtp+plain://{}", mailbox.address()));
+    let (url, relay) = (database.url(), format!("smtp+plain://{}?bulk=also", mailbox.address()));
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--smtp-url", &relay, "--link-key", &link]).await;
     let prometheus = Prometheus::start(&scratch, &serve);
     let id = sign_out(&mut database.connect().await, &receiving.uri()).await;

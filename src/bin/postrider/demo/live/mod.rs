@@ -142,8 +142,8 @@ async fn stop_for_foreign_delivery(connection: &mut PgConnection, since: DateTim
     let Some(id) = with_deadline(database::find_foreign_delivery(connection, since)).await? else { return Ok(()) };
     let message = format!(
         "stopped, because another program has recorded the message {id} in this database. The demo may have marked it \
-         as sent, so check it with `postrider deliveries show`. Without DATABASE_URL, --database-url and --data, the \
-         demo has a PostgreSQL of its own"
+         as sent, so check it with `postrider deliveries show ID`. Without DATABASE_URL, --database-url and --data, \
+         the demo has a PostgreSQL of its own"
     );
     Err(message.into())
 }
