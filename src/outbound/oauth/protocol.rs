@@ -13,7 +13,7 @@ use super::options::ClientOptions;
 use crate::model::error_kinds::{TOKEN_REFUSED, TOKEN_UNAVAILABLE};
 use crate::outbound::refusal_log;
 
-/// For an issuer that states no lifetime. A wrong guess costs one refusal, after which the token is replaced.
+/// For an issuer that states no lifetime. A wrong guess costs one refusal, and the token is then replaced.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(600);
 const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
 

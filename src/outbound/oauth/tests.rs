@@ -21,7 +21,7 @@ impl Client {
         Self { tokens: TokenSource::new(ClientOptions::take_from(&mut options).unwrap().unwrap()), fetches: 0.into() }
     }
 
-    /// The issuer answers after a second, or never if there is no status. Its tokens last 100 s, and are numbered.
+    /// The issuer answers after a second, or never if there is no status. Tokens last 100 s, and are numbered.
     async fn token(&self, status: Option<u16>) -> Result<AccessToken, TokenError> {
         let fetch = async {
             let number = self.fetches.fetch_add(1, Ordering::Relaxed) + 1;

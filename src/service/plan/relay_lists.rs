@@ -38,7 +38,7 @@ impl RelayLists {
     /// The client for one list. `smtp` has all relays.
     pub(super) fn select(&self, smtp: &Smtp, list: RelayList) -> Smtp {
         match list {
-            // Clones share their connections, and what they learn about each relay.
+            // Clones share their connections, and the learned limits of each relay.
             _ if self.bulk.is_empty() => smtp.clone(),
             RelayList::Main => smtp.select_relays(&self.main, list),
             RelayList::Bulk => smtp.select_relays(&self.bulk, list),

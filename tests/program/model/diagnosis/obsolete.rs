@@ -1,4 +1,4 @@
-//! A failure that nobody can retry stops alerting after a day.
+//! A failure that cannot be retried stops alerting after a day.
 
 use super::{Stage, alert_test, each, run_alert_tests};
 
