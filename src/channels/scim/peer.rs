@@ -369,7 +369,7 @@ impl ScimPeer<'_> {
             headers.insert(AUTHORIZATION, authorization);
             let sent = self.client.send(method.clone(), destination, headers, body.clone()).await;
             let reply = sent.map_err(|reason| judge(&Err(reason)))?;
-            if reply.status.get() == 403 {
+            if reply.status.get() == 403 && reply.retry_after.is_none() {
                 self.authorization.note_forbidden();
             }
             let Some(refused) = token.filter(|_| reply.status.get() == 401) else { return Ok(reply) };
