@@ -45,7 +45,8 @@ test-drivers: prerequisites
 # can leave them out.
 SIMULATED = kind(lib) & test(/::simulation::/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|api::clients))::/) \
-	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/)
+	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/) \
+	| test(/::shapes::mail_from_common_libraries_/)
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
 test-postgres test-postgres-18: build-tests peers patroni
