@@ -20,8 +20,11 @@ const OLD: &str = "update postrider.deliveries set status_since = now() - interv
 /// The status of a delivery, a statement that changes its surroundings, and the command that must be advised, if any is.
 type State = (&'static str, &'static str, &'static str);
 
-const PLAIN_STATES: &[State] = &[("pending", "", "make-due"), ("failed", "", "retry")];
-const OTHER_STATES: &[State] = &[
+const PENDING: State = ("pending", "", "make-due");
+const FAILED: State = ("failed", "", "retry");
+const STATES: &[State] = &[
+    PENDING,
+    FAILED,
     ("pending", HOLD, "release"),
     ("pending", AUTOMATIC_HOLD, "release"),
     ("pending", CHANNEL_HOLD, "release"),
@@ -118,7 +121,7 @@ async fn the_advice_works_under_a_hold_and_with_sealed_content() {
     let stage = Stage::new().await;
     let mut wrong = Vec::new();
     for (channel, error) in [("email", "535 smtp_login"), ("sms", "401")] {
-        for state in PLAIN_STATES.iter().chain(OTHER_STATES) {
+        for state in STATES {
             wrong.extend(stage.follow(channel, error, *state).await);
         }
     }
@@ -127,7 +130,17 @@ async fn the_advice_works_under_a_hold_and_with_sealed_content() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn the_advice_works_for_each_error_of_the_manual_and_each_cause() {
+async fn the_advice_for_a_pending_delivery_works_for_each_error_and_cause() {
+    follow_for_each_error_and_cause(PENDING).await;
+}
+
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn the_advice_for_a_failed_delivery_works_for_each_error_and_cause() {
+    follow_for_each_error_and_cause(FAILED).await;
+}
+
+async fn follow_for_each_error_and_cause(state: State) {
     let errors = [words_in("docs/errors.md", "\n- `", '`'), words_in("docs/errors.md", "\n| `", '`')];
     let mut cases = Vec::from_iter(errors.iter().flatten().map(|error| ("email", *error)));
     // The page has these words too, but no attempt fails with one.
@@ -145,9 +158,7 @@ async fn the_advice_works_for_each_error_of_the_manual_and_each_cause() {
     let stage = Stage::new().await;
     let mut wrong = Vec::new();
     for (channel, error) in cases {
-        for state in PLAIN_STATES {
-            wrong.extend(stage.follow(channel, error, *state).await);
-        }
+        wrong.extend(stage.follow(channel, error, state).await);
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
