@@ -40,7 +40,7 @@ test-drivers: prerequisites
 	scripts/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
 	$(RUN_DRIVERS) --locked --manifest-path target/oldest-drivers/Cargo.toml
 
-# Another release of PostgreSQL cannot change these: simulations without a database, and the tests of third-party programs.
+# test-postgres skips simulations without a database, and the tests of third-party programs. Django 6.1 even refuses PostgreSQL 14.
 # The statements behind those programs all run in other tests too, which STATEMENTS=yes checks. Only nextest
 # can leave them out.
 SIMULATED = kind(lib) & test(/::simulation::/)
