@@ -249,7 +249,7 @@ async fn a_printed_cancel_spares_a_delivery_that_fails_a_moment_later() {
     let stage = Stage::new().await;
     let messages = [Message::new("ada", 0, "failed", "401"), Message::new("ada", 0, "succeeded", "")];
     stage.set("sms", false, &messages).await;
-    // A failure in the future stands for one in the second in which the summary is read.
+    // The test cannot fail a delivery in the same second as the summary, so it dates the failure in the future.
     let just_now = "status_since = date_trunc('second', now()) + interval '1 hour 0.1 s'";
     stage.database.execute(&format!("{OWN_MAX_AGE}, {just_now} where status = 'failed'")).await;
     let summary = stage.deliveries("summary").await.ok();
