@@ -26,6 +26,8 @@ pub struct TenantState {
     pub lacks_permission: bool,
     /// A destination answers 403 to this token.
     pub narrow_token: Option<String>,
+    /// A destination answers its next request with 403 and `Retry-After`.
+    pub is_rate_limited: bool,
     pub valid_tokens: Vec<String>,
     /// The commands AUTH that the relay has got.
     pub logins: usize,

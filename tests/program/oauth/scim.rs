@@ -29,7 +29,10 @@ impl Provisioning {
         let tenant = Tenant::start().await;
         let state = Arc::clone(&tenant.shared);
         let answer = move |request: &Request, number| {
-            let state = state.lock().unwrap();
+            let mut state = state.lock().unwrap();
+            if std::mem::take(&mut state.is_rate_limited) {
+                return Answer::with((StatusCode::FORBIDDEN, [("retry-after", "1")]));
+            }
             let header = request.header("authorization").unwrap();
             match request.method.as_str() {
                 _ if !state.accepts(header) => Answer::with(StatusCode::UNAUTHORIZED),
@@ -107,7 +110,12 @@ async fn a_new_token_that_is_refused_ends_the_attempt() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn a_token_that_lacks_a_permission_is_replaced_long_before_its_end() {
+async fn a_token_is_replaced_early_after_a_403_unless_that_is_a_rate_limit() {
+    let limited = Provisioning::start("oauth:APP").await;
+    limited.tenant.state().is_rate_limited = true;
+    limited.put_accounts(1, 1).await;
+    limited.service.wait_for("1 succeeded").await;
+
     let scim = Provisioning::start("oauth:APP").await;
     scim.put_accounts(1, 1).await;
     scim.service.wait_for("1 succeeded").await;
@@ -120,6 +128,11 @@ async fn a_token_that_lacks_a_permission_is_replaced_long_before_its_end() {
     })
     .await;
     assert_eq!(scim.tenant.fetches(), 2);
+
+    // This token is older than the one that was just replaced, so its early renewal would be due too.
+    limited.put_accounts(2, 2).await;
+    limited.service.wait_for("2 succeeded").await;
+    assert_eq!((limited.tenant.fetches(), max_attempt(&limited.service).await), (1, 2));
 }
 
 #[tokio::test]
