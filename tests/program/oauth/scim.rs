@@ -129,7 +129,7 @@ async fn a_token_is_replaced_early_after_a_403_unless_that_is_a_rate_limit() {
     .await;
     assert_eq!(scim.tenant.fetches(), 2);
 
-    // This token is older than the one that was just replaced, so its early renewal would be due too.
+    // The token of `limited` is older than the one that was just replaced, so its early renewal would be due too.
     limited.put_accounts(2, 2).await;
     limited.service.wait_for("2 succeeded").await;
     assert_eq!((limited.tenant.fetches(), max_attempt(&limited.service).await), (1, 2));
