@@ -158,6 +158,8 @@ impl<Q: Queue> Actor for Claimer<Q> {
                     state.schedule_step();
                 }
             }
+            // The ledger wakes the claimer once for all outcomes that arrive together, so that they share a write.
+            ClaimerMsg::Outcome(mut outcome) => outcome.enter_in_ledger(),
             ClaimerMsg::SenderGone { sender, actor } => {
                 if state.sender_mut(sender, actor).is_some() {
                     state.senders.remove(&sender);

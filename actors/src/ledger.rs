@@ -1,8 +1,8 @@
 //! Keeps a channel's leases from the end of their attempts until the queue has ended them. It belongs to no actor, so it
 //! outlives each of them.
 //!
-//! A lease is a value with one owner, and dropping it enters it here. So it does not matter where an actor had the lease
-//! when it died: in its state, in its mailbox or in a task. A lease that is here has no attempt that still runs.
+//! A lease or an outcome is a value with one owner, and dropping it enters it here. So it does not matter where an
+//! actor had it when it died: in its state, in its mailbox or in a task. No lease here has an attempt that still runs.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -210,6 +210,31 @@ impl<E> Drop for LeaseGuard<E> {
         if !self.is_attempted {
             self.ledger.update_and_wake(|entries| entries.unstarted.push((self.lease.delivery.id, self.lease.token)));
         }
+    }
+}
+
+/// An outcome on its way to the claimer. If it is dropped with a dead claimer's mailbox, the next claimer writes it.
+pub(crate) struct OutcomeGuard<E> {
+    /// Boxed, so that the claimer's other messages stay small.
+    outcome: Option<Box<UnwrittenOutcome<E>>>,
+    ledger: Arc<LeaseLedger<E>>,
+}
+
+impl<E> OutcomeGuard<E> {
+    pub(crate) fn new(outcome: UnwrittenOutcome<E>, ledger: &Arc<LeaseLedger<E>>) -> Self {
+        Self { outcome: Some(Box::new(outcome)), ledger: Arc::clone(ledger) }
+    }
+
+    pub(crate) fn enter_in_ledger(&mut self) {
+        if let Some(outcome) = self.outcome.take() {
+            self.ledger.push_outcome(*outcome);
+        }
+    }
+}
+
+impl<E> Drop for OutcomeGuard<E> {
+    fn drop(&mut self) {
+        self.enter_in_ledger();
     }
 }
 

@@ -17,7 +17,7 @@
 //! sender  ── Register, Ask(free slots) ─────▶ claimer ── claim ──▶ Queue
 //! sender  ◀─ Grant(leases) ────────────────── claimer
 //! sender  ── attempt ──▶ Transport
-//! sender  ── outcome ──▶ ledger ────────────▶ claimer ── record ─▶ Queue
+//! sender  ── Outcome ───────────────────────▶ claimer ── record ─▶ Queue
 //! sender  ◀─ Settled ──────────────────────── claimer             the slot is free again
 //! ```
 //!

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 
 use crate::child::{ChildId, SenderIndex};
 use crate::ids::{ChannelName, ClaimToken};
-use crate::ledger::{LeaseGuard, SenderSlots};
+use crate::ledger::{LeaseGuard, OutcomeGuard, SenderSlots};
 use crate::stats::ActorHandle;
 
 pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
@@ -13,6 +13,8 @@ pub(crate) enum ClaimerMsg<E: Send + Sync + 'static> {
     Register { sender: SenderIndex, inbox: ActorHandle<SenderMsg<E>>, free_slots: usize },
     /// A sender has this many more free slots.
     Ask { sender: SenderIndex, actor: ActorId, free_slots: usize },
+    /// An attempt has ended. The sender gets [`SenderMsg::Settled`] when the attempt's slot is free again.
+    Outcome(OutcomeGuard<E>),
     /// A sender has ended, so no lease may be granted to it.
     SenderGone { sender: SenderIndex, actor: ActorId },
     /// A delivery may have become due.

@@ -1,4 +1,4 @@
-//! A sender: performs attempts in its slots and enters their outcomes in the channel's ledger.
+//! A sender: performs attempts in its slots and sends their outcomes to the channel's claimer.
 //!
 //! Attempts are tasks in a set that the sender's state owns, so they are aborted if the sender dies for any reason. A
 //! slot becomes free only when its attempt's outcome is settled, or when the attempt got more time than usual.
@@ -15,7 +15,7 @@ use tracing::Instrument;
 use crate::child::SenderIndex;
 use crate::config::EngineConfig;
 use crate::ids::ClaimToken;
-use crate::ledger::{LeaseGuard, LeaseLedger, UnwrittenOutcome};
+use crate::ledger::{LeaseGuard, LeaseLedger, OutcomeGuard, UnwrittenOutcome};
 use crate::messages::{ClaimerMsg, SenderMsg};
 use crate::outcome::{Attempted, Outcome, Verdict};
 use crate::policy::ChannelPolicy;
@@ -151,6 +151,7 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         let picked_up_after = granted.lease.waited.saturating_add(granted.claimed_at.elapsed());
         let guard = AttemptGuard {
             me: Arc::clone(&state.me),
+            claimer: state.claimer.clone(),
             running: RunningAttempt::begin(&self.config, granted.claimed_at),
             ledger: granted.begin_attempt(),
             granted,
@@ -201,10 +202,11 @@ async fn run_attempt<E: Send + Sync + 'static>(
     guard.attempted = Some(attempted);
 }
 
-/// Enters the end of the attempt in the ledger when it drops, also after a panic or an abort. The transport's future
+/// Reports the end of the attempt when it drops, also after a panic or an abort. The transport's future
 /// borrows from it, so that has been dropped by then.
 struct AttemptGuard<E: Send + Sync + 'static> {
     me: Arc<ActorHandle<SenderMsg<E>>>,
+    claimer: Option<ActorHandle<ClaimerMsg<E>>>,
     ledger: Arc<LeaseLedger<E>>,
     granted: LeaseGuard<E>,
     running: RunningAttempt,
@@ -221,7 +223,11 @@ impl<E: Send + Sync + 'static> AttemptGuard<E> {
             self.ledger.deaths.reset_streak(lease.delivery.id);
         }
         let verdict = self.config.backoff.verdict(attempted.outcome, lease.attempt_since_retry, &self.config.jitter);
-        self.ledger.push_outcome(self.build_outcome(verdict, attempted.effect));
+        let outcome = OutcomeGuard::new(self.build_outcome(verdict, attempted.effect), &self.ledger);
+        // If the claimer has died since the attempt began, the outcome is dropped, and so falls into the ledger.
+        if let Some(claimer) = &self.claimer {
+            claimer.send(ClaimerMsg::Outcome(outcome));
+        }
     }
 
     fn abort(&self) {

@@ -1,5 +1,7 @@
 //! The claimer, at a queue that hands nothing over and whose recordings can fail while its claims succeed.
 
+mod mailbox;
+
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
