@@ -12,6 +12,7 @@ use ractor::ActorId;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::{Instant, timeout};
 
+use crate::batch_limit::CallSize;
 use crate::fault::QueueError;
 use crate::ids::ClaimToken;
 use crate::ledger::{LeaseGuard, LeaseLedger, OutcomeBatch};
@@ -28,8 +29,8 @@ pub(crate) type SuccessorLeases<E> = BTreeMap<ClaimToken, LeaseGuard<E>>;
 
 pub(crate) enum QueueCallResult<E> {
     Released(Result<(), QueueError>),
-    Written(Result<(Recorded, SuccessorLeases<E>), QueueError>),
-    Claimed { search: Search, slots: usize, took: Duration, result: Result<Vec<LeaseGuard<E>>, QueueError> },
+    Written { size: CallSize, result: Result<(Recorded, SuccessorLeases<E>), QueueError> },
+    Claimed { search: Search, size: CallSize, result: Result<Vec<LeaseGuard<E>>, QueueError> },
     Panicked,
 }
 

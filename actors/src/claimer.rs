@@ -15,6 +15,7 @@ use std::time::Duration;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 use tokio::time::Instant;
 
+use crate::batch_limit::{BatchLimit, CallSize};
 use crate::calls::{QueueCallResult, QueueCalls, SuccessorLeases};
 use crate::child::{ChildId, SenderIndex};
 use crate::config::EngineConfig;
@@ -29,7 +30,7 @@ use crate::reason::Reason;
 use crate::stats::{AbortOnDropTask, ActorHandle, ActorStats, QueueCallKind, Timer};
 use crate::store::OutageBackoff;
 
-/// The smallest limit of one claim. A claim covers at most one sender's slots, or this many if that is more, so that
+/// A claim covers at most one sender's slots, or this many if that is more, so that
 /// one half of the slots can be claimed while the other half is written.
 const MIN_BATCH_LIMIT: usize = 50;
 /// A success may wait this long for others, because a statement costs ten times as much as a further row in it. If the process
@@ -64,6 +65,8 @@ pub(crate) struct ClaimerState<E: Send + Sync + 'static> {
     /// For writes of outcomes and releases of leases.
     write_backoff: OutageBackoff,
     claim_backoff: OutageBackoff,
+    write_limit: BatchLimit,
+    claim_limit: BatchLimit,
     /// The next search. Set if a delivery may be due: after a hint, a poll, a released key, or a claim that came back
     /// full.
     next_search: Option<Search>,
@@ -123,11 +126,14 @@ impl<Q: Queue> Actor for Claimer<Q> {
                 inbox.send(ClaimerMsg::Wake);
             }
         });
+        let max_claim = self.config.slots_per_sender.get().max(MIN_BATCH_LIMIT).min(self.config.batch.get());
         Ok(ClaimerState {
             me,
             senders: BTreeMap::new(),
             write_backoff: OutageBackoff::default(),
             claim_backoff: OutageBackoff::default(),
+            write_limit: BatchLimit::new(self.config.batch.get(), self.config.queue_timeout),
+            claim_limit: BatchLimit::new(max_claim, self.config.queue_timeout),
             next_search: Some(Search::All),
             next_full_search_at: Instant::now(),
             is_step_scheduled: false,
@@ -203,12 +209,16 @@ impl<Q: Queue> Claimer<Q> {
         for call in QueueCallKind::ALL {
             match self.calls.take_result(call, state.me.actor().get_id()) {
                 Some((QueueCallResult::Released(result), _)) => self.on_leases_released(state, result),
-                Some((QueueCallResult::Written(result), Some(batch))) => self.on_outcomes_written(state, batch, result),
-                Some((QueueCallResult::Claimed { search, slots, took, result }, _)) => {
-                    self.on_claimed(state, (search, slots, took), result);
+                Some((QueueCallResult::Written { size, result }, Some(batch))) => {
+                    state.write_limit.observe(size, result.is_ok());
+                    self.on_outcomes_written(state, batch, result);
+                }
+                Some((QueueCallResult::Claimed { search, size, result }, _)) => {
+                    state.claim_limit.observe(size, result.is_ok());
+                    self.on_claimed(state, search, size, result);
                 }
                 Some((QueueCallResult::Panicked, _)) => return Err("a call to the queue panicked".into()),
-                Some((QueueCallResult::Written(_), None)) | None => continue,
+                Some((QueueCallResult::Written { .. }, None)) | None => continue,
             }
             self.schedule_next_search(state);
         }
@@ -313,10 +323,11 @@ impl<Q: Queue> Claimer<Q> {
         if self.calls.is_in_flight(call) {
             return;
         }
-        let Some(batch) = self.calls.ledger.take_batch(self.config.batch.get()) else { return };
+        let Some(batch) = self.calls.ledger.take_batch(state.write_limit.rows()) else { return };
         let hand_over = state.can_hand_over().then_some(self.config.lease);
         let options = RecordOptions { hand_over, instead_of_claim: call == QueueCallKind::Claim };
         let ended: Vec<Ended<Q::Effect>> = batch.ended_attempts().cloned().collect();
+        let rows = ended.len();
         let (queue, channel) = (Arc::clone(&self.queue), self.channel.clone());
         let (ledger, claimed_at) = (Arc::clone(&self.calls.ledger), Instant::now());
         let future = async move {
@@ -324,7 +335,9 @@ impl<Q: Queue> Claimer<Q> {
             let open = |Successor { after, lease }| (after, ledger.track_lease(lease, claimed_at));
             Ok((recorded, successors.into_iter().map(open).collect()))
         };
-        self.calls.spawn((&state.me, self.config.queue_timeout), call, Some(batch), future, QueueCallResult::Written);
+        let convert =
+            move |result| QueueCallResult::Written { size: CallSize { rows, took: claimed_at.elapsed() }, result };
+        self.calls.spawn((&state.me, self.config.queue_timeout), call, Some(batch), future, convert);
     }
 
     /// Makes a second write if many outcomes wait and no claim is needed. Writing is most of the work, and with
@@ -403,8 +416,7 @@ impl<Q: Queue> Claimer<Q> {
     }
 
     fn claim(&self, state: &mut ClaimerState<Q::Effect>) {
-        let max_slots = self.config.slots_per_sender.get().max(MIN_BATCH_LIMIT).min(self.config.batch.get());
-        let Some(slots) = NonZeroUsize::new(state.free_slots().min(max_slots)) else { return };
+        let Some(slots) = NonZeroUsize::new(state.free_slots().min(state.claim_limit.rows())) else { return };
         if state.draining || self.calls.is_in_flight(QueueCallKind::Claim) {
             return;
         }
@@ -416,22 +428,26 @@ impl<Q: Queue> Claimer<Q> {
             let leases = queue.claim(&channel, slots, lease, search).await?;
             Ok(leases.into_iter().map(|lease| ledger.track_lease(lease, claimed_at)).collect())
         };
-        let convert =
-            move |result| QueueCallResult::Claimed { search, slots: slots.get(), took: claimed_at.elapsed(), result };
+        let convert = move |result| QueueCallResult::Claimed {
+            search,
+            size: CallSize { rows: slots.get(), took: claimed_at.elapsed() },
+            result,
+        };
         self.calls.spawn((&state.me, self.config.queue_timeout), QueueCallKind::Claim, None, future, convert);
     }
 
     fn on_claimed(
         &self,
         state: &mut ClaimerState<Q::Effect>,
-        (search, slots, took): (Search, usize, Duration),
+        search: Search,
+        CallSize { rows, took }: CallSize,
         result: Result<Vec<LeaseGuard<Q::Effect>>, QueueError>,
     ) {
         let Some(leases) = state.claim_backoff.observe(result, self.are_writes_failing(state), &self.stats) else {
             state.request_search(search);
             return;
         };
-        if leases.len() == slots {
+        if leases.len() == rows {
             // More deliveries may be due. They lie ahead of this claim.
             state.request_search(Search::Ahead);
         }

@@ -38,6 +38,7 @@
 
 mod audit;
 mod backoff;
+mod batch_limit;
 mod calls;
 mod channel_timing;
 #[cfg(feature = "model")]

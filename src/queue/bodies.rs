@@ -11,8 +11,6 @@ use crate::queue::Reads;
 
 /// The bytes of one result row. A connection keeps a buffer of this size.
 const CHUNK_BYTES: i32 = 1 << 20;
-/// The most bodies that one statement of cleanup deletes. Each may have thousands of rows of TOAST.
-const DELETE_BATCH_SIZE: usize = 100;
 /// A pass of cleanup begins no further batch after this long.
 const CLEANUP_TIME_BUDGET: Duration = Duration::from_secs(5);
 
@@ -75,12 +73,13 @@ pub(super) async fn delete_unused_in_transaction(
 pub(super) async fn delete_unused_in_batches(
     connection: &mut PgConnection,
     events: &mut Vec<Uuid>,
+    batch_size: usize,
 ) -> Result<(), sqlx::Error> {
     events.sort_unstable();
     events.dedup();
     let began = Instant::now();
     while !events.is_empty() && began.elapsed() < CLEANUP_TIME_BUDGET {
-        let rest = events.len().saturating_sub(DELETE_BATCH_SIZE);
+        let rest = events.len().saturating_sub(batch_size);
         sqlx::query("select postrider.forget_bodies($1)").bind(&events[rest..]).execute(&mut *connection).await?;
         events.truncate(rest);
     }
@@ -90,7 +89,11 @@ pub(super) async fn delete_unused_in_batches(
 /// Scans one batch of bodies `from` this id on, and deletes those that no delivery needs. A crash, an earlier release
 /// or a `delete` by hand leaves such bodies. After the last batch, the walk starts over. Returns whether it should go on
 /// at once.
-pub(super) async fn delete_next_orphans(connection: &mut PgConnection, from: &mut Uuid) -> Result<bool, sqlx::Error> {
+pub(super) async fn delete_next_orphans(
+    connection: &mut PgConnection,
+    from: &mut Uuid,
+    batch_size: usize,
+) -> Result<bool, sqlx::Error> {
     let (forgotten, next): (i64, Option<Uuid>) = sqlx::query_as(
         "select postrider.forget_bodies(w.ids[:$2]), w.ids[$2 + 1]
            from (select array(select b.id from postrider.bodies b where b.id >= $1 order by b.id limit $2::integer + 1)
@@ -98,7 +101,7 @@ pub(super) async fn delete_next_orphans(connection: &mut PgConnection, from: &mu
                  offset 0) as w (ids)",
     )
     .bind(*from)
-    .bind(DELETE_BATCH_SIZE as i32)
+    .bind(batch_size as i32)
     .fetch_one(connection)
     .await?;
     *from = next.unwrap_or_default();

@@ -1,9 +1,9 @@
-//! The claimer, at a queue that hands nothing over and whose recordings can fail while its claims succeed.
+//! The claimer, at a queue that hands nothing over, and whose calls can fail or be too large.
 
 mod mailbox;
 
 use std::num::NonZeroUsize;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use postrider_actors::laws::{Harness, channel, wishes};
@@ -20,6 +20,23 @@ use crate::{Prompt, model};
 struct WithoutHandover {
     queue: Arc<ModelQueue>,
     can_record: bool,
+    /// The rows that a call can handle in time.
+    max_claim: usize,
+    max_write: usize,
+    claim_sizes: Arc<Mutex<Vec<usize>>>,
+}
+
+impl WithoutHandover {
+    fn new(queue: Arc<ModelQueue>) -> Self {
+        Self { queue, can_record: true, max_claim: usize::MAX, max_write: usize::MAX, claim_sizes: Arc::default() }
+    }
+}
+
+/// Takes four seconds for `max_rows`.
+async fn transfer(rows: usize, max_rows: usize) {
+    if max_rows < usize::MAX {
+        sleep(Duration::from_secs(4).mul_f64(rows as f64 / max_rows as f64)).await;
+    }
 }
 
 impl Queue for WithoutHandover {
@@ -32,6 +49,8 @@ impl Queue for WithoutHandover {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
+        self.claim_sizes.lock().unwrap().push(slots.get());
+        transfer(slots.get(), self.max_claim).await;
         self.queue.claim(channel, slots, lease, search).await
     }
 
@@ -39,6 +58,7 @@ impl Queue for WithoutHandover {
         if !self.can_record {
             return Err(QueueError::Unreachable { during: "recording outcomes", source: "no connection".into() });
         }
+        transfer(ended.len(), self.max_write).await;
         self.queue.record(channel, ended).await
     }
 
@@ -61,14 +81,15 @@ impl Queue for WithoutHandover {
 
 async fn start(queue: WithoutHandover) -> Engine {
     let channels = vec![EngineChannel { policy: channel(), transport: Arc::new(Prompt) }];
-    Engine::start(Arc::new(queue), channels, EngineConfig::default(), None).await.unwrap()
+    let config = EngineConfig { slots_per_sender: 64.try_into().unwrap(), ..EngineConfig::default() };
+    Engine::start(Arc::new(queue), channels, config, None).await.unwrap()
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_channel_stays_unhealthy_while_outcomes_cannot_be_recorded() {
     let model = model().await;
     model.record(wishes(1, None)).await;
-    let engine = start(WithoutHandover { queue: model.queue(), can_record: false }).await;
+    let engine = start(WithoutHandover { can_record: false, ..WithoutHandover::new(model.queue()) }).await;
     for _ in 0..100 {
         sleep(Duration::from_millis(100)).await;
         assert_eq!(engine.health().channels[0].state, ActorState::DatabaseUnreachable);
@@ -79,7 +100,31 @@ async fn a_channel_stays_unhealthy_while_outcomes_cannot_be_recorded() {
 async fn the_next_delivery_of_a_key_does_not_wait_for_a_poll() {
     let model = model().await;
     let ids = model.record(wishes(10, Some("key"))).await;
-    let _engine = start(WithoutHandover { queue: model.queue(), can_record: true }).await;
+    let _engine = start(WithoutHandover::new(model.queue())).await;
     sleep(EngineConfig::default().poll_interval / 2).await;
     assert_eq!(model.look(ids[9]).await.unwrap().status, Status::Succeeded);
+}
+
+/// Sends a backlog within one lease, so without a repeat. Returns the sizes of the claims.
+async fn drain_backlog(max_claim: usize, max_write: usize) -> Vec<usize> {
+    let model = model().await;
+    let ids = model.record(wishes(64, None)).await;
+    let queue = WithoutHandover { max_claim, max_write, ..WithoutHandover::new(model.queue()) };
+    let claim_sizes = Arc::clone(&queue.claim_sizes);
+    let _engine = start(queue).await;
+    sleep(EngineConfig::default().lease).await;
+    for id in ids {
+        assert_eq!(model.look(id).await.unwrap().status, Status::Succeeded);
+    }
+    claim_sizes.lock().unwrap().clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_that_timed_out_is_repeated_smaller() {
+    assert_eq!(drain_backlog(16, usize::MAX).await[..4], [64, 32, 16, 16]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_timed_out_is_repeated_smaller() {
+    drain_backlog(usize::MAX, 16).await;
 }

@@ -11,15 +11,13 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::rows::interval;
 
-/// The most deliveries that one call cancels.
-const BATCH_SIZE: i64 = 1000;
-
 /// Cancels deliveries that have been due for longer than `age` and than the channel's maximum age, the oldest first. Returns
 /// how many, and whether there may be more.
 pub(in crate::queue) async fn abandon_backlogs(
     connection: &mut PgConnection,
     channel: &str,
     age: Duration,
+    limit: i64,
 ) -> Result<(u64, bool), sqlx::Error> {
     // Only the end of an operator's hold counts. Otherwise a customer could hold and release for ever.
     let owners: Vec<String> = sqlx::query_scalar(
@@ -54,11 +52,11 @@ pub(in crate::queue) async fn abandon_backlogs(
           limit $4
             for no key update of d skip locked",
     );
-    let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(BATCH_SIZE);
+    let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(limit);
     let mut transaction = connection.begin().await?;
     let cancelled = cancel_and_unblock(&mut transaction, oldest, Some(Reason::Abandoned), SuccessorAges::Continue)
         .await?
         .len() as u64;
     transaction.commit().await?;
-    Ok((cancelled, cancelled >= BATCH_SIZE.unsigned_abs()))
+    Ok((cancelled, cancelled >= limit.unsigned_abs()))
 }

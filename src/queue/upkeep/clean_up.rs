@@ -8,6 +8,7 @@ use postrider_actors::{CleanedUp, Retention, Status};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::model::sqlstate::has_code;
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::search::first_id_at;
 use crate::queue::ordering::abandon::abandon_failed_keys;
@@ -17,9 +18,6 @@ use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{CleanupCursor, CleanupProgress, CleanupScan};
 use crate::queue::upkeep::unpark::unpark_legacy_deliveries;
 use crate::queue::{bodies, owners};
-
-/// The most rows that one pass deletes for a channel and status.
-const BATCH_SIZE: i64 = 1000;
 
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
 /// may still need.
@@ -46,8 +44,25 @@ pub(in crate::queue) async fn clean_up(
     keep_events: Option<Duration>,
     progress: &mut CleanupProgress,
 ) -> Result<CleanedUp, sqlx::Error> {
+    let result = run_pass(connection, retention, keep_events, progress).await;
+    match &result {
+        Ok(_) => progress.batch.grow(),
+        // The server's statement timeout.
+        Err(error) if has_code(error, &["57014"]) => progress.batch.halve(),
+        Err(_) => {}
+    }
+    result
+}
+
+async fn run_pass(
+    connection: &mut PgConnection,
+    retention: &Retention,
+    keep_events: Option<Duration>,
+    progress: &mut CleanupProgress,
+) -> Result<CleanedUp, sqlx::Error> {
+    let batch = progress.batch;
     let (erased, now, oldest_snapshot): (i64, DateTime<Utc>, Option<String>) =
-        sqlx::query_as(BEGIN_PASS_SQL).bind(BATCH_SIZE).fetch_one(&mut *connection).await?;
+        sqlx::query_as(BEGIN_PASS_SQL).bind(batch.rows()).fetch_one(&mut *connection).await?;
     let has_old_snapshot = progress.begin_pass(oldest_snapshot);
     // Large bodies may take several passes. No further deliveries are deleted until they are gone.
     let mut done = match progress.events.is_empty() {
@@ -61,14 +76,15 @@ pub(in crate::queue) async fn clean_up(
     if !sees_all {
         progress.events.clear();
     }
-    bodies::delete_unused_in_batches(&mut *connection, &mut progress.events).await?;
-    done.more |= erased >= BATCH_SIZE || !progress.events.is_empty();
+    bodies::delete_unused_in_batches(&mut *connection, &mut progress.events, batch.bodies()).await?;
+    done.more |= erased >= batch.rows() || !progress.events.is_empty();
     // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
     if sees_all && !has_old_snapshot && progress.events.is_empty() {
-        done.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body).await?;
+        done.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body, batch.bodies()).await?;
     }
     if let Some(age) = keep_events {
-        done.more |= delete_events(&mut *connection, age, now, progress.cursor_mut(CleanupScan::Events)).await?;
+        done.more |=
+            delete_events(&mut *connection, age, now, progress.cursor_mut(CleanupScan::Events), batch.rows()).await?;
     }
     progress.has_more = done.more;
     if !done.more {
@@ -84,6 +100,7 @@ async fn clean_up_channels(
     now: DateTime<Utc>,
     progress: &mut CleanupProgress,
 ) -> Result<CleanedUp, sqlx::Error> {
+    let limit = progress.batch.rows();
     let mut done = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
         // No claim does this in a channel that no replica serves.
@@ -93,23 +110,23 @@ async fn clean_up_channels(
             }
             released => released?,
         }
-        done.more |=
-            unpark_legacy_deliveries(&mut *connection, &channel, BATCH_SIZE).await? >= BATCH_SIZE.unsigned_abs();
+        done.more |= unpark_legacy_deliveries(&mut *connection, &channel, limit).await? >= limit.unsigned_abs();
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
             (Status::Failed, retention.failed),
             (Status::Cancelled, retention.failed),
         ] {
             let cursor = progress.cursor_mut(CleanupScan::Deliveries(channel.clone(), status));
-            let deleted = delete_old_deliveries(&mut *connection, &channel, status, age, *cursor).await?;
+            let deleted = delete_old_deliveries(&mut *connection, &channel, status, age, *cursor, limit).await?;
             let last = deleted.iter().map(|row| CleanupCursor { at: Some(row.status_since), id: row.id }).max();
-            let last = last.filter(|_| deleted.len() as i64 >= BATCH_SIZE);
+            let last = last.filter(|_| deleted.len() as i64 >= limit);
             *cursor = last.unwrap_or(CleanupCursor::at_age(age, now));
             progress.events.extend(deleted.iter().map(|row| row.event_id));
             done.deleted += deleted.len() as u64;
             done.more |= last.is_some();
         }
-        let (cancelled, more) = owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed).await?;
+        let (cancelled, more) =
+            owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed, limit).await?;
         done.more |= more;
         let cursor = progress.cursor_mut(CleanupScan::KeysToAbandon(channel.clone()));
         let abandoned = abandon_failed_keys(&mut *connection, &channel, retention.failed, cursor.at).await?;
@@ -133,6 +150,7 @@ async fn delete_events(
     age: Duration,
     now: DateTime<Utc>,
     cursor: &mut CleanupCursor,
+    limit: i64,
 ) -> Result<bool, sqlx::Error> {
     let deleted = sqlx::query_scalar(
         "delete from postrider.events
@@ -148,8 +166,8 @@ async fn delete_events(
                    for update skip locked))
       returning id",
     );
-    let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(BATCH_SIZE).bind(cursor.id).fetch_all(connection).await?;
-    let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= BATCH_SIZE);
+    let deleted: Vec<Uuid> = deleted.bind(interval(age)).bind(limit).bind(cursor.id).fetch_all(connection).await?;
+    let last = deleted.iter().copied().max().filter(|_| deleted.len() as i64 >= limit);
     cursor.id = last.or(CleanupCursor::at_age(age, now).at.map(first_id_at)).unwrap_or_default();
     Ok(last.is_some())
 }
@@ -170,6 +188,7 @@ async fn delete_old_deliveries(
     status: Status,
     age: Duration,
     from: CleanupCursor,
+    limit: i64,
 ) -> Result<Vec<DeletedDelivery>, sqlx::Error> {
     let deleted: Vec<DeletedDelivery> = sqlx::query_as(
         "delete from postrider.deliveries
@@ -187,7 +206,7 @@ async fn delete_old_deliveries(
     .bind(channel)
     .bind(status.as_str())
     .bind(interval(age))
-    .bind(BATCH_SIZE)
+    .bind(limit)
     .bind(from.at)
     .bind(from.id)
     .fetch_all(&mut *connection)

@@ -35,11 +35,45 @@ pub(super) enum CleanupScan {
     Events,
 }
 
+/// The size of a pass's statements. One that has timed out on a slow database would do so again at the same size.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CleanupBatch {
+    rows: u16,
+}
+
+impl CleanupBatch {
+    const MAX_ROWS: u16 = 1000;
+
+    pub(super) fn rows(self) -> i64 {
+        self.rows.into()
+    }
+
+    /// Fewer than the rows, because each body may have thousands of rows of TOAST.
+    pub(super) fn bodies(self) -> usize {
+        self.rows.div_ceil(10).into()
+    }
+
+    pub(super) fn halve(&mut self) {
+        self.rows = self.rows.div_ceil(2);
+    }
+
+    pub(super) fn grow(&mut self) {
+        self.rows = (self.rows + self.rows.div_ceil(8)).min(Self::MAX_ROWS);
+    }
+}
+
+impl Default for CleanupBatch {
+    fn default() -> Self {
+        Self { rows: Self::MAX_ROWS }
+    }
+}
+
 /// The state of cleanup in one process. Losing it only costs time.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct CleanupProgress {
     cursors: HashMap<CleanupScan, CleanupCursor>,
     oldest_snapshot: Option<String>,
+    pub(super) batch: CleanupBatch,
     /// Whether the last pass has left work.
     pub(super) has_more: bool,
     /// The events of deleted deliveries, until their bodies are deleted too.
