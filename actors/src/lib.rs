@@ -54,6 +54,7 @@ mod ids;
 #[cfg(feature = "model")]
 pub mod laws;
 mod ledger;
+mod local_wait;
 mod messages;
 #[cfg(feature = "model")]
 pub mod model;
@@ -101,9 +102,10 @@ pub use trace::{MalformedTraceParent, TraceParent};
 pub mod internal {
     pub use crate::engine::begin_drain;
     pub use crate::fault::slow_call_fault;
+    pub use crate::local_wait::{LocalWaitError, finish_locally, in_attempt, wait_locally};
     pub use crate::running::{
         MIN_TIME_LEFT_FOR_RETRY, attempt_deadline, attempt_start, begin_test_attempt, cap_wait_before_expiry,
-        exclude_local_wait, min_retry_wait, set_delivery_expiry,
+        min_retry_wait, set_delivery_expiry,
     };
     pub use crate::task::{SupervisedTask, TaskFuture};
 }

@@ -85,7 +85,8 @@ impl Lease {
 /// The durations of one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Timing {
-    /// Time from when the delivery was ready until its sender began. It includes a wait for a signing thread.
+    /// Time from when the delivery was ready until its sender began. It includes the waits of a built-in channel
+    /// for its own process and database.
     pub picked_up_after: Duration,
     /// How long the transport took. `None` if it was not called.
     pub sent_in: Option<Duration>,

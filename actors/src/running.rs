@@ -1,7 +1,7 @@
 //! Lets a transport change the time limit of the attempt that it makes, and the wait before a retry.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -17,14 +17,13 @@ pub struct RunningAttempt(Arc<AttemptState>);
 #[derive(Debug)]
 struct AttemptState {
     began_at: Instant,
+    send_timeout: Duration,
     recording_margin: Duration,
     max_backoff: Duration,
     deadlines: Mutex<AttemptDeadlines>,
     extended: Notify,
     keeps_slot: AtomicBool,
     min_retry_wait: Mutex<Duration>,
-    /// The time that the attempt has waited for its own process.
-    local_wait: Mutex<Duration>,
     expires: OnceLock<Instant>,
 }
 
@@ -33,23 +32,44 @@ struct AttemptDeadlines {
     /// The attempt is ended at this time.
     limit: Instant,
     lease_ends: Instant,
+    /// The time that the attempt has [waited for its own process or database](crate::local_wait).
+    local_wait: Duration,
+    /// During such a wait, the time up to which it has been counted.
+    stopped_at: Option<Instant>,
+}
+
+/// Keeps an attempt's clock stopped until it drops.
+pub(crate) struct StoppedClock<'a> {
+    running: &'a RunningAttempt,
+    /// After this, the lease leaves the receiver less than half of its remaining time.
+    pub(crate) resume_by: Instant,
+}
+
+impl Drop for StoppedClock<'_> {
+    fn drop(&mut self) {
+        self.running.current_deadlines().stopped_at = None;
+    }
 }
 
 impl RunningAttempt {
     /// An attempt that begins now, under a lease of `config` that was claimed at `claimed_at`.
     pub(crate) fn begin(config: &EngineConfig, claimed_at: Instant) -> Self {
         let began_at = Instant::now();
-        let deadlines =
-            AttemptDeadlines { limit: began_at + config.send_timeout, lease_ends: claimed_at + config.lease };
+        let deadlines = AttemptDeadlines {
+            limit: began_at + config.send_timeout,
+            lease_ends: claimed_at + config.lease,
+            local_wait: Duration::ZERO,
+            stopped_at: None,
+        };
         Self(Arc::new(AttemptState {
             began_at,
+            send_timeout: config.send_timeout,
             recording_margin: config.recording_margin,
             max_backoff: config.backoff.cap,
             deadlines: Mutex::new(deadlines),
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
             min_retry_wait: Mutex::default(),
-            local_wait: Mutex::default(),
             expires: OnceLock::new(),
         }))
     }
@@ -64,9 +84,10 @@ impl RunningAttempt {
     pub fn extend(&self, asked_at: Instant, lease: Duration) {
         let lease_ends = asked_at + lease;
         let limit = asked_at + lease.saturating_sub(self.0.recording_margin);
-        let mut deadlines = lock(&self.0.deadlines);
+        let mut deadlines = self.current_deadlines();
         if limit > deadlines.limit {
-            *deadlines = AttemptDeadlines { limit, lease_ends };
+            deadlines.limit = limit;
+            deadlines.lease_ends = deadlines.lease_ends.max(lease_ends);
             self.0.extended.notify_one();
         }
     }
@@ -92,7 +113,33 @@ impl RunningAttempt {
     }
 
     pub(crate) fn local_wait(&self) -> Duration {
-        *lock(&self.0.local_wait)
+        self.current_deadlines().local_wait
+    }
+
+    pub(crate) fn send_timeout(&self) -> Duration {
+        self.0.send_timeout
+    }
+
+    pub(crate) fn stop_clock(&self, now: Instant) -> StoppedClock<'_> {
+        let mut deadlines = self.current_deadlines();
+        deadlines.stopped_at = Some(now);
+        let used_by_receiver = (now - self.0.began_at).saturating_sub(deadlines.local_wait);
+        let left_for_receiver = self.0.send_timeout.saturating_sub(used_by_receiver);
+        let resume_by = deadlines.lease_ends - self.0.recording_margin - left_for_receiver / 2;
+        StoppedClock { running: self, resume_by }
+    }
+
+    /// Moves the time limit by the time for which the clock has been stopped, as far as the lease allows.
+    fn current_deadlines(&self) -> MutexGuard<'_, AttemptDeadlines> {
+        let mut deadlines = lock(&self.0.deadlines);
+        if let Some(stopped_at) = deadlines.stopped_at {
+            let waited = stopped_at.elapsed();
+            let spare = (deadlines.lease_ends - deadlines.limit).saturating_sub(self.0.recording_margin);
+            deadlines.limit += waited.min(spare);
+            deadlines.local_wait += waited;
+            deadlines.stopped_at = Some(stopped_at + waited);
+        }
+        deadlines
     }
 
     /// Shortens the wait before the next attempt, if the transport has said when the delivery expires.
@@ -101,7 +148,7 @@ impl RunningAttempt {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        lock(&self.0.deadlines).limit
+        self.current_deadlines().limit
     }
 
     pub(crate) fn lease_ends(&self) -> Instant {
@@ -113,14 +160,14 @@ impl RunningAttempt {
     pub(crate) async fn run_until_deadline<T>(&self, send: impl Future<Output = T>, extended: impl Fn()) -> Option<T> {
         let mut send = std::pin::pin!(send);
         loop {
-            let limit = lock(&self.0.deadlines).limit;
+            let limit = self.deadline();
             tokio::select! {
                 biased;
                 done = &mut send => return Some(done),
                 () = self.0.extended.notified() => if !self.0.keeps_slot.load(Ordering::Relaxed) {
                     extended();
                 },
-                // `exclude_local_wait` may have moved the limit meanwhile.
+                // A local wait may have moved the limit meanwhile.
                 () = sleep_until(limit) => if self.deadline() <= limit {
                     return None;
                 },
@@ -134,15 +181,6 @@ pub fn begin_test_attempt(config: &EngineConfig) -> RunningAttempt {
     RunningAttempt::begin(config, Instant::now())
 }
 
-/// Subtracts a wait inside this process from the attempt's duration, so that the receiver does not look slow.
-/// The time limit is extended by the same amount, as far as the lease allows.
-pub fn exclude_local_wait(running: &RunningAttempt, waited: Duration) {
-    *lock(&running.0.local_wait) += waited;
-    let mut deadlines = lock(&running.0.deadlines);
-    let spare = (deadlines.lease_ends - deadlines.limit).saturating_sub(running.0.recording_margin);
-    deadlines.limit += waited.min(spare);
-}
-
 /// Lets no backoff or deferral after this attempt outlast its delivery.
 pub fn set_delivery_expiry(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
@@ -153,7 +191,7 @@ pub fn min_retry_wait(running: &RunningAttempt) -> Duration {
     running.min_retry_wait()
 }
 
-/// The time from which the send timeout counts.
+/// The time at which the attempt began.
 pub fn attempt_start(running: &RunningAttempt) -> Instant {
     running.0.began_at
 }
@@ -181,19 +219,5 @@ mod tests {
         let wait = Duration::from_secs(60);
         let waits = [600, 100, 10, 2].map(|left| cap_wait_before_expiry(wait, Duration::from_secs(left)).as_secs());
         assert_eq!(waits, [60, 50, 5, 60]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_discounted_wait_moves_the_time_limit_but_not_into_the_recording_margin() {
-        for (waited, ends_after) in [(0, 10), (3, 13), (100, 50)] {
-            let began = Instant::now();
-            let running = begin_test_attempt(&EngineConfig::default());
-            let send = async {
-                exclude_local_wait(&running, Duration::from_secs(waited));
-                std::future::pending::<()>().await;
-            };
-            assert_eq!(running.run_until_deadline(send, || ()).await, None);
-            assert_eq!(began.elapsed().as_secs(), ends_after);
-        }
     }
 }

@@ -16,6 +16,7 @@ use crate::child::SenderIndex;
 use crate::config::EngineConfig;
 use crate::ids::ClaimToken;
 use crate::ledger::{LeaseGuard, LeaseLedger, OutcomeGuard, UnwrittenOutcome};
+use crate::local_wait::in_attempt;
 use crate::messages::{ClaimerMsg, SenderMsg};
 use crate::outcome::{Attempted, Outcome, Verdict};
 use crate::policy::ChannelPolicy;
@@ -195,7 +196,7 @@ async fn run_attempt<E: Send + Sync + 'static>(
     let extended = || {
         guard.me.send(SenderMsg::AttemptExtended(guard.granted.lease.token));
     };
-    let send = transport.attempt_with(&guard.granted.lease, &guard.running);
+    let send = in_attempt(&guard.running, transport.attempt_with(&guard.granted.lease, &guard.running));
     let attempted = guard.running.run_until_deadline(send, extended).await;
     let attempted = attempted.unwrap_or_else(|| Outcome::retry(Reason::Timeout).into());
     tracing::debug!(target: "postrider::delivery", outcome = ?attempted.outcome, "attempt ended");

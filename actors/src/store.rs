@@ -165,7 +165,7 @@ impl DatabaseHealth {
         let why = if fault.refuses() {
             "the database returned an error"
         } else if fault.is_slow {
-            "the database is too slow"
+            "the database is too slow, or this process lacks CPU"
         } else {
             "the database is unreachable"
         };

@@ -18,6 +18,7 @@ mod resend;
 pub mod scim;
 pub mod simple;
 pub mod ssf;
+mod start_queue;
 pub mod webhook;
 
 use std::time::Duration;

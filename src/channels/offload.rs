@@ -6,17 +6,16 @@
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use postrider_actors::internal::{attempt_deadline, exclude_local_wait};
-use postrider_actors::{Outcome, Reason, RunningAttempt};
+use postrider_actors::internal::{LocalWaitError, finish_locally, wait_locally};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::keys::signing::SigningAlgorithm;
-use crate::model::error_kinds::WAITING_TO_SIGN;
 use crate::model::mutex::IgnorePoison;
 
 /// From this many bytes on, encoding a mail takes about a millisecond. A login's mail is smaller, so recording it needs no thread.
@@ -25,9 +24,6 @@ pub(crate) const MIN_OFFLOAD_BYTES: usize = 256 * 1024;
 /// While more signatures wait, a thread goes on for this long before it hands over its results. If attempts went on one by one, each
 /// would need a claim and a recording of its own, and a mass logout would lose a third of its throughput.
 const SIGNING_BATCH_TIME_BUDGET: Duration = Duration::from_millis(50);
-
-/// The longest wait for a signature outside an attempt, such as that of a polled token.
-const SIGNING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs `work` beside the runtime's threads. A panic in it continues in the caller.
 pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
@@ -72,50 +68,51 @@ impl SigningThreads {
         })
     }
 
-    /// Signs a token. In an attempt, the wait does not count against the receiver, which keeps its whole time to answer.
-    ///
-    /// # Errors
-    /// A deferral, if no thread was free within half of the attempt's time, or within [`SIGNING_TIMEOUT`] without an attempt.
+    /// Signs a token, on a thread if its algorithm is slow.
     pub(super) async fn sign_token<T: Send + 'static>(
         &self,
-        running: Option<&RunningAttempt>,
         algorithm: SigningAlgorithm,
         sign: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Outcome> {
+    ) -> Result<T, LocalWaitError> {
         // A signature on a curve takes only some 50 microseconds.
-        if algorithm != SigningAlgorithm::Rs256 {
-            return Ok(sign());
-        }
-        let deferral = Outcome::Deferred { reason: Reason::declared(&WAITING_TO_SIGN), wait: Duration::from_secs(1) };
-        let Some(running) = running else {
-            return timeout(SIGNING_TIMEOUT, self.run(sign)).await.map_err(|_| deferral);
-        };
-        let began = Instant::now();
-        let time = attempt_deadline(running) - began;
-        // The thread gives up sooner than its caller. In an overload, it would otherwise make only signatures that come too late.
-        let sign_if_in_time = move || (began.elapsed() < time / 2).then(sign);
-        let signed = timeout(time * 3 / 4, self.run(sign_if_in_time)).await;
-        exclude_local_wait(running, began.elapsed());
-        match signed {
-            // A process that stood still meanwhile must not send after its lease.
-            Ok(Some(signed)) if Instant::now() < attempt_deadline(running) => Ok(signed),
-            _ => Err(deferral),
-        }
+        if algorithm == SigningAlgorithm::Rs256 { self.run(sign).await } else { Ok(sign()) }
+    }
+
+    /// Signs a token outside an attempt. `None` if no thread was free in time.
+    #[cfg(feature = "http")]
+    pub(super) async fn sign_polled_token<T: Send + 'static>(
+        &self,
+        algorithm: SigningAlgorithm,
+        sign: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        const TIMEOUT: Duration = Duration::from_secs(5);
+        tokio::time::timeout(TIMEOUT, self.sign_token(algorithm, sign)).await.ok()?.ok()
     }
 
     /// Runs `sign` when a thread is free. A panic in it continues in the caller.
-    pub(super) async fn run<T: Send + 'static>(&self, sign: impl FnOnce() -> T + Send + 'static) -> T {
-        let (caller, result) = oneshot::channel();
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        sign: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, LocalWaitError> {
+        let (caller, mut result) = oneshot::channel();
+        let has_begun = Arc::new(AtomicBool::new(false));
+        let begun_by_thread = Arc::clone(&has_begun);
         self.jobs.locked().push_back(Box::new(move || {
             if caller.is_closed() {
                 return Box::new(|| ());
             }
+            begun_by_thread.store(true, Ordering::Relaxed);
             let signed = catch_unwind(AssertUnwindSafe(sign));
             Box::new(move || drop(caller.send(signed)))
         }));
         self.start_batch();
-        match result.await {
-            Ok(Ok(signed)) => signed,
+        let signed = match wait_locally(&mut result).await {
+            // In an overload, the threads would otherwise make only signatures that come too late.
+            Err(_) if has_begun.load(Ordering::Relaxed) && !result.is_terminated() => finish_locally(result).await?,
+            signed => signed?,
+        };
+        match signed {
+            Ok(Ok(signed)) => Ok(signed),
             Ok(Err(panic)) => resume_unwind(panic),
             Err(_) => unreachable!("a job is dropped only after it has run"),
         }
@@ -155,8 +152,9 @@ mod tests {
     use std::thread::{self, ThreadId};
 
     use postrider_actors::EngineConfig;
-    use postrider_actors::internal::begin_test_attempt;
+    use postrider_actors::internal::{attempt_deadline, begin_test_attempt, in_attempt};
     use tokio::runtime::Builder;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -167,7 +165,7 @@ mod tests {
     }
 
     /// Signs while the only thread is busy for so many seconds. Returns the signing thread, and the time left for the receiver.
-    async fn sign_after(busy_for: u64) -> (Result<ThreadId, Outcome>, Duration) {
+    async fn sign_after(busy_for: u64) -> (Result<ThreadId, LocalWaitError>, Duration) {
         let threads = busy_threads();
         let freed = threads.clone();
         tokio::spawn(async move {
@@ -176,7 +174,7 @@ mod tests {
             freed.start_batch();
         });
         let running = begin_test_attempt(&EngineConfig::default());
-        let signed = threads.sign_token(Some(&running), SigningAlgorithm::Rs256, || thread::current().id()).await;
+        let signed = in_attempt(&running, threads.sign_token(SigningAlgorithm::Rs256, || thread::current().id())).await;
         (signed, attempt_deadline(&running) - Instant::now())
     }
 
@@ -189,20 +187,30 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_token_that_gets_no_thread_is_deferred_before_its_attempt_times_out() {
-        for busy_for in [6, 600] {
-            let began = Instant::now();
-            let (signed, _) = sign_after(busy_for).await;
-            assert!(matches!(signed, Err(Outcome::Deferred { .. })), "{signed:?}");
-            assert!(began.elapsed() < EngineConfig::default().send_timeout);
-        }
+        let (signed, left) = sign_after(600).await;
+        assert_eq!(signed, Err(LocalWaitError { waited: EngineConfig::default().send_timeout }));
+        assert!(!left.is_zero());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_signature_that_has_begun_is_not_given_up() {
+        let threads = busy_threads();
+        let running = begin_test_attempt(&EngineConfig::default());
+        let slow_batch = async {
+            tokio::time::sleep(Duration::from_secs(9)).await;
+            let hand_over = threads.jobs.locked().pop_front().unwrap()();
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            hand_over();
+        };
+        let (signed, ()) = tokio::join!(in_attempt(&running, threads.run(|| ())), slow_batch);
+        assert_eq!(signed, Ok(()));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_token_outside_an_attempt_does_not_wait_for_ever() {
         let threads = busy_threads();
-        let signing = threads.sign_token(None, SigningAlgorithm::Rs256, || ());
-        let signed = timeout(Duration::from_secs(600), signing).await.unwrap();
-        assert!(matches!(signed, Err(Outcome::Deferred { .. })), "{signed:?}");
+        let signing = threads.sign_polled_token(SigningAlgorithm::Rs256, || ());
+        assert_eq!(timeout(Duration::from_secs(600), signing).await, Ok(None));
     }
 
     #[test]

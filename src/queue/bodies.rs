@@ -19,12 +19,14 @@ impl Reads {
     pub(crate) async fn read_body(&self, id: Uuid) -> Result<Option<Vec<u8>>, QueueError> {
         let mut content = Vec::new();
         loop {
-            let mut reading = self.connection().await?;
-            let read = read_next_chunk(reading.get()?, id, &mut content).await;
-            match reading.end(read)? {
-                None => return self.require_visible(&["bodies"]).await.map(|()| None),
-                Some(true) => return Ok(Some(content)),
-                Some(false) => {}
+            let known_bytes = content.len();
+            match self.with_connection(async |connection| read_next_chunk(connection, id, &mut content).await).await {
+                Ok(None) => return self.require_visible(&["bodies"]).await.map(|()| None),
+                Ok(Some(true)) => return Ok(Some(content)),
+                Ok(Some(false)) => {}
+                // A compressed body may be too large for one statement. Starting over would never get further.
+                Err(_) if content.len() > known_bytes => {}
+                Err(error) => return Err(error),
             }
         }
     }

@@ -70,7 +70,7 @@ pub(crate) use self::connection::privileges::check_privileges;
 pub use self::connection::privileges::{MissingRights, check_function_privileges, check_rights};
 pub(crate) use self::connection::purpose::CallPriority;
 use self::connection::purpose::{CallPurpose, ConnectionUse};
-pub(crate) use self::connection::reads::{READ_RETRY_DELAY, defer_after_read_error};
+pub(crate) use self::connection::reads::{READ_RETRY_DELAY, defer_after_read_error, read_timeout_error};
 pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::row_security;

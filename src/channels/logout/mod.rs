@@ -26,6 +26,7 @@ pub use self::token::{
 use self::transport::{LogoutTransport, Signer};
 use crate::channels::offload::SigningThreads;
 use crate::channels::shared_signing_settings;
+use crate::channels::start_queue::StartQueue;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::SessionRevoked;
@@ -118,6 +119,12 @@ impl Channel for BackchannelLogout {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let (client, signer) = (Arc::clone(&self.client), self.signer.clone());
-        Arc::new(LogoutTransport { client, signer, threads: SigningThreads::default(), reads: reads.clone() })
+        Arc::new(LogoutTransport {
+            client,
+            signer,
+            threads: SigningThreads::default(),
+            starts: StartQueue::default(),
+            reads: reads.clone(),
+        })
     }
 }

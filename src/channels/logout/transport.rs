@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use chrono::Utc;
-use postrider_actors::{Attempted, DeliveryId, Lease, Outcome, Reason, ReplyCode, RunningAttempt, Transport};
+use postrider_actors::{Attempted, DeliveryId, Lease, Outcome, Reason, ReplyCode, Transport};
 use uuid::Uuid;
 
 use super::payload::RecordedPayload;
@@ -12,6 +12,7 @@ use super::repeat::may_have_arrived;
 use super::{FORM_CONTENT_TYPE, LOGOUT_TOKEN_TYPE, LogoutSubject, LogoutToken, logout_token_form};
 use crate::channels::defer_to_newer_replica;
 use crate::channels::offload::SigningThreads;
+use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::keys::signing::ISSUED_AT_BACKDATE;
 use crate::keys::signing::SigningKeys;
 use crate::model::error_kinds::PROBABLY_LOGGED_OUT;
@@ -23,32 +24,26 @@ pub(super) struct LogoutTransport {
     pub(super) client: Arc<HttpsClient>,
     pub(super) signer: Signer,
     pub(super) threads: SigningThreads,
+    pub(super) starts: StartQueue,
     pub(super) reads: Reads,
 }
 
 #[async_trait]
 impl Transport<Effect> for LogoutTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl LogoutTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let Some(payload) = RecordedPayload::parse(&lease.delivery.payload) else {
             return defer_to_newer_replica().into();
         };
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination).into();
         };
-        let token = match self.sign_token(lease.delivery.id, payload.clone(), running).await {
+        let token = match self.sign_token(lease.delivery.id, payload.clone()).await {
             Ok(token) => token,
             Err(outcome) => return outcome.into(),
         };
+        if let Err(error) = self.starts.wait_for_processor().await {
+            return defer_for_overload(error).into();
+        }
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(FORM_CONTENT_TYPE))]);
         pass_on_trace(&mut headers, &lease.delivery);
         let response = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
@@ -65,16 +60,14 @@ impl LogoutTransport {
             _ => outcome.into(),
         }
     }
+}
 
-    async fn sign_token(
-        &self,
-        delivery: DeliveryId,
-        recorded: RecordedPayload,
-        running: Option<&RunningAttempt>,
-    ) -> Result<String, Outcome> {
+impl LogoutTransport {
+    async fn sign_token(&self, delivery: DeliveryId, recorded: RecordedPayload) -> Result<String, Outcome> {
         let algorithm = recorded.payload.algorithm;
         let signer = self.signer.clone();
-        match self.threads.sign_token(running, algorithm, move || signer.sign_token(delivery, &recorded)).await? {
+        let signing = self.threads.sign_token(algorithm, move || signer.sign_token(delivery, &recorded));
+        match signing.await.map_err(defer_for_overload)? {
             Ok(token) => Ok(token),
             // Earlier releases recorded a logout without a sub and a sid. No attempt can send it.
             Err(Reason::UnreadablePayload) => Err(Outcome::failed(Reason::UnreadablePayload)),

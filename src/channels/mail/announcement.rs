@@ -12,7 +12,6 @@ use uuid::Uuid;
 
 use super::custom;
 use super::transport::{LinkContext, MailTransport, PreparedMail};
-use super::unsent::BuildMessageError;
 use crate::channels::UNREADABLE_PAYLOAD_DELAY;
 use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
@@ -192,8 +191,8 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
         content::Announcement { handle: mail.handle, subject: mail.subject, text: mail.text, page, unsubscribe };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
     let delivery = lease.delivery.id;
-    let message = transport
-        .mailer
-        .build_or_offload(bytes, move |mailer| mailer.build_message(delivery, Duration::ZERO, &letter, &language));
-    Ok(PreparedMail::Message(message.await.map_err(BuildMessageError::from)))
+    let message = transport.mailer.build_or_offload(bytes, move |mailer| {
+        Ok(mailer.build_message(delivery, Duration::ZERO, &letter, &language)?)
+    });
+    Ok(PreparedMail::Message(message.await))
 }

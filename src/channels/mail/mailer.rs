@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+use postrider_actors::internal::finish_locally;
 use postrider_actors::{ChannelName, DeliveryId, ErrorKind, Outcome, Reason};
 
 use super::dkim::DkimSigner;
@@ -167,13 +168,12 @@ impl Mailer {
         }
     }
 
-    /// Runs `build`, which makes a message from so many `bytes` of content. It runs on another thread if it is slow. The wait for
-    /// one is short, because mail has few slots.
+    /// Runs `build`, which makes a message from so many `bytes` of content. It runs on another thread if it is slow.
     pub(super) async fn build_or_offload<T: Send + 'static>(
         self: &Arc<Self>,
         bytes: usize,
-        build: impl FnOnce(&Self) -> T + Send + 'static,
-    ) -> T {
+        build: impl FnOnce(&Self) -> Result<T, BuildMessageError> + Send + 'static,
+    ) -> Result<T, BuildMessageError> {
         let has_dkim = self.domains.values().any(Option::is_some);
         if bytes < MIN_THREADED_BUILD_BYTES && !has_dkim {
             return build(self);
@@ -181,10 +181,10 @@ impl Mailer {
         let mailer = Arc::clone(self);
         let build = move || build(&mailer);
         if bytes < MIN_OFFLOAD_BYTES {
-            return self.threads.run(build).await;
+            return self.threads.run(build).await.map_err(BuildMessageError::Overloaded)?;
         }
         // A large mail takes no signing thread, because a reset would wait for it. The slots limit how many are built at once.
-        offload(build).await
+        finish_locally(offload(build)).await.map_err(BuildMessageError::Overloaded)?
     }
 
     /// Logs a missing setting for the first delivery that needs it.

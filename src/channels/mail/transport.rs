@@ -20,6 +20,7 @@ use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_B
 use crate::channels::mail::unsent::BuildMessageError;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{defer_to_other_directory, needs_other_directory};
+use crate::channels::start_queue::defer_for_overload;
 use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
 use crate::identity::directory::Directory;
 use crate::model::boxed::BoxFuture;
@@ -88,9 +89,10 @@ impl MailTransport {
         why: &'static ErrorKind,
         in_reference: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<Option<T>, sqlx::Error>>,
     ) -> Result<PreparedMail, QueueError> {
-        let mut reading = self.reads.connection().await?;
-        let result = needs_other_directory(reading.get()?, lease, own, in_reference).await;
-        Ok(if reading.end(result)? { PreparedMail::InOtherDirectory(own) } else { PreparedMail::Obsolete(why) })
+        let is_elsewhere = self
+            .reads
+            .with_connection(async |connection| needs_other_directory(connection, lease, own, in_reference).await);
+        Ok(if is_elsewhere.await? { PreparedMail::InOtherDirectory(own) } else { PreparedMail::Obsolete(why) })
     }
 }
 
@@ -205,10 +207,10 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
             let delay = date_header_delay(reads, lease);
             let message = mailer
                 .build_or_offload(lease.delivery.payload.len(), move |mailer| {
-                    mailer.build_message(delivery, delay, &letter, "")
+                    Ok(mailer.build_message(delivery, delay, &letter, "")?)
                 })
                 .await;
-            send_message(&attempt, message.map_err(BuildMessageError::from)).await
+            send_message(&attempt, message).await
         }
         Ok(PreparedMail::Message(message)) => send_message(&attempt, message).await,
         Ok(PreparedMail::Obsolete(why)) => {
@@ -245,6 +247,7 @@ async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildM
         }
         Err(BuildMessageError::Failed(reason)) => build_failure_outcome(reason),
         Err(BuildMessageError::UnreadablePayload) => defer_to_newer_replica(),
+        Err(BuildMessageError::Overloaded(error)) => defer_for_overload(error),
         Err(BuildMessageError::MissingSetting(kind, next)) => {
             mailer.log_missing_setting(lease.delivery.id, kind, &next);
             defer_for_missing_setting(kind, lease.age)

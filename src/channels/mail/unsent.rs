@@ -1,5 +1,6 @@
 //! The reasons why an attempt has no message to send.
 
+use postrider_actors::internal::LocalWaitError;
 use postrider_actors::{ErrorKind, Reason};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +11,8 @@ pub(super) enum BuildMessageError {
     MissingSetting(&'static ErrorKind, String),
     /// A newer release wrote the payload.
     UnreadablePayload,
+    /// This replica was too busy.
+    Overloaded(LocalWaitError),
 }
 
 impl From<Reason> for BuildMessageError {

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -23,6 +24,7 @@ use super::provision::{DesiredAndLink, Provisioner, read_error_outcome, read_sub
 use super::quirks::QuirkCache;
 use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
+use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::identity::reference_lookups::track;
@@ -51,11 +53,18 @@ pub(crate) struct ScimSender {
     secrets: Arc<dyn Secrets>,
     oauth_clients: OAuthClients,
     quirks: QuirkCache,
+    starts: StartQueue,
 }
 
 impl ScimSender {
     pub(crate) fn new(client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
-        Self { client, secrets, oauth_clients: OAuthClients::default(), quirks: QuirkCache::default() }
+        Self {
+            client,
+            secrets,
+            oauth_clients: OAuthClients::default(),
+            quirks: QuirkCache::default(),
+            starts: StartQueue::default(),
+        }
     }
 
     /// Brings `subject` up to date at the delivery's destination.
@@ -70,7 +79,12 @@ impl ScimSender {
     ) -> Attempted<Effect> {
         let decision = reads
             .with_connection(async |connection| track(decide_send(connection, directory, reads, lease, subject)).await);
-        let (destination, method, state) = match reads.with_visibility_checks(super::REQUIRED_TABLES, decision).await {
+        let decision =
+            match self.starts.read_in_turn(reads.with_visibility_checks(super::REQUIRED_TABLES, decision)).await {
+                Ok(decision) => decision,
+                Err(error) => return defer_for_overload(error).into(),
+            };
+        let (destination, method, state) = match decision {
             Ok(SendDecision::Send(destination, method, state)) => (destination, method, state),
             Ok(SendDecision::OtherDirectory) => {
                 return defer_to_other_directory(reads, lease, directory.tables()).into();
@@ -323,17 +337,27 @@ async fn reconcile_with_timeout(
     let reads = provisioner.reads;
     let needed_proof = Arc::clone(&provisioner.peer.needed_404_proof);
     let out_of_time = async {
-        tokio::time::sleep(timeout).await;
+        sleep_by_attempt_clock(timeout, running).await;
         let Some(running) = running.filter(|_| needed_proof.load(Ordering::Relaxed)) else { return };
         running.keep_slot();
         // The rest is for writing the attempt's observations.
         if matches!(reads.extend(lease, running, timeout * 3).await, Ok(true)) {
-            tokio::time::sleep(timeout * 2).await;
+            sleep_by_attempt_clock(timeout * 2, Some(running)).await;
         }
     };
     tokio::select! {
         biased;
         result = provisioner.reconcile(subject) => result.err().unwrap_or(Outcome::Succeeded),
         () = out_of_time => Outcome::retry(Reason::Timeout),
+    }
+}
+
+/// Sleeps for `time`, and for as much longer as the reads between the requests have moved the attempt's deadline.
+async fn sleep_by_attempt_clock(mut time: Duration, running: Option<&RunningAttempt>) {
+    let Some(running) = running else { return tokio::time::sleep(time).await };
+    while !time.is_zero() {
+        let deadline = attempt_deadline(running);
+        tokio::time::sleep(time).await;
+        time = attempt_deadline(running) - deadline;
     }
 }

@@ -322,8 +322,8 @@ impl PollState {
             let issuer = self.issuer.clone();
             let keys = self.keys.clone();
             let signing =
-                self.threads.sign_token(None, payload.algorithm, move || payload.sign(&issuer, delivery.id, &keys));
-            let signed = signing.await.map_err(|_| {
+                self.threads.sign_polled_token(payload.algorithm, move || payload.sign(&issuer, delivery.id, &keys));
+            let signed = signing.await.ok_or_else(|| {
                 tracing::warn!(
                     stream = %stream.id,
                     "no thread was free to sign a security event token; the receiver is told to try again"

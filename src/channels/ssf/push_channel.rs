@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -16,6 +16,7 @@ use crate::channels::ssf::{
     StoredSetPayload, build_ordered_deliveries, build_stream_messages, classify_push_response,
     defer_or_cancel_if_blocked, with_ordering_effect,
 };
+use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::{defer_to_newer_replica, shared_signing_settings};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
@@ -139,7 +140,13 @@ impl Channel for SsfPush {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
-        Arc::new(PushTransport { directory, sender, stream_key: self.stream_key.clone(), reads: reads.clone() })
+        Arc::new(PushTransport {
+            directory,
+            sender,
+            stream_key: self.stream_key.clone(),
+            reads: reads.clone(),
+            starts: StartQueue::default(),
+        })
     }
 }
 
@@ -163,16 +170,13 @@ struct PushTransport {
     sender: Option<Arc<PushSender>>,
     stream_key: Option<StreamKey>,
     reads: Reads,
+    starts: StartQueue,
 }
 
 #[async_trait]
 impl Transport<Effect> for PushTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
+        self.send(lease).await
     }
 }
 
@@ -184,15 +188,19 @@ enum PushDecision {
 }
 
 impl PushTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
+    async fn send(&self, lease: &Lease) -> Attempted<Effect> {
         let (Some(sender), Ok(payload)) =
             (&self.sender, serde_json::from_str::<StoredSetPayload>(&lease.delivery.payload))
         else {
             return defer_to_newer_replica().into();
         };
-        match track(self.decide_push(lease, &payload)).await {
+        let decision = match self.starts.read_in_turn(track(self.decide_push(lease, &payload))).await {
+            Ok(decision) => decision,
+            Err(error) => return defer_for_overload(error).into(),
+        };
+        match decision {
             Ok(PushDecision::Send(stream, header)) => {
-                with_ordering_effect(lease, &payload, sender.push(lease, running, &payload, &stream, header).await)
+                with_ordering_effect(lease, &payload, sender.push(lease, &payload, &stream, header).await)
             }
             Ok(PushDecision::Skip(attempted)) => attempted,
             Err(error) => defer_after_read_error("the event stream", Some(lease), &error).into(),
@@ -250,7 +258,6 @@ impl PushSender {
     async fn push(
         self: &Arc<Self>,
         lease: &Lease,
-        running: Option<&RunningAttempt>,
         payload: &StoredSetPayload,
         stream: &EventStream,
         header: Option<SecretText>,
@@ -286,10 +293,10 @@ impl PushSender {
             let delivery = lease.delivery.id;
             move || payload.sign(&sender.issuer, delivery, &sender.keys)
         };
-        let token = match self.threads.sign_token(running, payload.algorithm, sign).await {
+        let token = match self.threads.sign_token(payload.algorithm, sign).await {
             Ok(Ok(token)) => token,
             Ok(Err(reason)) => return Outcome::retry(reason),
-            Err(deferral) => return deferral,
+            Err(error) => return defer_for_overload(error),
         };
         let response = self.client.post(&destination, headers, token.into()).await;
         let outcome = classify_push_response(&self.client, response, lease).await;

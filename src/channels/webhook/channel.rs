@@ -11,6 +11,7 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
 use super::credentials::UnsealError;
+use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::model::delivery::NewDelivery;
@@ -119,6 +120,7 @@ impl Channel for Webhook {
             sender: self.sender.clone(),
             targets: EndpointCache::new(reads.clone()),
             failures: FailureTracker::default(),
+            starts: StartQueue::default(),
         })
     }
 }
@@ -130,30 +132,34 @@ struct WebhookTransport {
     sender: WebhookSender,
     targets: EndpointCache,
     failures: FailureTracker,
+    starts: StartQueue,
 }
 
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, Duration::MAX, Duration::MAX).await
+        self.send(lease, None).await
     }
 
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, running.longest_backoff(), attempt_deadline(running) - Instant::now()).await
+        self.send(lease, Some(running)).await
     }
 }
 
 impl WebhookTransport {
-    async fn send(&self, lease: &Lease, max_backoff: Duration, time: Duration) -> Attempted<Effect> {
-        let began = Instant::now();
+    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         match self.targets.get_for_lease(lease).await {
             Ok(Some(target)) => {
+                if let Err(error) = self.starts.wait_for_processor().await {
+                    return defer_for_overload(error).into();
+                }
                 // A missing key is not the endpoint's failure, so it does not lead to a hold.
                 let Ok(headers) = self.sender.build_headers(lease, &target) else {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
                 };
-                // The sender's limit began before the read. If it ended the attempt, a silent endpoint would never be held.
-                let time = time.saturating_sub(began.elapsed() + TIMEOUT_MARGIN);
+                // If the sender ended the attempt, a silent endpoint would never be held.
+                let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
+                let time = time.saturating_sub(TIMEOUT_MARGIN);
                 let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
                 let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
                 let effect = self.failures.effect_for_outcome(
@@ -162,7 +168,7 @@ impl WebhookTransport {
                     lease,
                     &outcome,
                     self.sender.hold_after,
-                    max_backoff,
+                    running.map_or(Duration::MAX, RunningAttempt::longest_backoff),
                 );
                 Attempted { outcome, effect }
             }

@@ -1,20 +1,23 @@
 //! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
 //! rotation has the new secret.
 //!
-//! One statement reads the endpoints of all attempts that wait, and they are kept for a second.
+//! One statement reads the endpoints of all attempts that wait, and they are kept for a second. If that read fails or its
+//! attempt is dropped, the next attempt reads for all the others.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use postrider_actors::internal::wait_locally;
 use postrider_actors::{Lease, QueueError};
 use sqlx::PgConnection;
+use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::EndpointId;
 use super::credentials::{Credentials, credential_columns};
 use crate::model::mutex::IgnorePoison;
-use crate::queue::Reads;
+use crate::queue::{Reads, read_timeout_error};
 
 /// A change of an endpoint reaches attempts after this time at the latest.
 const CACHE_TTL: Duration = Duration::from_secs(1);
@@ -42,14 +45,23 @@ impl TargetEndpoint {
 pub(crate) struct EndpointCache {
     pub(super) reads: Reads,
     state: Mutex<CacheState>,
-    /// One attempt reads at a time, for all that wait.
-    read_lock: tokio::sync::Mutex<()>,
+    /// One attempt reads at a time, for the waiters in here. They stay until a read has succeeded.
+    read_lock: tokio::sync::Mutex<Vec<Waiter>>,
+}
+
+/// An attempt that waits for its endpoint. It gets the result directly, because the cache may have dropped the entry
+/// by the time that the attempt runs.
+struct Waiter {
+    id: EndpointId,
+    reply: oneshot::Sender<Option<Arc<TargetEndpoint>>>,
 }
 
 #[derive(Default)]
 struct CacheState {
     entries: HashMap<EndpointId, (Arc<TargetEndpoint>, Instant)>,
-    /// The next read includes these: endpoints that an attempt waits for, and those in use that expire soon.
+    /// These came after the last read began, so its result may be older than their messages.
+    new_waiters: Vec<Waiter>,
+    /// The next read also includes these endpoints, which are in use and expire soon.
     to_refresh: HashSet<EndpointId>,
 }
 
@@ -81,21 +93,48 @@ impl EndpointCache {
         if let Some(target) = self.get_cached(id, asked_at, age) {
             return Ok(Some(target));
         }
-        let _reading = self.read_lock.lock().await;
+        let (reply, mut result) = oneshot::channel();
+        self.state.locked().new_waiters.push(Waiter { id, reply });
+        let mut waiters = tokio::select! {
+            biased;
+            Ok(target) = &mut result => return Ok(target),
+            turn = wait_locally(self.read_lock.lock()) => turn.map_err(read_timeout_error)?,
+        };
         if let Some(target) = self.get_cached(id, asked_at, age) {
             return Ok(Some(target));
         }
+        wait_locally(Box::pin(self.read_for_all(id, &mut waiters))).await.map_err(read_timeout_error)?
+    }
+
+    /// Answers all waiters with one read, and returns the reader's `own` endpoint.
+    async fn read_for_all(
+        &self,
+        own: EndpointId,
+        waiters: &mut Vec<Waiter>,
+    ) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
         // The other attempts of the same claim are about to start, and can share this read.
         tokio::task::yield_now().await;
-        let mut reading = self.reads.acquire_for_one_statement().await?;
-        let (wanted, now): (Vec<_>, _) =
-            (self.state.locked().to_refresh.drain().map(|id| id.0).collect(), Instant::now());
+        let reading = self.reads.acquire_for_one_statement().await;
+        waiters.append(&mut self.state.locked().new_waiters);
+        waiters.retain(|waiter| !waiter.reply.is_closed());
+        let mut reading = reading?;
+        let mut wanted = std::mem::take(&mut self.state.locked().to_refresh);
+        wanted.extend(waiters.iter().map(|waiter| waiter.id).chain([own]));
+        let wanted: Vec<Uuid> = wanted.into_iter().map(|id| id.0).collect();
+
+        let now = Instant::now();
         let targets = read_endpoints(reading.get()?, &wanted).await;
-        let targets: Vec<Arc<TargetEndpoint>> = reading.end(targets)?.into_iter().map(Arc::new).collect();
+        let targets: HashMap<_, _> =
+            reading.end(targets)?.into_iter().map(|target| (target.credentials.id, Arc::new(target))).collect();
+
         let mut state = self.state.locked();
         state.entries.retain(|_, (_, read_at)| now - *read_at < CACHE_TTL);
-        state.entries.extend(targets.iter().map(|target| (target.credentials.id, (Arc::clone(target), now))));
-        Ok(targets.into_iter().find(|target| target.credentials.id == id))
+        state.entries.extend(targets.iter().map(|(id, target)| (*id, (Arc::clone(target), now))));
+        drop(state);
+        for waiter in waiters.drain(..) {
+            let _ = waiter.reply.send(targets.get(&waiter.id).cloned());
+        }
+        Ok(targets.get(&own).cloned())
     }
 
     /// Makes the next attempt read the endpoint, because an outcome changes it.
@@ -110,7 +149,7 @@ impl EndpointCache {
             .get(&id)
             .map(|(target, read_at)| (Arc::clone(target), asked_at.saturating_duration_since(*read_at)));
         let cached = cached.filter(|(_, cached_for)| *cached_for <= age.min(CACHE_TTL));
-        if cached.as_ref().is_none_or(|(_, cached_for)| *cached_for > CACHE_TTL / 2) {
+        if cached.as_ref().is_some_and(|(_, cached_for)| *cached_for > CACHE_TTL / 2) {
             state.to_refresh.insert(id);
         }
         cached.map(|(target, _)| target)

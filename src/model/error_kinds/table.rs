@@ -224,11 +224,16 @@ channel_kinds! {
     ERASED = "erased" in [Mail]: Service [],
         "the sealed content of the mail was erased";
 
+    // All built-in channels.
+    OVERLOADED = "overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [],
+        "the replica or its database was too busy to begin the attempt; if this lasts, give the busy one more CPU";
+
     // Logouts, security events and webhooks.
     // A 400 response to a token that an earlier attempt may have delivered. It is a failure and no success, because
     // 400 can also mean that the client could not end the session (OIDC Back-Channel Logout 1.0, 2.8).
     PROBABLY_LOGGED_OUT = "probably_logged_out" in [Logout]: Peer [Refusal, OneAccount],
         "probably logged out already, because the client refused a repeat of a token whose first answer was lost";
+    // Only replicas up to 0.9.0 store this.
     WAITING_TO_SIGN = "waiting_to_sign" in [Logout, Ssf]: Service [Routine],
         "the replica is busy signing other tokens; if this lasts, give it more cores and worker threads, or a \
          shorter RSA key";

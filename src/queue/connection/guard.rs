@@ -102,7 +102,7 @@ impl ConnectionGuard {
     fn release(self, mut session: PooledSession) {
         let took = session.last_used_at.elapsed();
         if took > SLOW_CALL_THRESHOLD * if self.purpose.skips_transaction_check { 1 } else { 3 } {
-            tracing::warn!(?took, "the database was slow while {}", self.purpose.during);
+            tracing::warn!(?took, "the database or this process was slow while {}", self.purpose.during);
         }
         if self.purpose.skips_transaction_check {
             self.pool.release(session);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use postrider_actors::internal::{LocalWaitError, wait_locally};
 use postrider_actors::{Lease, Outcome, QueueError, Reason};
 use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -33,6 +34,11 @@ pub(crate) fn defer_after_read_error(what: &str, lease: Option<&Lease>, error: &
         tracing::debug!(delivery, channel, error = %source, "the whole error of the read");
     }
     Outcome::Deferred { reason: Reason::Database, wait: READ_RETRY_DELAY }
+}
+
+/// The error of a read that took too long, or whose turn did not come.
+pub(crate) fn read_timeout_error(error: LocalWaitError) -> QueueError {
+    QueueError::TimedOut { during: ERROR_CONTEXT, deadline: error.waited }
 }
 
 /// Lends connections to transports that read before they send. They come from Postrider's own pool, so a host that
@@ -68,13 +74,13 @@ impl Reads {
         self.acquire(CallPurpose::urgent(ERROR_CONTEXT)).await
     }
 
-    /// Runs `work` on a [`connection`](Self::connection), and releases it.
+    /// Runs `work` on a [`connection`](Self::connection), and releases it. The time does not count against the receiver.
     pub(crate) async fn with_connection<T>(
         &self,
         work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
     ) -> Result<T, QueueError> {
-        let mut reading = self.connection().await?;
-        let result = work(reading.get()?).await;
+        let mut reading = wait_locally(Box::pin(self.connection())).await.map_err(read_timeout_error)??;
+        let result = wait_locally(Box::pin(work(reading.get()?))).await.map_err(read_timeout_error)?;
         reading.end(result)
     }
 

@@ -124,9 +124,9 @@ impl Reads {
 
     /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
     pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
-        let mut reading = self.connection().await?;
-        let found = check_hidden_rows(reading.get()?, tables, RowAccess::Read).await;
-        let Some(hidden) = reading.end(found)? else { return Ok(()) };
+        let found =
+            self.with_connection(async |connection| check_hidden_rows(connection, tables, RowAccess::Read).await);
+        let Some(hidden) = found.await? else { return Ok(()) };
         warn_throttled(&hidden);
         Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })
     }

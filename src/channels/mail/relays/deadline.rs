@@ -33,7 +33,7 @@ impl<'a> AttemptDeadline<'a> {
     pub(super) fn start(context: &'a dyn AttemptContext, base_timeout: Duration) -> Self {
         let now = Instant::now();
         let mut attempt = now + base_timeout;
-        // Reading and building the message have used a part of the attempt's time.
+        // After long local waits, the lease may leave less than the usual time.
         if let Some(granted) = context.granted_period() {
             // A host may set a send timeout below `base_timeout`. That alone must not extend each of its attempts.
             let granted_end = granted.end.max(granted.start + base_timeout);

@@ -236,6 +236,11 @@ impl Smtp {
                 | RelayOutcome::DeferredWithoutFailover(..)) => {
                     return result;
                 }
+                // Our own database was too slow to count the mail, which is no reason to use a spare.
+                result @ RelayOutcome::Deferred(Reason::Database, ..) => {
+                    results.push(result);
+                    break;
+                }
                 result => results.push(result),
             }
         }
