@@ -198,7 +198,12 @@ def main() -> None:
         bench = Bench(arguments.program.resolve(), url, Path(folder), start_name_server())
         print("PostgreSQL", bench.server.session.run("show server_version"), file=sys.stderr)
         for case in CASES:
-            costs[case] = bench.measure(case, arguments.seconds, arguments.scale)
+            bench.receiver.max_lag = 0
+            try:
+                costs[case] = bench.measure(case, arguments.seconds, arguments.scale)
+            finally:
+                # After a failure, the lag shows whether the receiver was the cause.
+                print(f"{case}: the receiver lagged by at most {bench.receiver.max_lag:.2f} s", file=sys.stderr)
             print(f"{case}: {costs[case].per_second:.0f} a second", file=sys.stderr)
     print(tables.measured(costs), tables.estimated(costs), sep="\n\n")
     if costs[tables.BUSY].per_second < 0.9 * tables.BUSY.messages_a_day / DAY:

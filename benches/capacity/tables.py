@@ -20,9 +20,8 @@ class Case:
 # The estimates come from these two. Both have two replicas, as a database should in production.
 QUIET = Case(1, 2, MILLION)
 BUSY = Case(1, 2, 50 * MILLION)
-# At the rates of the other busy cases, four replicas can overload two cores.
 # QUIET comes last, because it takes the cost of cleanup and vacuum from the case before it.
-CASES = [Case(1, 1, 100 * MILLION), Case(1, 4, 15 * MILLION), Case(2, 1, 50 * MILLION), BUSY, QUIET]
+CASES = [Case(1, 1, 100 * MILLION), Case(1, 4, 50 * MILLION), Case(2, 1, 50 * MILLION), BUSY, QUIET]
 
 
 @dataclass(frozen=True)
