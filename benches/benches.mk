@@ -1,7 +1,7 @@
 # The benchmarks. benches/README.md describes them.
 
 .PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
-.PHONY: short-tokens blocked-bulk
+.PHONY: short-tokens blocked-bulk small-machine
 
 # bench prints the figures of docs/performance.md. It needs two cores that do nothing else.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
@@ -21,7 +21,7 @@ WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-post
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
 
-## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next nine take PROGRAM=FILE.
+## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next ten take PROGRAM=FILE.
 capacity: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
 
@@ -29,6 +29,12 @@ capacity: measured-program
 history: measured-program
 	@PYTHONPATH=benches:benches/capacity POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) \
 		python3 -B benches/history/run.py $(MEASURED) $(if $(ROWS),--rows $(ROWS))
+
+## Measure: Five backlogs, while the program and PostgreSQL each have 0.1 of a core. ONLY=webhooks,logouts chooses jobs, and
+## ROUNDS=1 is a quick look.
+small-machine: measured-program
+	@PYTHONPATH=benches:benches/capacity PATH="$$(scripts/find-postgres.sh):$$PATH" python3 -B benches/small_machine/run.py \
+		$(MEASURED) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(OPTIONS)
 
 ## Measure: Memory, and the delay of small mail, while 200 mails of 10 MB go out.
 large-mail: measured-program

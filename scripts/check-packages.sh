@@ -63,11 +63,13 @@ ruff+=(--config "src = ['$folder', 'tests/chart', 'benches/capacity']" "$folder"
 "$tools/bin/ruff" check "${ruff[@]}"
 MYPYPATH=tests/chart:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
 
-# The benchmark beside history, which imports the relay, and from the benchmark of capacity.
-ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['benches/history']" benches/history)
-"$tools/bin/ruff" format --check "${ruff[@]}"
-"$tools/bin/ruff" check "${ruff[@]}"
-MYPYPATH=benches:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy benches/history
+# The benchmarks that import the relay, and from the benchmark of capacity.
+for folder in benches/history benches/small_machine; do
+    ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['$folder']" "$folder")
+    "$tools/bin/ruff" format --check "${ruff[@]}"
+    "$tools/bin/ruff" check "${ruff[@]}"
+    MYPYPATH=benches:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
+done
 
 # The portals with generated clients. The test that generates the clients also checks the types.
 ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/clients)

@@ -37,6 +37,14 @@ def _stat(pid: int) -> list[int]:
     return [int(field) for field in Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1:]]
 
 
+def process_ids() -> set[int]:
+    return {int(name) for name in os.listdir("/proc") if name.isdigit()}
+
+
+def parent_of(pid: int) -> int:
+    return _stat(pid)[0]
+
+
 def cpu_seconds(pid: int) -> float:
     """Returns the user and system time of a process and of its children that have ended."""
     return sum(_stat(pid)[10:14]) / os.sysconf("SC_CLK_TCK")
@@ -56,21 +64,21 @@ class Server:
 
     def __init__(self, url: str) -> None:
         self.session = Session(url)
-        self._postmaster = _stat(self.session.number("select pg_backend_pid()"))[0]
+        self.postmaster = parent_of(self.session.number("select pg_backend_pid()"))
 
     def usage(self) -> Usage:
         wal = self.session.number("select pg_current_wal_insert_lsn() - '0/0'")
         # A child that ends during the count moves its time to the postmaster, so count again then.
         while True:
-            own = cpu_seconds(self._postmaster)
+            own = cpu_seconds(self.postmaster)
             children = self._seconds_of_children()
-            if own == cpu_seconds(self._postmaster):
+            if own == cpu_seconds(self.postmaster):
                 return Usage(own + children, wal)
 
     def _seconds_of_children(self) -> float:
         seconds = 0.0
-        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+        for pid in process_ids():
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if _stat(pid)[0] == self._postmaster:
+                if parent_of(pid) == self.postmaster:
                     seconds += cpu_seconds(pid)
         return seconds
