@@ -13,6 +13,7 @@ use postrider_actors::{Outcome, Reason};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::model::error_kinds::OVERLOADED;
+use crate::queue::MAX_READ_CONNECTIONS;
 
 /// This many TLS handshakes fit into the 10 ms for which a tenth of a core runs at a time.
 const DEFAULT_PLACES: usize = 8;
@@ -29,13 +30,14 @@ pub(super) struct StartQueue {
 
 impl Default for StartQueue {
     fn default() -> Self {
-        Self::new(DEFAULT_PLACES)
+        Self { places: Semaphore::new(DEFAULT_PLACES) }
     }
 }
 
 impl StartQueue {
-    pub(super) fn new(places: usize) -> Self {
-        Self { places: Semaphore::new(places) }
+    /// A queue for reads that take long. It lets only as many begin as there are connections.
+    pub(super) fn for_long_reads() -> Self {
+        Self { places: Semaphore::new(MAX_READ_CONNECTIONS) }
     }
 
     /// Runs an attempt's first read in its turn. Attempts that have begun then find a short line for their later reads.

@@ -70,7 +70,9 @@ pub(crate) use self::connection::privileges::check_privileges;
 pub use self::connection::privileges::{MissingRights, check_function_privileges, check_rights};
 pub(crate) use self::connection::purpose::CallPriority;
 use self::connection::purpose::{CallPurpose, ConnectionUse};
-pub(crate) use self::connection::reads::{READ_RETRY_DELAY, defer_after_read_error, read_timeout_error};
+pub(crate) use self::connection::reads::{
+    MAX_READ_CONNECTIONS, READ_RETRY_DELAY, defer_after_read_error, read_timeout_error,
+};
 pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::row_security;
@@ -173,6 +175,7 @@ pub(crate) use self::replicas::report::{
 };
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
+pub(crate) use self::scheduler::MEDIUM_BODY_BYTES;
 use self::scheduler::SchedulerPolicy;
 pub(crate) use self::sql::{has_one_of_causes, was_cancelled_by_postrider};
 pub use crate::model::hold::HoldKind;

@@ -17,6 +17,7 @@ use crate::channels::mail::content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::{Letter, Mailer};
 use crate::channels::origin::{tables_for_event, with_directory_mark};
+use crate::channels::start_queue::StartQueue;
 use crate::host::channel::{Channel, ChannelPolicy, Page};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
@@ -137,6 +138,7 @@ impl Channel for Announcement {
             link_context,
             mailer,
             reads: reads.clone(),
+            file_reads: StartQueue::for_long_reads(),
             prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
@@ -158,7 +160,7 @@ impl Transport<Effect> for DeferringTransport {
 
 async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare_mail(&transport.mailer, &transport.reads, lease).await;
+        return custom::prepare_mail(transport, lease).await;
     };
     let Some(LinkContext { directory, links }) = &transport.link_context else {
         return Ok(PreparedMail::missing_link_key());

@@ -20,7 +20,7 @@ use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_B
 use crate::channels::mail::unsent::BuildMessageError;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{defer_to_other_directory, needs_other_directory};
-use crate::channels::start_queue::defer_for_overload;
+use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
 use crate::identity::directory::Directory;
 use crate::model::boxed::BoxFuture;
@@ -76,6 +76,8 @@ pub(super) struct MailTransport {
     pub(super) link_context: Option<LinkContext>,
     pub(super) mailer: Arc<Mailer>,
     pub(super) reads: Reads,
+    /// Mail with files queues here for its body, so that a reset does not wait behind all of it for a connection.
+    pub(super) file_reads: StartQueue,
     /// Reads and composes the channel's letter. Its connection is released when this returns.
     pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> BoxFuture<'a, Result<PreparedMail, QueueError>>,
 }

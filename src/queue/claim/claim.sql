@@ -156,7 +156,7 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- $10  for each share, the position at which its search begins; null is the front
 -- $11  for each share, whether the owner's lane has allowed it
 -- $12  the deliveries that need no turn, although their owners are held or paused
--- $13  the bytes above which a body is large
+-- $13  the bytes above which a body is large. It is lower while the process has no room for a medium body either
 -- $14  whether a delivery with a large body may begin
 --
 -- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.

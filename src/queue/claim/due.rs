@@ -62,8 +62,8 @@ pub(super) async fn lease_due_deliveries(
         .bind(ready_from) // $10
         .bind(are_allowed) // $11
         .bind(&request.exempt) // $12
-        .bind(request.is_mail.then_some(LARGE_BODY_BYTES)) // $13
-        .bind(request.is_mail.then_some(request.has_room_for_large)) // $14
+        .bind(request.is_mail.then_some(request.max_body_bytes.unwrap_or(LARGE_BODY_BYTES))) // $13
+        .bind(request.is_mail.then_some(request.max_body_bytes.is_none())) // $14
         .fetch_all(connection)
         .await?;
 

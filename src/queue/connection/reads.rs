@@ -16,7 +16,7 @@ use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::{PgQueue, queue_error};
 
 /// The most connections of the actors' pool that all transports together may hold at once.
-const MAX_READ_CONNECTIONS: usize = 2;
+pub(crate) const MAX_READ_CONNECTIONS: usize = 2;
 
 pub(crate) const READ_RETRY_DELAY: Duration = Duration::from_secs(5);
 

@@ -5,6 +5,7 @@
 //! the caller [reports](Scheduler::apply_result) the result. Losing the scheduler's state loses no delivery, because a full
 //! search finds the deliveries again.
 
+mod body_size;
 mod busy_polling;
 mod lane;
 mod outages;
@@ -25,6 +26,9 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{ClaimToken, DeliveryId, Ended, Lease, Reason, Settled, Verdict};
 
+pub(super) use self::body_size::LARGE_BODY_BYTES;
+pub(crate) use self::body_size::MEDIUM_BODY_BYTES;
+use self::body_size::{BodyRoom, BodySize};
 use self::busy_polling::BusyPolling;
 pub(super) use self::busy_polling::POLLING_PROMISE_DURATION;
 pub(super) use self::lane::{FIRST_PROBE_DELAY, Lane, LaneState, LaneUpdate, PROBE_INTERVAL};
@@ -40,12 +44,6 @@ use self::window::WindowSnapshot;
 use crate::model::limits::Limits;
 use crate::model::outage::OutageDetector;
 use crate::queue::outcome::effect::{Effect, receiver_signal};
-
-/// A body with more bytes is large. The first byte is not content.
-pub(super) const LARGE_BODY_BYTES: i32 = (1 << 20) + 1;
-/// No further large body begins while this many are in flight, or this many bytes of them. The others stay in the database.
-const MAX_LARGE_IN_FLIGHT: usize = 4;
-const MAX_LARGE_BYTES_IN_FLIGHT: i64 = 24 << 20;
 
 /// The part of a channel's policy that decides when its deliveries go.
 #[derive(Debug, Clone, Copy, Default)]
@@ -173,7 +171,7 @@ impl Scheduler {
                 (outcome.verdict, self.attempts.get(&outcome.token))
             {
                 // The delivery has kept its place. A claim that is in flight may allocate its slot, so the owners rewind at once.
-                self.cursors.request_rewind(Some(attempt.facts.ready_at), true);
+                self.cursors.request_rewind(Some(attempt.facts.ready_at), BodySize::Small);
                 self.turns.rewind(Some(attempt.facts.ready_at));
             }
             self.free_slot(outcome.token, Some(outcome), now);
@@ -220,8 +218,8 @@ impl Scheduler {
     pub(super) fn remove_attempt(&mut self, token: ClaimToken, now: Instant) {
         self.free_slot(token, None, now);
         if let Some(InFlightAttempt { facts, .. }) = self.attempts.remove(&token).filter(|_| self.policy.is_mail) {
-            // A small mail never waits for a large one.
-            self.cursors.request_rewind(Some(facts.ready_at), facts.body_bytes <= LARGE_BODY_BYTES);
+            // A claim that has no room for this mail lets no other mail wait for it.
+            self.cursors.request_rewind(Some(facts.ready_at), BodySize::of(facts.body_bytes));
             self.poll_after(Duration::ZERO, now);
         }
         if self.suspect.take_if(|(_, suspects)| *suspects == token).is_some() {
@@ -264,7 +262,7 @@ impl Scheduler {
 
     /// Makes the next claim begin no later than `to`, or at the front.
     pub(super) fn rewind_cursors(&mut self, to: Option<DateTime<Utc>>) {
-        self.cursors.request_rewind(to, true);
+        self.cursors.request_rewind(to, BodySize::Small);
     }
 
     /// The scheduler's knowledge of the channel's rows. Other statements than a claim's add to it.
@@ -281,15 +279,13 @@ impl Scheduler {
         self.facts.has_lanes || self.turns.is_needed()
     }
 
-    /// Large bodies are limited only in a mail channel. They leave at least one slot to other mail.
-    fn has_room_for_large(&self, now: Instant) -> bool {
+    /// Bodies are limited only in a mail channel.
+    fn room_for_bodies(&self, now: Instant) -> BodyRoom {
         if !self.policy.is_mail {
-            return true;
+            return BodyRoom::UNLIMITED;
         }
         let running = self.attempts.values().filter(|attempt| attempt.lease_ends > now);
-        let large = running.map(|attempt| attempt.facts.body_bytes).filter(|bytes| *bytes > LARGE_BODY_BYTES);
-        let limit = (self.policy.slots as usize).saturating_sub(1).clamp(1, MAX_LARGE_IN_FLIGHT);
-        large.clone().count() < limit && large.map(i64::from).sum::<i64>() < MAX_LARGE_BYTES_IN_FLIGHT
+        BodyRoom::beside(running.map(|attempt| attempt.facts.body_bytes), self.policy.slots as usize)
     }
 
     fn owner_preference(&self, now: Instant) -> OwnerPreference {
@@ -343,8 +339,7 @@ mod tests {
                 simulation::fake_lease(0, 0, uuid::Uuid::new_v4().as_u128()),
                 ClaimedRowFacts { body_bytes, ..ClaimedRowFacts::default() },
             );
-            scheduler
-                .has_room_for_large(now)
+            (scheduler.room_for_bodies(now).largest == BodySize::Large)
                 .then(|| scheduler.begin_attempts(vec![ClaimedDelivery { lease, facts }], LEASE_DURATION, now)[0].token)
         };
         (0..10).map_while(begin).collect()

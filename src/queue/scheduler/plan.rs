@@ -12,11 +12,12 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Lease, Search};
 
+use super::Scheduler;
+use super::body_size::BodySize;
 use super::busy_polling::FAST_POLL_INTERVAL;
 use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
 use super::turns::{ClaimedShare, OwnerPreference};
-use super::{LARGE_BODY_BYTES, Scheduler};
 
 /// The wait between claims while they find something. Deliveries that failed together become due little by little. This sends
 /// each one when it is due, and not all of them at the next poll.
@@ -71,8 +72,10 @@ pub(in crate::queue) struct ClaimProgress {
     preference: OwnerPreference,
     /// The position at which it searches.
     from: QueuePosition,
-    /// The process has no room for another large body.
-    only_small: bool,
+    /// The process has no room for a larger body.
+    largest: BodySize,
+    /// More slots are free than it may fill.
+    leaves_slots: bool,
 
     /// The step that was planned last.
     step: ClaimStep,
@@ -107,8 +110,8 @@ impl Scheduler {
         if let Some(to) = self.cursors.apply_rewind() {
             self.turns.rewind(to);
         }
-        let only_small = !self.has_room_for_large(now);
-        let cursor = self.cursors.get_mut(only_small && !in_turns);
+        let room = self.room_for_bodies(now);
+        let cursor = if in_turns { self.cursors.for_any_size() } else { self.cursors.get_mut(room.largest) };
         if is_full_search && preference == OwnerPreference::Latest {
             // This claim reads only the latest mail, so the next one must search from the front.
             cursor.position = None;
@@ -116,11 +119,12 @@ impl Scheduler {
 
         ClaimProgress {
             began: now,
-            slots,
+            slots: slots.min(room.max_deliveries),
             in_turns,
             preference,
             from: if is_full_search { None } else { cursor.position },
-            only_small,
+            largest: room.largest,
+            leaves_slots: slots > room.max_deliveries,
             step: steps[0],
             step_began: now,
             steps_left: steps,
@@ -159,7 +163,7 @@ impl Scheduler {
 
     /// `None` if the claim's present step has nothing to do.
     fn plan_step(&mut self, claim: &mut ClaimProgress, now: Instant) -> Option<ClaimStatement> {
-        let max_body_bytes = claim.only_small.then_some(LARGE_BODY_BYTES);
+        let max_body_bytes = claim.largest.max_bytes();
         match claim.step {
             ClaimStep::Find => {
                 Some(ClaimStatement::Find { from: claim.from, rows: claim.rows_to_find(), max_body_bytes })
@@ -201,7 +205,7 @@ impl Scheduler {
             is_counted: false,
             suspect: self.suspect,
             is_mail: self.policy.is_mail,
-            has_room_for_large: !claim.only_small,
+            max_body_bytes: claim.largest.max_bytes(),
         }
     }
 
@@ -289,7 +293,7 @@ impl Scheduler {
 
         if leased.singles_left {
             // The suspects or large bodies that were left out took up slots, and other deliveries may be behind them.
-            self.cursors.request_rewind(None, claim.only_small);
+            self.cursors.request_rewind(None, claim.largest);
             self.poll_after(Duration::ZERO, now);
         } else if claim.step == ClaimStep::LeaseLongestDue {
             self.advance_cursor(claim, leased.searched_at);
@@ -301,13 +305,13 @@ impl Scheduler {
 
     /// Moves the cursor past the deliveries that a search for the longest due has read.
     fn advance_cursor(&mut self, claim: &ClaimProgress, searched_at: Option<DateTime<Utc>>) {
-        let cursor = self.cursors.get_mut(claim.only_small);
+        let cursor = self.cursors.get_mut(claim.largest);
         if let Some(last) = claim.claimed.last()
             && !last.facts.is_suspect
         {
             let more_from = claim.is_full().then_some(last.facts.ready_at);
             cursor.advance(last.facts.claimed_at, more_from);
-        } else if claim.only_small
+        } else if claim.largest != BodySize::Large
             && let Some(at) = searched_at
         {
             // The search may have passed a backlog of large bodies.
@@ -321,7 +325,9 @@ impl Scheduler {
             self.turns.requeue_served_owners(&claim.shares, &claim.claimed_by_owner(), now);
         }
         self.choose_next_preference(&claim, now);
-        if !claim.claimed.is_empty() {
+        if claim.leaves_slots && claim.is_full() {
+            self.poll_after(Duration::ZERO, now);
+        } else if !claim.claimed.is_empty() {
             self.poll_after(ACTIVE_POLL_INTERVAL, now);
         }
         let leases = self.begin_attempts(claim.claimed, lease, now);

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 
+use super::body_size::BodySize;
 use super::statement::QueuePosition;
 
 /// A delivery may be committed this long after the time at which it was ready. A cursor stays this far behind.
@@ -31,26 +32,27 @@ impl ClaimCursor {
     }
 }
 
-/// A channel's cursors. A claim without room for a large body has its own, so that it does not read those again and again.
+/// A channel's cursors. A claim without room for larger bodies has its own, so that it does not read those again and again.
 #[derive(Debug, Default)]
 pub(super) struct ClaimCursors {
-    /// For any delivery, and for small ones.
-    current: [ClaimCursor; 2],
+    /// By the largest body that the claim takes.
+    current: [ClaimCursor; BodySize::COUNT],
     /// These wait for the next claim, because one that is in flight would move the cursors forward again.
-    rewind_to: [Option<QueuePosition>; 2],
+    rewind_to: [Option<QueuePosition>; BodySize::COUNT],
 }
 
 impl ClaimCursors {
-    pub(super) fn get_mut(&mut self, only_small: bool) -> &mut ClaimCursor {
-        &mut self.current[usize::from(only_small)]
+    pub(super) fn get_mut(&mut self, largest: BodySize) -> &mut ClaimCursor {
+        &mut self.current[largest as usize]
     }
 
     pub(super) fn for_any_size(&mut self) -> &mut ClaimCursor {
-        self.get_mut(false)
+        self.get_mut(BodySize::Large)
     }
 
-    pub(super) fn request_rewind(&mut self, to: QueuePosition, for_small_too: bool) {
-        for known in &mut self.rewind_to[..=usize::from(for_small_too)] {
+    /// Rewinds the cursors of the claims that take a body of this `size`.
+    pub(super) fn request_rewind(&mut self, to: QueuePosition, size: BodySize) {
+        for known in &mut self.rewind_to[size as usize..] {
             *known = Some(known.map_or(to, |known| known.min(to)));
         }
     }
@@ -61,7 +63,7 @@ impl ClaimCursors {
         for (cursor, to) in self.current.iter_mut().zip(rewind_to) {
             cursor.position = cursor.position.min(to.unwrap_or(cursor.position));
         }
-        rewind_to[0]
+        rewind_to[BodySize::Large as usize]
     }
 }
 
@@ -108,8 +110,8 @@ mod tests {
     fn the_next_claim_goes_back_to_the_earliest_position_that_was_asked_for() {
         let mut cursors = ClaimCursors::default();
         let earliest = DateTime::from_timestamp(10, 0);
-        cursors.request_rewind(earliest, true);
-        cursors.request_rewind(DateTime::from_timestamp(20, 0), true);
+        cursors.request_rewind(earliest, BodySize::Small);
+        cursors.request_rewind(DateTime::from_timestamp(20, 0), BodySize::Small);
         assert_eq!(cursors.apply_rewind(), Some(earliest));
         assert_eq!(cursors.apply_rewind(), None);
     }

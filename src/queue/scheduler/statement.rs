@@ -108,8 +108,8 @@ pub(in crate::queue) struct LeaseRequest {
     pub(in crate::queue) suspect: Option<(DeliveryId, ClaimToken)>,
     /// The owners are people: each person's mail keeps its order, and large bodies are limited.
     pub(in crate::queue) is_mail: bool,
-    /// A delivery with a large body may begin.
-    pub(in crate::queue) has_room_for_large: bool,
+    /// A delivery with a larger body is skipped, and no other mail waits for it.
+    pub(in crate::queue) max_body_bytes: Option<i32>,
 }
 
 /// The slots that an owner gets in one claim.
@@ -149,7 +149,7 @@ pub(crate) struct ClaimedRowFacts {
     /// The end of the delivery's own maximum age.
     pub(in crate::queue) expires_at: Option<DateTime<Utc>>,
     /// The remaining facts are read only in a mail channel.
-    pub(in crate::queue) body_bytes: i32,
+    pub(crate) body_bytes: i32,
     /// An earlier attempt may have reached the receiver.
     pub(crate) was_unanswered: bool,
     /// An earlier attempt has failed or was deferred.

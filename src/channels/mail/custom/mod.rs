@@ -6,7 +6,6 @@ mod parts;
 mod record;
 mod seal_checks;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -23,14 +22,14 @@ use super::content::{RenderFieldsError, Rendered};
 use super::mailer::{MIN_THREADED_BUILD_BYTES, delivery_created_at};
 use super::message::raw_mime::RawMessage;
 use super::message::{compose_with_extras, extra_headers};
-use super::transport::{PreparedMail, date_header_delay};
+use super::transport::{MailTransport, PreparedMail, date_header_delay};
 use super::unsent::BuildMessageError;
 use super::{ComposeError, Draft, EmailAddress, Mailbox, Mailer, Message};
 use crate::keys::seal_key::{DecryptError, SealKey};
 use crate::model::error_kinds::{
     BROKEN_SEAL, ERASED, INVALID_CONTENT, INVALID_HEADER, MISSING_SEAL_KEY, MISSING_TEMPLATE, TEMPLATE_FIELDS,
 };
-use crate::queue::Reads;
+use crate::queue::MEDIUM_BODY_BYTES;
 
 /// The first byte inside a seal or a body says what follows.
 const MIME_CONTENT_TAG: u8 = b'M';
@@ -73,22 +72,24 @@ struct MessageContext<'a> {
 }
 
 /// Reads the body of a delivery's mail if it has one, and makes the message.
-pub(super) async fn prepare_mail(
-    mailer: &Arc<Mailer>,
-    reads: &Reads,
-    lease: &Lease,
-) -> Result<PreparedMail, QueueError> {
+pub(super) async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
+    let MailTransport { mailer, reads, file_reads, .. } = transport;
     let (delivery, delay) = (lease.delivery.id, date_header_delay(reads, lease));
     let Some(stored) = StoredMail::from_payload(&lease.delivery.payload) else {
         return Ok(PreparedMail::Message(Err(BuildMessageError::UnreadablePayload)));
     };
+    let (_, row) = reads.expiry_and_facts(lease, None);
     let body = match stored.body {
         None => None,
-        Some(id) => match reads.read_body(id).await? {
-            None => return Ok(PreparedMail::Message(Err((&ERASED).into()))),
-            body => body,
+        Some(id) if row.body_bytes <= MEDIUM_BODY_BYTES => reads.read_body(id).await?,
+        Some(id) => match file_reads.read_in_turn(reads.read_body(id)).await {
+            Ok(body) => body?,
+            Err(error) => return Ok(PreparedMail::Message(Err(BuildMessageError::Overloaded(error)))),
         },
     };
+    if stored.body.is_some() && body.is_none() {
+        return Ok(PreparedMail::Message(Err((&ERASED).into())));
+    }
     let stored_bytes = lease.delivery.payload.len() + body.as_ref().map_or(0, Vec::len);
     // A template can turn a few fields into a large mail.
     let bytes =

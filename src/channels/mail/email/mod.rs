@@ -18,6 +18,7 @@ use super::transport::{LinkContext, MailTransport, PreparedMail};
 use crate::channels::mail::Mailer;
 use crate::channels::mail::content::{RecoveryLink, VerificationLink};
 use crate::channels::mail::links::Links;
+use crate::channels::start_queue::StartQueue;
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
@@ -96,6 +97,7 @@ impl Channel for Email {
             link_context: self.link_context.clone(),
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
+            file_reads: StartQueue::for_long_reads(),
             prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
@@ -103,7 +105,7 @@ impl Channel for Email {
 
 async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(EmailPayload { account, message }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare_mail(&transport.mailer, &transport.reads, lease).await;
+        return custom::prepare_mail(transport, lease).await;
     };
     match (message, &transport.link_context) {
         (EmailMessage::VerificationLink { address }, Some(LinkContext { directory, links })) => {
