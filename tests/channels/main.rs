@@ -9,5 +9,6 @@ mod logout;
 mod mail;
 mod origin;
 mod outbound;
+mod overload;
 mod scim;
 mod ssf;

@@ -19,3 +19,24 @@ where
     let value = sqlx::query_scalar(AssertSqlSafe(query)).fetch_one(connection).await;
     value.unwrap_or_else(|error| panic!("{error:?}, in: {query:.300}"))
 }
+
+/// Statements that put a view in the place of a table. Each query with `words` in its text then advances the sequence
+/// `public.reads`, and runs the PL/pgSQL of `action`.
+pub fn intercept_reads(table: &str, words: &str, action: &str) -> String {
+    let schema = table.split('.').next().unwrap();
+    format!(
+        "create sequence public.reads;
+         create function public.intercept() returns boolean language plpgsql security definer as $$
+         begin
+             if strpos(current_query(), '{words}') > 0 then
+                 perform nextval('public.reads');
+                 {action};
+             end if;
+             return true;
+         end $$;
+         grant execute on function public.intercept to public;
+         alter table {table} rename to intercepted;
+         create view {table} as select * from {schema}.intercepted where (select public.intercept());
+         grant all on {table} to public;"
+    )
+}

@@ -216,3 +216,19 @@ async fn the_days_count_outlasts_a_restart_and_leaves_out_refused_mail_and_yeste
     record(&world, 1, true).await;
     eventually(SOON, "the relay has more mail", async || relay.counts().accepted > 1).await;
 }
+
+#[tokio::test]
+async fn mail_that_the_database_cannot_count_does_not_go_to_the_spare() {
+    let (world, first) = limited(Limits::default()).await;
+    let spare = Limited::start(&world.mailbox, Limits::default()).await;
+    let relay = |url: String| Relay::parse(&url).unwrap();
+    let mut config = patient_smtp(relay(format!("smtp+plain://{}?per-second=10", first.address())));
+    config.relays.push(relay(format!("smtp+plain://{}", spare.address())));
+    world.database.execute("alter table postrider.relay_budgets add check (false)").await;
+    record(&world, 1, true).await;
+    let _replica = start(&world, &channels_through(&world, &Smtp::new(config).unwrap())).await;
+    let has_ended = "select status <> 'pending' or history is not null from postrider.deliveries";
+    eventually(SOON, "the attempt ends", async || holds(&world, has_ended).await).await;
+    assert_eq!(spare.counts().accepted, 0);
+    summary_shows(&world, "database", 1).await;
+}

@@ -110,3 +110,21 @@ async fn under_an_old_snapshot_cleanup_passes_no_deleted_row_again() {
     execute(backup, "rollback").await;
     assert_eq!(pass(&explained).await.0, 1, "the row that was locked");
 }
+
+#[tokio::test]
+async fn a_pass_that_timed_out_is_repeated_smaller_and_grows_again() {
+    let postgres = postgres().await;
+    let connection = &mut postgres.database.connect().await;
+    let time_out_above_300_rows = "
+        create function public.time_out() returns trigger language plpgsql as $$
+        begin
+            if (select count(*) from deleted) > 300 then raise query_canceled; end if;
+            return null;
+        end $$;
+        create trigger time_out after delete on postrider.deliveries referencing old table as deleted
+            execute function public.time_out()";
+    execute(connection, &(finished(1000, "succeeded", "8 days") + time_out_above_300_rows)).await;
+    for expected in [None, None, Some(250), Some(282)] {
+        assert_eq!(postgres.queue.clean_up(&Retention::default()).await.ok().map(|pass| pass.deleted), expected);
+    }
+}

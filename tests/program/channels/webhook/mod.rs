@@ -1,6 +1,7 @@
 //! Webhooks, recorded in SQL as a service in any language records them.
 
 mod endpoints;
+mod overload;
 
 use std::collections::HashMap;
 use std::process::Stdio;
