@@ -147,6 +147,9 @@ impl RelayAttempt<'_> {
             return Ok(());
         };
         match self.budget.shared.wait_for_turn(reads, interval, self.mail.priority, until).await {
+            Ok(false) if !self.budget.shared.is_at_rate(self.mail.priority) => {
+                Err(RelayOutcome::Deferred(Reason::Database, None, BUSY_RETRY_DELAY))
+            }
             Ok(false) => Err(RelayOutcome::Deferred(
                 Reason::declared(&RELAY_BUSY),
                 Some(ErrorCause::ConfiguredRateLimit),

@@ -224,11 +224,15 @@ async fn mail_that_the_database_cannot_count_does_not_go_to_the_spare() {
     let relay = |url: String| Relay::parse(&url).unwrap();
     let mut config = patient_smtp(relay(format!("smtp+plain://{}?per-second=10", first.address())));
     config.relays.push(relay(format!("smtp+plain://{}", spare.address())));
-    world.database.execute("alter table postrider.relay_budgets add check (false)").await;
-    record(&world, 1, true).await;
+    let hang = "
+        create function public.hang() returns trigger language plpgsql as $$ begin perform pg_sleep(600); end $$;
+        create trigger hang before insert on postrider.relay_budgets for each row execute function public.hang()";
+    world.database.execute(hang).await;
+    // Each statement takes a second to time out, so the later mails never get to ask.
+    record(&world, 8, true).await;
     let _replica = start(&world, &channels_through(&world, &Smtp::new(config).unwrap())).await;
-    let has_ended = "select status <> 'pending' or history is not null from postrider.deliveries";
-    eventually(SOON, "the attempt ends", async || holds(&world, has_ended).await).await;
+    let have_ended = "select bool_and(status <> 'pending' or history is not null) from postrider.deliveries";
+    eventually(SOON, "the attempts end", async || holds(&world, have_ended).await).await;
     assert_eq!(spare.counts().accepted, 0);
-    summary_shows(&world, "database", 1).await;
+    summary_shows(&world, "database", 8).await;
 }

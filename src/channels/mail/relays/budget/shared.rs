@@ -3,6 +3,7 @@
 //! Each statement commits by itself, and no host touches the table.
 
 use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use postrider_actors::{QueueError, Reason};
@@ -26,8 +27,16 @@ const MIN_RESERVE_RETRY_INTERVAL: Duration = Duration::from_millis(75);
 
 pub(crate) struct SharedBudget {
     relay: String,
-    /// One attempt of each priority asks for a turn at a time.
-    reservation_locks: [Mutex<()>; Priority::LargeBulk as usize + 1],
+    lines: [TurnLine; Priority::LargeBulk as usize + 1],
+}
+
+/// The attempts of one priority that wait for a turn.
+#[derive(Default)]
+struct TurnLine {
+    /// One attempt asks at a time.
+    asking: Mutex<()>,
+    /// The last statement found that the next turn had not come yet.
+    is_at_rate: AtomicBool,
 }
 
 /// The hour of a bulk mail's count, since 1970.
@@ -35,7 +44,7 @@ pub(crate) struct BulkQuotaReservation(i64);
 
 impl SharedBudget {
     pub(crate) fn new(relay: String) -> Self {
-        Self { relay, reservation_locks: Default::default() }
+        Self { relay, lines: Default::default() }
     }
 
     /// Publishes this replica's requests, and returns those of all. Without any of its own, it only reads.
@@ -89,6 +98,11 @@ impl SharedBudget {
         Ok(false)
     }
 
+    /// Whether mail of this priority waits because of the rate. Otherwise it waits only for the database.
+    pub(crate) fn is_at_rate(&self, priority: Priority) -> bool {
+        self.lines[priority as usize].is_at_rate.load(Ordering::Relaxed)
+    }
+
     /// Returns the time until the booked turn. `None` if there is no free turn before `until`.
     async fn reserve_turn(
         &self,
@@ -105,7 +119,8 @@ impl SharedBudget {
             Priority::Large => 300,
             Priority::Bulk | Priority::LargeBulk => 150,
         });
-        let Ok(_asking) = timeout_at(until, self.reservation_locks[priority as usize].lock()).await else {
+        let line = &self.lines[priority as usize];
+        let Ok(_asking) = timeout_at(until, line.asking.lock()).await else {
             return Ok(None);
         };
         while Instant::now() < until {
@@ -128,8 +143,11 @@ impl SharedBudget {
             );
             let ahead = ahead.min(until - Instant::now());
             let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
-            let (booked_in, free_in): (Option<f64>, Option<f64>) =
-                fetch_with_timeout(reads, book).await?.unwrap_or_default();
+            let booking = fetch_with_timeout(reads, book).await.map(Option::unwrap_or_default);
+            let is_at_rate =
+                booking.is_ok_and(|(booked_in, _): (Option<f64>, _)| booked_in.is_none_or(|wait| wait > 0.0));
+            line.is_at_rate.store(is_at_rate, Ordering::Relaxed);
+            let (booked_in, free_in): (Option<f64>, Option<f64>) = booking?;
             if let Some(wait) = booked_in {
                 return Ok(Some(duration_from_seconds(wait)));
             }
