@@ -49,9 +49,12 @@ impl<'a> AttemptDeadline<'a> {
         self.deadlines.locked().attempt - reserved_for_message
     }
 
-    /// Whether the message may begin. One that is late waits for an extension first.
-    pub(super) async fn ensure_time_to_send(&self) -> bool {
-        Instant::now() <= self.latest_send_start() || self.extend_if_due().await
+    /// Fails if the message may not begin. One that is late waits for an extension first, which only the database can deny.
+    pub(super) async fn ensure_time_to_send(&self) -> Result<(), Reason> {
+        if Instant::now() <= self.latest_send_start() || self.extend_if_due().await {
+            return Ok(());
+        }
+        Err(if self.context.info().can_extend { Reason::Database } else { Reason::Timeout })
     }
 
     /// The deadline of a step that comes before the message and may take `time`.
@@ -165,9 +168,7 @@ mod tests {
             sleep(Duration::from_secs(build_seconds)).await;
             let deadline = AttemptDeadline::start(self, BASE_TIMEOUT);
             let sending = async {
-                if !deadline.ensure_time_to_send().await {
-                    return None;
-                }
+                deadline.ensure_time_to_send().await.ok()?;
                 let reply = sleep(Duration::from_secs(reply_seconds));
                 Some(deadline.run_with_timeout(Duration::from_secs(30), reply).await)
             };

@@ -221,6 +221,9 @@ impl RelayAttempt<'_> {
                 self.smtp.relay_order.mark_healthy(self.relay);
                 OfferOutcome::Done(RelayOutcome::Accepted)
             }
+            Err(error) if error.reason == Reason::Database => {
+                OfferOutcome::Done(RelayOutcome::Deferred(error.reason, None, BUSY_RETRY_DELAY))
+            }
             Err(error) if pooled.is_reused() && error.is_stale => OfferOutcome::NeedsNewConnection,
             Err(error) if is_first_offer && pooled.messages > pooled.refusals && error.is_possible_session_limit() => {
                 OfferOutcome::NeedsNewConnection

@@ -236,7 +236,7 @@ impl Smtp {
                 | RelayOutcome::DeferredWithoutFailover(..)) => {
                     return result;
                 }
-                // Our own database was too slow to count the mail, which is no reason to use a spare.
+                // Our own database has failed or was too slow, which is no reason to use a spare.
                 result @ RelayOutcome::Deferred(Reason::Database, ..) => {
                     results.push(result);
                     break;

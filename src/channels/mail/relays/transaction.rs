@@ -34,9 +34,9 @@ impl SmtpConnection {
             format!("MAIL FROM:<{}>{}\r\n", message.from(), self.mail_from_parameters(message).map_err(unsupported)?);
         let rcpt = format!("RCPT TO:<{}>\r\n", message.to());
         self.send_envelope(&mail, &rcpt, timeouts).await?;
-        let is_in_time = deadline.ensure_time_to_send().await;
-        let written = if is_in_time { self.write_data(message.bytes(), deadline).await } else { Err(Reason::Timeout) };
-        written.map_err(|reason| RelaySendError::new(SmtpStep::Data, reason, None))?;
+        let unwritten = |reason| RelaySendError::new(SmtpStep::Data, reason, None);
+        deadline.ensure_time_to_send().await.map_err(unwritten)?;
+        self.write_data(message.bytes(), deadline).await.map_err(unwritten)?;
         deadline.context.set_retry_pace(RetryPace::Unanswered);
         let result = self.read_final_reply(deadline).await;
         match result {

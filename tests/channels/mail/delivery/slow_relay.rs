@@ -1,5 +1,6 @@
 //! A relay that takes long to answer a message. RFC 5321 4.5.3.2.6 allows it ten minutes.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use postrider::identity::directory::Notice;
 use postrider::queue::DeliveryRow;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, ChildId, DeliveryId, EngineConfig, SenderIndex};
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::clock::{self, patient_engine, patient_smtp};
 use crate::mail::delivery::fixture::SOON;
@@ -21,8 +23,12 @@ const STEP: Duration = Duration::from_secs(31);
 
 /// Starts the channel with 90 s for an attempt and 300 s for its lease. The tests skip that time.
 async fn start(idp: &Idp, answer_timeout: Option<Duration>) -> Subsystem {
+    start_at(idp, idp.mailbox.address(), answer_timeout).await
+}
+
+async fn start_at(idp: &Idp, relay: SocketAddr, answer_timeout: Option<Duration>) -> Subsystem {
     let seconds = Duration::from_secs;
-    let relay = Relay::parse(&format!("smtp+plain://{}", idp.mailbox.address())).unwrap();
+    let relay = Relay::parse(&format!("smtp+plain://{relay}")).unwrap();
     let settings = SmtpConfig { total_timeout: seconds(90), ..patient_smtp(relay) };
     let mailer = idp.mailer(Some(Smtp::new(settings).unwrap()));
     let mailer = match answer_timeout {
@@ -103,6 +109,30 @@ async fn a_relay_that_answers_after_the_lease_gets_one_copy() {
     assert_eq!((row.status.as_str(), row.attempts), ("succeeded", 1));
     assert_eq!(idp.mailbox.received().len(), 1, "copies");
     subsystem.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_mail_that_gets_no_more_time_from_the_database_is_deferred_and_blames_no_relay() {
+    let idp = Idp::new().await;
+    notify(&idp).await;
+    let refuse_renewals = "
+        create function public.refuse() returns trigger language plpgsql as $$ begin raise exception 'no'; end $$;
+        create trigger refuse before update of due_at on postrider.deliveries
+           for each row when (new.claim_token = old.claim_token) execute function public.refuse()";
+    idp.database.execute(refuse_renewals).await;
+    let gate = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let _subsystem = start_at(&idp, gate.local_addr().unwrap(), None).await;
+
+    // The greeting comes after three quarters of the attempt's time.
+    let (mut client, _) = tokio::time::timeout(SOON, gate.accept()).await.unwrap().unwrap();
+    clock::skip(Duration::from_secs(68)).await;
+    let mut relay = TcpStream::connect(idp.mailbox.address()).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut relay).await });
+
+    until(&idp, "select history is not null from postrider.deliveries").await;
+    let first: String = idp.database.scalar("select history[1] from postrider.deliveries").await;
+    assert!(first.contains(" deferred ") && first.contains(" database"), "{first}");
+    assert!(idp.mailbox.received().is_empty());
 }
 
 #[tokio::test]

@@ -98,9 +98,7 @@ impl ApiConnection {
     ) -> Result<ProviderResponse, RelaySendError> {
         let built = self.build_request(message, overrides_tracking, account, deadline).await;
         let request = built.map_err(|refusal| refusal.into_send_error(None))?;
-        if !deadline.ensure_time_to_send().await {
-            return Err(unsent_error(Reason::Timeout));
-        }
+        deadline.ensure_time_to_send().await.map_err(unsent_error)?;
         let upload_time = Duration::from_secs((request.body.len() / MIN_BYTES_PER_SECOND) as u64);
         let time = upload_time + RESPONSE_TIMEOUT.min(deadline.context.info().effective_reply_timeout());
         // A quick repeat may go to a spare, which cannot recognise it. Bulk mail is not worth that risk.
