@@ -206,6 +206,7 @@ mod tests {
         assert_eq!(signed, Ok(()));
     }
 
+    #[cfg(feature = "http")]
     #[tokio::test(start_paused = true)]
     async fn a_token_outside_an_attempt_does_not_wait_for_ever() {
         let threads = busy_threads();
