@@ -19,7 +19,7 @@ use super::credentials::{Credentials, credential_columns};
 use crate::model::mutex::IgnorePoison;
 use crate::queue::{Reads, read_timeout_error};
 
-/// A change of an endpoint reaches attempts after this time at the latest.
+/// An attempt that begins this long after a change of its endpoint sees the change.
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The part of an endpoint that a send needs.
