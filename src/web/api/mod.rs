@@ -16,10 +16,14 @@
 //! # }
 //! ```
 
+#[path = "../../customer/connections.rs"]
 mod connections;
 mod context;
+#[path = "../../customer/checks.rs"]
 mod customer;
+#[path = "../../customer/rate.rs"]
 mod customer_rate;
+#[path = "../../customer/settings.rs"]
 mod customer_settings;
 mod customer_tokens;
 mod deliveries;
