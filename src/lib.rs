@@ -69,6 +69,8 @@
 
 pub mod channels;
 mod compat;
+#[cfg(feature = "http")]
+mod customer;
 pub mod host;
 pub mod identity;
 #[doc(hidden)]

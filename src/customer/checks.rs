@@ -1,59 +1,48 @@
-//! The rules for a token that is limited to one customer. Each function lets every other token pass.
+//! The checks of ownership, holds and the number of endpoints. Each function lets an operator pass.
 
 use sqlx::PgConnection;
 
-use super::context::ApiContext;
-use super::problem::ApiError;
+use super::caller::Caller;
+use super::error::ActionError;
 use crate::channels::webhook::has_former_customer_backlog;
-use crate::model::names;
-use crate::queue::{self, DeliveryRow, DeliverySearch, HoldKind, SearchTerm};
+use crate::queue::{self, DeliveryRow, HoldKind};
 use crate::receivers::Receiver;
-use crate::status::search::Criteria;
 
-/// Whether the token may see this owner of deliveries.
+/// Whether the caller may see this owner of deliveries.
 pub(super) async fn can_see_owner(
-    context: &ApiContext,
+    caller: &Caller,
     connection: &mut PgConnection,
     channel: &str,
     owner: &str,
 ) -> Result<bool, sqlx::Error> {
-    let Some(customer) = context.customer() else { return Ok(true) };
-    let Some(id) = owner.parse::<uuid::Uuid>().ok().filter(|_| channel == names::WEBHOOK) else { return Ok(false) };
+    let Some(customer) = caller.customer() else { return Ok(true) };
+    let Some(id) = owner.parse::<uuid::Uuid>().ok().filter(|_| caller.can_see_channel(channel)) else {
+        return Ok(false);
+    };
     let owns = "select exists (select from postrider.webhook_endpoints e where e.id = $1 and e.owner = $2)";
     sqlx::query_scalar(owns).bind(id).bind(customer).fetch_one(connection).await
 }
 
-/// Whether the token may see this delivery. One that was recorded while its endpoint had another customer stays that
+/// Whether the caller may see this delivery. One that was recorded while its endpoint had another customer stays that
 /// customer's, who is its subject.
 pub(super) async fn can_see_delivery(
-    context: &ApiContext,
+    caller: &Caller,
     connection: &mut PgConnection,
     row: &DeliveryRow,
 ) -> Result<bool, sqlx::Error> {
     let is_anothers =
-        context.customer().zip(row.subject.as_deref()).is_some_and(|(customer, subject)| customer != subject);
-    Ok(!is_anothers && can_see_owner(context, connection, &row.channel, &row.owner).await?)
+        caller.customer().zip(row.subject.as_deref()).is_some_and(|(customer, subject)| customer != subject);
+    Ok(!is_anothers && can_see_owner(caller, connection, &row.channel, &row.owner).await?)
 }
 
-/// The search for the deliveries that the token may see: none of removed endpoints, and none of former customers.
-pub(super) async fn scoped_search(
-    context: &ApiContext,
-    connection: &mut PgConnection,
-    criteria: &Criteria,
-) -> Result<DeliverySearch, sqlx::Error> {
-    let Some(customer) = context.customer() else { return criteria.build_search(connection).await };
-    let search = criteria.build_search_with_removed(connection, Vec::new()).await?;
-    Ok(search.with_term(SearchTerm::without_index("d.subject is null or d.subject = $0[1]", vec![customer.to_owned()])))
-}
-
-/// Refuses a redirect that would send the token's customer the deliveries of a former one.
+/// Refuses a redirect that would send a customer the deliveries of a former one.
 pub(super) async fn check_redirect(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     receiver: &Receiver,
-) -> Result<(), ApiError> {
-    if context.customer().is_some() && has_former_customer_backlog(transaction, receiver).await? {
-        return Err(ApiError::forbidden(
+) -> Result<(), ActionError> {
+    if caller.customer().is_some() && has_former_customer_backlog(transaction, receiver).await? {
+        return Err(ActionError::forbidden(
             "some waiting deliveries were recorded for another customer; replay your own, or ask an operator to redirect them",
         ));
     }
@@ -61,11 +50,8 @@ pub(super) async fn check_redirect(
 }
 
 /// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold.
-pub(super) async fn check_can_add_endpoint(
-    context: &ApiContext,
-    transaction: &mut PgConnection,
-) -> Result<(), ApiError> {
-    let Some(customer) = context.customer() else { return Ok(()) };
+pub(super) async fn check_can_add_endpoint(caller: &Caller, transaction: &mut PgConnection) -> Result<(), ActionError> {
+    let Some(customer) = caller.customer() else { return Ok(()) };
     // Requests that add at the same time must count each other.
     let lock =
         "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.endpoints of ' || $1, 0))";
@@ -80,13 +66,13 @@ pub(super) async fn check_can_add_endpoint(
     .fetch_one(transaction)
     .await?;
     if held > 0 {
-        return Err(ApiError::forbidden(
+        return Err(ActionError::forbidden(
             "an operator holds one of your endpoints, so you cannot add another; ask them to release it",
         ));
     }
-    let max = context.api.endpoints_per_customer;
+    let max = caller.config.endpoints_per_customer;
     if endpoints >= max.get().into() {
-        return Err(ApiError::conflict(format!("a customer may have {max} endpoints; remove one first")));
+        return Err(ActionError::Conflict(format!("a customer may have {max} endpoints; remove one first")));
     }
     Ok(())
 }
@@ -94,12 +80,12 @@ pub(super) async fn check_can_add_endpoint(
 /// Notes that the customer chose the endpoint's URL. The host name may resolve to a private network at any later time, so
 /// each attempt must know. A customer who saves the `earlier` URL again has chosen nothing.
 pub(super) async fn mark_url_as_customer_chosen(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     id: &str,
     earlier: Option<&str>,
 ) -> Result<(), sqlx::Error> {
-    if context.customer().is_some() {
+    if caller.customer().is_some() {
         let note =
             "update postrider.webhook_endpoints set customer_url = url where id = $1::uuid and url is distinct from $2";
         sqlx::query(note).bind(id).bind(earlier).execute(transaction).await?;
@@ -112,15 +98,17 @@ pub(super) async fn mark_url_as_customer_chosen(
 /// Returns whether the caller may end a hold. If a customer has none, the caller must leave holds alone, because an
 /// operator may begin one at this moment.
 pub(super) async fn check_no_operator_hold(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     receiver: &Receiver,
-) -> Result<bool, ApiError> {
-    if context.customer().is_none() {
+) -> Result<bool, ActionError> {
+    if caller.customer().is_none() {
         return Ok(true);
     }
     match queue::lock_hold(transaction, &receiver.channel, &receiver.id).await? {
-        Some(HoldKind::Operator) => Err(ApiError::forbidden("an operator holds this endpoint; ask them to release it")),
+        Some(HoldKind::Operator) => {
+            Err(ActionError::forbidden("an operator holds this endpoint; ask them to release it"))
+        }
         kind => Ok(kind.is_some()),
     }
 }

@@ -1,25 +1,28 @@
-//! Shares the API's pool: a customer uses one connection at a time, and customers together leave one free.
+//! Shares one pool among all callers: a customer uses one connection at a time, and customers together leave one free.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use std::time::Duration;
 
 use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres, Transaction};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::limits::{MAX_CONNECTIONS, STATEMENT_TIMEOUT};
 use crate::model::boxed::BoxFuture;
 use crate::primary::Primary;
 use crate::queue;
 use crate::receivers::third_party::{self, KeyedMutex};
 
+const MAX_CONNECTIONS: u32 = 4;
+/// For one statement, and for the wait for a connection.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Unlike the actors' commits, this one waits for standbys if the database says so.
 const BEGIN_SQL: &str = "begin; set local synchronous_commit to default";
 
 #[derive(Debug)]
-pub(super) struct ApiPool {
-    pub(super) pool: PgPool,
+pub(crate) struct SharedPool {
+    pub(crate) pool: PgPool,
     customer_locks: KeyedMutex,
     /// The free one serves the check of tokens, and operators.
     customer_permits: Arc<Semaphore>,
@@ -29,12 +32,12 @@ pub(super) struct ApiPool {
 type CustomerPermit = Option<(OwnedMutexGuard<()>, OwnedSemaphorePermit)>;
 
 /// A connection or a transaction, which counts against its customer until it is dropped.
-pub(super) struct ConnectionWithPermit<C> {
+pub(crate) struct ConnectionWithPermit<C> {
     connection: C,
     _permit: CustomerPermit,
 }
 
-impl ApiPool {
+impl SharedPool {
     pub(super) fn new(primary: &Primary) -> Self {
         Self {
             pool: queue::pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, MAX_CONNECTIONS),
@@ -75,7 +78,7 @@ impl ApiPool {
 }
 
 impl ConnectionWithPermit<Transaction<'static, Postgres>> {
-    pub(super) async fn commit(self) -> Result<(), sqlx::Error> {
+    pub(crate) async fn commit(self) -> Result<(), sqlx::Error> {
         self.connection.commit().await
     }
 }

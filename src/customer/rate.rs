@@ -1,12 +1,12 @@
-//! Lets a customer's token lower the rate of its endpoints, but never lift an operator's.
+//! Lets a customer lower the rate of its endpoints, but never lift an operator's.
 //!
 //! A rate would mean nothing if the customer could start over with another endpoint. So an endpoint that it adds inherits the
 //! lowest rate that an operator gave its other endpoints, including those that it has just removed.
 
 use sqlx::PgConnection;
 
-use super::context::ApiContext;
-use super::problem::ApiError;
+use super::caller::Caller;
+use super::error::ActionError;
 
 /// The operator's rate in the row `r` of `owner_rates`, or null.
 macro_rules! operator_rate_sql {
@@ -17,11 +17,11 @@ macro_rules! operator_rate_sql {
 
 /// Sets the rate that a customer wants. 0 returns to the operator's.
 pub(super) async fn set(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     id: &str,
     wanted: u32,
-) -> Result<(), ApiError> {
+) -> Result<(), ActionError> {
     if wanted == 0 {
         return Ok(clear(transaction, id).await?);
     }
@@ -36,9 +36,9 @@ pub(super) async fn set(
     .fetch_one(transaction)
     .await?;
     // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not get.
-    let of_channel = context.api.owner_per_second.filter(|_| only_lowers).map(u32::from);
+    let of_channel = caller.config.owner_per_second.filter(|_| only_lowers).map(u32::from);
     match ceiling.map(i32::unsigned_abs).into_iter().chain(of_channel).min() {
-        Some(max) if wanted > max => Err(ApiError::forbidden(format!(
+        Some(max) if wanted > max => Err(ActionError::forbidden(format!(
             "an operator limits this endpoint to {max} messages in a second; choose a per_second up to that, or ask them"
         ))),
         _ => Ok(()),
@@ -57,11 +57,11 @@ async fn clear(transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Err
 
 /// Gives an endpoint that a customer has just added the rate that it inherits, if any.
 pub(super) async fn inherit_operator_rate(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     id: &str,
 ) -> Result<(), sqlx::Error> {
-    let Some(customer) = context.customer() else { return Ok(()) };
+    let Some(customer) = caller.customer() else { return Ok(()) };
     sqlx::query(concat!(
         "with of_removed as (
              delete from postrider.owner_rates r where r.channel = 'webhook' and r.left_by = $2 returning r.per_second),
@@ -88,11 +88,11 @@ pub(super) async fn inherit_operator_rate(
 
 /// The operator's rate of an endpoint that a customer is about to remove.
 pub(super) async fn read_operator_rate(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     id: &str,
 ) -> Result<Option<i32>, sqlx::Error> {
-    if context.customer().is_none() {
+    if caller.customer().is_none() {
         return Ok(None);
     }
     let read = concat!(
@@ -105,7 +105,7 @@ pub(super) async fn read_operator_rate(
 
 /// Stores that rate for [`inherit_operator_rate`], after the removal has deleted the endpoint's rate.
 pub(super) async fn store_for_inheritance(
-    context: &ApiContext,
+    caller: &Caller,
     transaction: &mut PgConnection,
     id: &str,
     rate: i32,
@@ -116,7 +116,7 @@ pub(super) async fn store_for_inheritance(
     )
     .bind(id)
     .bind(rate)
-    .bind(context.customer())
+    .bind(caller.customer())
     .execute(transaction)
     .await
     .map(drop)

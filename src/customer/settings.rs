@@ -1,7 +1,7 @@
-//! The settings of an endpoint that a customer's token may choose. A value that the endpoint already has always passes, because
+//! The settings of an endpoint that a customer may choose. A value that the endpoint already has always passes, because
 //! a portal sends back what it has read.
 
-use super::problem::ApiError;
+use super::error::ActionError;
 use crate::channels::webhook::{Endpoint, EndpointSettings};
 
 /// Operators' lists show these texts, and the host's transactions read and copy them.
@@ -15,16 +15,15 @@ pub(super) fn apply_restrictions(
     current: Option<&Endpoint>,
     url: Option<&str>,
     settings: &mut EndpointSettings,
-) -> Result<Option<u32>, ApiError> {
+) -> Result<Option<u32>, ActionError> {
     check_length("url", url, current.map(|current| current.url.as_str()), MAX_ENDPOINT_URL_CHARS)?;
     let description = current.map(|current| current.description.as_str());
     check_length("description", settings.description.as_deref(), description, MAX_DESCRIPTION_CHARS)?;
 
     let is_ordered = current.is_some_and(|current| current.is_ordered);
     if settings.is_ordered.take().is_some_and(|wanted| wanted != is_ordered) {
-        return Err(ApiError::forbidden(
-            "a customer's token may not change is_ordered, because order makes the sender's transactions wait for each \
-             other; ask an operator",
+        return Err(ActionError::Restricted(
+            "change is_ordered, because order makes the sender's transactions wait for each other; ask an operator",
         ));
     }
     let types = current.map(|current| current.event_types.as_slice()).unwrap_or_default();
@@ -32,8 +31,8 @@ pub(super) fn apply_restrictions(
         check_length("an event type", Some(added), None, MAX_EVENT_TYPE_CHARS)?;
         // Each further type would make more of the host's transactions lock the key.
         if is_ordered && !types.iter().any(|known| event_pattern_covers(known, added)) {
-            return Err(ApiError::forbidden(
-                "a customer's token may not add event types to an ordered endpoint; add another endpoint, or ask an operator",
+            return Err(ActionError::Restricted(
+                "add event types to an ordered endpoint; add another endpoint, or ask an operator",
             ));
         }
     }
@@ -45,9 +44,9 @@ pub(super) fn apply_restrictions(
     Ok(settings.per_second.take().filter(|wanted| *wanted != rate))
 }
 
-fn check_length(field: &str, text: Option<&str>, current: Option<&str>, max_chars: usize) -> Result<(), ApiError> {
+fn check_length(field: &str, text: Option<&str>, current: Option<&str>, max_chars: usize) -> Result<(), ActionError> {
     if text != current && text.is_some_and(|text| text.chars().count() > max_chars) {
-        return Err(ApiError::invalid(format!("{field} has more than {max_chars} characters; shorten it")));
+        return Err(ActionError::Invalid(format!("{field} has more than {max_chars} characters; shorten it")));
     }
     Ok(())
 }

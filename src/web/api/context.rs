@@ -9,11 +9,10 @@ use sqlx::pool::PoolConnection;
 use sqlx::{Postgres, Transaction};
 
 use super::Api;
-use super::connections::ConnectionWithPermit;
 use super::idempotency::IdempotencyKey;
 use super::problem::ApiError;
 use super::tokens::{Permission, Token};
-use crate::outbound::AddressPolicy;
+use crate::customer::{Caller, ConnectionWithPermit};
 use crate::queue::Operator;
 
 /// Checking and sealing a larger body, and sending it to the server, can take longer than a transaction may usually pause.
@@ -24,6 +23,8 @@ const EXTEND_IDLE_TIMEOUT_SQL: &str = "set local idle_in_transaction_session_tim
 pub(super) struct ApiContext {
     pub(super) api: Arc<Api>,
     pub(super) token: Token,
+    /// The rights of the token below HTTP.
+    pub(super) caller: Caller,
     pub(super) idempotency: IdempotencyKey,
     pub(super) body_bytes: usize,
 }
@@ -37,21 +38,27 @@ impl<S: Sync> FromRequestParts<S> for ApiContext {
 }
 
 impl ApiContext {
+    pub(super) fn new(api: &Arc<Api>, token: Token, idempotency: IdempotencyKey, body_bytes: usize) -> Self {
+        let author = Operator::new(format!("token {}", token.name)).unwrap_or_else(|| Operator::from_static("token"));
+        let caller = Caller::new(Arc::clone(&api.config), token.customer.clone(), author);
+        Self { api: Arc::clone(api), token, caller, idempotency, body_bytes }
+    }
+
     /// A connection for reading. Drop it before you ask for another, because a customer gets one at a time.
     pub(super) async fn connect(&self) -> Result<ConnectionWithPermit<PoolConnection<Postgres>>, sqlx::Error> {
-        self.api.connections.connect(self.customer()).await
+        self.caller.connect().await
     }
 
     /// Begins the transaction of an action. After a lock timeout in it, the guard runs the handler again.
     pub(super) async fn begin(&self) -> Result<ConnectionWithPermit<Transaction<'static, Postgres>>, sqlx::Error> {
-        self.api.connections.begin(self.customer(), self.customer().is_some()).await
+        self.caller.begin().await
     }
 
     /// Like [`begin`](Self::begin), but any token waits only briefly for a lock, as a customer's does.
     pub(super) async fn begin_with_short_lock_timeout(
         &self,
     ) -> Result<ConnectionWithPermit<Transaction<'static, Postgres>>, sqlx::Error> {
-        let mut transaction = self.api.connections.begin(self.customer(), true).await?;
+        let mut transaction = self.caller.begin_with_short_lock_timeout().await?;
         if self.body_bytes > LARGE_BODY_BYTES {
             sqlx::raw_sql(EXTEND_IDLE_TIMEOUT_SQL).execute(&mut *transaction).await?;
         }
@@ -60,18 +67,12 @@ impl ApiContext {
 
     /// The author that actions are stored with.
     pub(super) fn operator(&self) -> Operator {
-        Operator::new(format!("token {}", self.token.name)).unwrap_or_else(|| Operator::from_static("token"))
-    }
-
-    /// The customer that the token is limited to.
-    pub(super) fn customer(&self) -> Option<&str> {
-        self.token.customer.as_deref()
+        self.caller.author().clone()
     }
 
     /// Refuses a customer's token. `action` completes "a customer's token may not".
     pub(super) fn deny_customer_token(&self, action: &str) -> Result<(), ApiError> {
-        self.customer()
-            .map_or(Ok(()), |_| Err(ApiError::insufficient_scope(format!("a customer's token may not {action}"))))
+        Ok(self.caller.deny_customer(action)?)
     }
 
     pub(super) fn require(&self, permission: Permission) -> Result<(), ApiError> {
@@ -85,24 +86,9 @@ impl ApiContext {
         )))
     }
 
-    /// The customer that a request means: the token's own, or else the one that it names.
-    pub(super) fn resolve_customer(&self, named: Option<String>) -> Result<Option<String>, ApiError> {
-        if named.is_some() && named != self.token.customer {
-            self.deny_customer_token("name another customer")?;
-        }
-        Ok(named.or_else(|| self.token.customer.clone()))
-    }
-
     /// Counts a delivery that the request records. Each stays in the host's database for days.
     pub(super) fn check_message_rate(&self) -> Result<(), ApiError> {
-        self.customer().map_or(Ok(()), |customer| self.api.limits.check_message_rate(customer))
-    }
-
-    pub(super) fn address_policy(&self) -> AddressPolicy {
-        match self.customer() {
-            Some(_) => self.api.policy.without_private_networks(),
-            None => self.api.policy.clone(),
-        }
+        self.caller.customer().map_or(Ok(()), |customer| self.api.limits.check_message_rate(customer))
     }
 
     /// A URL as the token may see it. The query can be a secret.

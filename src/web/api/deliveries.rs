@@ -14,18 +14,17 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use uuid::Uuid;
 
 use super::context::ApiContext;
-use super::customer;
 use super::enums::AttemptOutcome;
 use super::holds::{HeldChannel, held_channels};
 use super::inputs::{empty_period_warning, resolve_period};
 use super::openapi::RouteBuilder;
 use super::paging::{Paging, encode_cursor};
 use super::problem::ApiError;
-use super::receivers::refusal_to_conflict;
 use crate::channels;
+use crate::customer::deliveries::{self as actions, VisibleDelivery};
+use crate::customer::receivers::VisibleReceiver;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
-use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::inspect::receipt::{StoredReceipt, read_receipt};
 use crate::queue::{self, DeliveryRow, Filter};
 use crate::status::search::{Criteria, Criterion};
@@ -178,17 +177,29 @@ async fn to_responses(
 }
 
 /// The delivery with this id, if the token may see it.
-async fn find_visible(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<DeliveryRow, ApiError> {
+async fn find_visible(
+    context: &ApiContext,
+    connection: &mut PgConnection,
+    id: &str,
+) -> Result<VisibleDelivery, ApiError> {
     let Ok(id) = id.parse() else { return Err(ApiError::not_found("delivery")) };
-    match queue::get(connection, DeliveryId::from_uuid(id)).await? {
-        Some(row) if customer::can_see_delivery(context, connection, &row).await? => Ok(row),
-        _ => Err(ApiError::not_found("delivery")),
-    }
+    Ok(actions::find(&context.caller, connection, DeliveryId::from_uuid(id)).await?)
 }
 
 async fn load_response(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<Delivery, ApiError> {
-    let row = find_visible(context, connection, id).await?;
-    to_responses(context, connection, vec![row]).await?.pop().ok_or_else(|| ApiError::not_found("delivery"))
+    let found = find_visible(context, connection, id).await?;
+    to_response(context, connection, found).await
+}
+
+async fn to_response(
+    context: &ApiContext,
+    connection: &mut PgConnection,
+    delivery: VisibleDelivery,
+) -> Result<Delivery, ApiError> {
+    to_responses(context, connection, vec![delivery.into_row()])
+        .await?
+        .pop()
+        .ok_or_else(|| ApiError::not_found("delivery"))
 }
 
 /// The filters of every list of deliveries.
@@ -298,7 +309,7 @@ pub(super) async fn build_criteria(
     let channel = scope.channel.as_deref().map(str::parse::<ChannelName>).transpose();
     let channel = channel.map_err(|error| ApiError::new(StatusCode::BAD_REQUEST, error))?;
     Ok(filters.into_criteria(connection, channel, None).await?.with([
-        (Criterion::Customer, context.resolve_customer(scope.customer)?),
+        (Criterion::Customer, context.caller.resolve_customer(scope.customer)?),
         (Criterion::Receiver, scope.receiver),
         (Criterion::To, scope.to),
         (Criterion::MessageId, scope.message_id),
@@ -306,15 +317,15 @@ pub(super) async fn build_criteria(
     ]))
 }
 
-/// A page of the deliveries of one receiver. The caller has checked that the token may see them.
+/// A page of the deliveries of one receiver.
 pub(super) async fn list_for_receiver(
     context: &ApiContext,
     connection: &mut PgConnection,
-    receiver: crate::receivers::Receiver,
+    receiver: &VisibleReceiver,
     filters: DeliveryFilters,
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, ApiError> {
-    let criteria = filters.into_criteria(connection, Some(receiver.channel), Some(receiver.id)).await?;
+    let criteria = filters.into_criteria(connection, Some(receiver.channel.clone()), Some(receiver.id.clone())).await?;
     load_page(context, connection, &criteria, paging).await
 }
 
@@ -325,8 +336,7 @@ async fn load_page(
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, ApiError> {
     let after = paging.decode_cursor()?.map(|(CursorPosition::Id(id) | CursorPosition::Legacy(_, id))| id);
-    let search = customer::scoped_search(context, connection, criteria).await?;
-    let page = search.page(connection, after, paging.limit()?).await?;
+    let page = actions::search(&context.caller, connection, criteria, after, paging.limit()?).await?;
     let items = to_responses(context, connection, page.rows).await?;
     let held_channels = held_channels(context, connection).await?;
     let warning = empty_period_warning(connection, criteria.period).await?;
@@ -342,14 +352,11 @@ async fn load_page(
 
 async fn get(context: ApiContext, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, ApiError> {
     let mut connection = context.connect().await?;
-    let delivery = load_response(&context, &mut connection, &id).await?;
-    let about = channels::about(&mut connection, DeliveryId::from_uuid(delivery.id)).await?;
-    let about = about.ok_or_else(|| ApiError::not_found("delivery"))?;
+    let found = find_visible(&context, &mut connection, &id).await?;
+    let about = actions::read_content(&mut connection, &found).await?;
+    let delivery = to_response(&context, &mut connection, found).await?;
     let payload = RawValue::from_string(about.payload_text).map_err(|error| ApiError::internal(&error))?;
-    let reason = match context.deny_customer_token("read the reason") {
-        Ok(()) => diagnose(&mut connection, &[delivery.id]).await?.into_values().next(),
-        Err(_) => None,
-    };
+    let reason = actions::read_reason(&context.caller, &mut connection, DeliveryId::from_uuid(delivery.id)).await?;
     let StoredReceipt { relay, provider_message_id } =
         read_receipt(&mut connection, DeliveryId::from_uuid(delivery.id)).await?;
     let is_withheld = about.withheld.is_some();
@@ -367,24 +374,9 @@ struct RetriedDelivery {
 
 async fn retry(context: ApiContext, Path(id): Path<String>) -> Result<Json<RetriedDelivery>, ApiError> {
     let mut transaction = context.begin().await?;
-    let delivery = DeliveryId::from_uuid(find_visible(&context, &mut transaction, &id).await?.id);
-    // An operator must not cancel it between this check and the retry.
-    let lock = sqlx::query_as(
-        "select d.status, d.last_error is not null from postrider.deliveries d where d.id = $1 for update",
-    );
-    let state: Option<(String, bool)> = lock.bind(delivery.as_uuid()).fetch_optional(&mut *transaction).await?;
-    match state.map(|(status, has_error)| (status.parse().ok(), has_error)) {
-        Some((Some(Status::Pending), true)) => {
-            queue::send_now(&mut transaction, delivery, &context.operator()).await?;
-        }
-        state => {
-            if matches!(state, Some((Some(Status::Cancelled), _))) {
-                context.deny_customer_token("retry a cancelled delivery")?;
-            }
-            queue::retry(&mut transaction, delivery, &context.operator()).await?;
-        }
-    }
-    let url_note = channels::old_url_note(&mut transaction, delivery).await?;
+    let delivery = find_visible(&context, &mut transaction, &id).await?;
+    actions::retry(&context.caller, &mut transaction, &delivery).await?;
+    let url_note = channels::old_url_note(&mut transaction, delivery.id()).await?;
     let retried = RetriedDelivery { delivery: load_response(&context, &mut transaction, &id).await?, url_note };
     transaction.commit().await?;
     Ok(Json(retried))
@@ -392,8 +384,8 @@ async fn retry(context: ApiContext, Path(id): Path<String>) -> Result<Json<Retri
 
 async fn cancel(context: ApiContext, Path(id): Path<String>) -> Result<Json<Delivery>, ApiError> {
     let mut transaction = context.begin().await?;
-    let row = find_visible(&context, &mut transaction, &id).await?;
-    queue::cancel(&mut transaction, DeliveryId::from_uuid(row.id), &context.operator()).await?;
+    let delivery = find_visible(&context, &mut transaction, &id).await?;
+    actions::cancel(&context.caller, &mut transaction, &delivery).await?;
     let cancelled = load_response(&context, &mut transaction, &id).await?;
     transaction.commit().await?;
     Ok(Json(cancelled))
@@ -401,13 +393,11 @@ async fn cancel(context: ApiContext, Path(id): Path<String>) -> Result<Json<Deli
 
 async fn send_again(context: ApiContext, Path(id): Path<String>) -> Result<(StatusCode, Json<Delivery>), ApiError> {
     let mut transaction = context.begin().await?;
-    let original = DeliveryId::from_uuid(find_visible(&context, &mut transaction, &id).await?.id);
+    let original = find_visible(&context, &mut transaction, &id).await?;
     let copy = match context.idempotency.reserve(&mut transaction).await? {
         Some(copy) => copy,
         None => {
-            let copy = channels::send_again(&mut transaction, original, &context.operator())
-                .await
-                .map_err(refusal_to_conflict)?;
+            let copy = actions::send_again(&context.caller, &mut transaction, &original).await?;
             context.check_message_rate()?;
             context.idempotency.store_result(&mut transaction, &copy.to_string()).await?;
             copy.to_string()

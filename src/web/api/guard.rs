@@ -37,7 +37,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     let _in_flight = api.limits.try_acquire()?;
     let text = bearer_token(request.headers()).unwrap_or_default().to_owned();
     // Nothing is cached, so a revocation applies to the next request on every replica.
-    let token = match tokens::find(&api.connections.pool, &text).await? {
+    let token = match tokens::find(&api.config.connections.pool, &text).await? {
         TokenLookup::Valid(token) => token,
         lookup => {
             api.limits.check_rate(None)?;
@@ -61,7 +61,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     let _body_permit = api.limits.acquire_body_permit(declared.unwrap_or(max_bytes).min(max_bytes)).await?;
     let body = read_body(body, max_bytes).await?;
     let idempotency = IdempotencyKey::from_request(&text, &head, &body)?;
-    head.extensions.insert(ApiContext { api: Arc::clone(api), token, idempotency, body_bytes: body.len() });
+    head.extensions.insert(ApiContext::new(api, token, idempotency, body.len()));
     let mut retries = LockRetries::default();
     loop {
         let response = next.clone().run(Request::from_parts(head.clone(), Body::from(body.clone()))).await;
@@ -77,7 +77,7 @@ async fn handle_unauthenticated(
     next: Next,
     lookup: TokenLookup,
 ) -> Result<Response, ApiError> {
-    if !tokens::any_exists(&api.connections.pool).await? {
+    if !tokens::any_exists(&api.config.connections.pool).await? {
         let why = "the API is off, because no token exists; create one with `postrider tokens add NAME`";
         return Err(ApiError::new(StatusCode::NOT_FOUND, why));
     }

@@ -13,7 +13,6 @@ use super::context::ApiContext;
 use super::openapi::RouteBuilder;
 use super::problem::ApiError;
 use crate::channels::holds;
-use crate::model::names::WEBHOOK;
 use crate::queue;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
@@ -47,13 +46,12 @@ pub(super) async fn held_channels(
     context: &ApiContext,
     connection: &mut PgConnection,
 ) -> Result<Vec<HeldChannel>, sqlx::Error> {
-    let is_operator = context.customer().is_none();
-    let held =
-        queue::held_channels(connection).await?.into_iter().filter(|hold| is_operator || hold.channel == WEBHOOK);
+    let held = queue::held_channels(connection).await?;
+    let held = held.into_iter().filter(|hold| context.caller.can_see_channel(&hold.channel));
     let shown = |queue::HeldChannel { channel, held_since, held_by }| HeldChannel {
         channel,
         held_since,
-        held_by: is_operator.then_some(held_by),
+        held_by: context.caller.visible_author(Some(held_by)),
     };
     Ok(held.map(shown).collect())
 }

@@ -16,10 +16,6 @@ use super::problem::ApiError;
 use super::tokens::Token;
 use crate::model::mutex::IgnorePoison;
 
-/// The size of the API's own pool.
-pub(super) const MAX_CONNECTIONS: u32 = 4;
-/// For one statement, and for the wait for a connection.
-pub(super) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// An event or a mail may have more.

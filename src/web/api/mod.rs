@@ -16,15 +16,7 @@
 //! # }
 //! ```
 
-#[path = "../../customer/connections.rs"]
-mod connections;
 mod context;
-#[path = "../../customer/checks.rs"]
-mod customer;
-#[path = "../../customer/rate.rs"]
-mod customer_rate;
-#[path = "../../customer/settings.rs"]
-mod customer_settings;
 mod customer_tokens;
 mod deliveries;
 mod enums;
@@ -53,12 +45,12 @@ use axum::middleware::from_fn_with_state;
 use sqlx::postgres::PgConnectOptions;
 use utoipa_axum::router::OpenApiRouter;
 
-use self::connections::ApiPool;
 use self::limits::RequestLimiter;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::{Endpoints, WebhookKey};
+use crate::customer::ActionConfig;
 use crate::keys::seal_key::SealKey;
 use crate::model::limits::of_api;
 use crate::outbound::AddressPolicy;
@@ -70,13 +62,9 @@ const OPENAPI_PATH: &str = "/openapi.json";
 /// The settings of the API.
 #[derive(Debug)]
 pub struct Api {
-    connections: ApiPool,
-    policy: AddressPolicy,
-    webhook_key: Option<WebhookKey>,
+    config: Arc<ActionConfig>,
     seal_key: Option<SealKey>,
     limits: RequestLimiter,
-    endpoints_per_customer: NonZeroU32,
-    owner_per_second: Option<NonZeroU32>,
 }
 
 impl Api {
@@ -93,25 +81,23 @@ impl Api {
 
     /// Like [`Api::new`], with a pool that follows `primary`.
     pub fn following(primary: &Primary) -> Self {
-        Self {
-            connections: ApiPool::new(primary),
-            policy: AddressPolicy::default(),
-            webhook_key: None,
-            seal_key: None,
-            limits: RequestLimiter::new(Self::PER_SECOND),
-            endpoints_per_customer: Self::ENDPOINTS_PER_CUSTOMER,
-            owner_per_second: None,
-        }
+        Self::with_config(Arc::new(ActionConfig::new(primary)))
+    }
+
+    pub(crate) fn with_config(config: Arc<ActionConfig>) -> Self {
+        Self { config, seal_key: None, limits: RequestLimiter::new(Self::PER_SECOND) }
     }
 
     /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers' tokens.
-    pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
-        Self { policy, ..self }
+    pub fn with_address_policy(mut self, policy: AddressPolicy) -> Self {
+        Arc::make_mut(&mut self.config).address_policy = policy;
+        self
     }
 
     /// Sets the key of the webhook channel. Without it, the API refuses requests that show or store an endpoint's secrets.
-    pub fn with_webhook_key(self, key: WebhookKey) -> Self {
-        Self { webhook_key: Some(key), ..self }
+    pub fn with_webhook_key(mut self, key: WebhookKey) -> Self {
+        Arc::make_mut(&mut self.config).webhook_key = Some(key);
+        self
     }
 
     /// Seals the mail that requests record. Every process that sends mail needs this key.
@@ -127,14 +113,16 @@ impl Api {
 
     /// Sets the number of endpoints at which a customer's token can add no more. Each endpoint multiplies the deliveries that
     /// your transactions record.
-    pub fn with_endpoints_per_customer(self, endpoints_per_customer: NonZeroU32) -> Self {
-        Self { endpoints_per_customer, ..self }
+    pub fn with_endpoints_per_customer(mut self, endpoints_per_customer: NonZeroU32) -> Self {
+        Arc::make_mut(&mut self.config).endpoints_per_customer = endpoints_per_customer;
+        self
     }
 
     /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a customer's
     /// higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
-    pub fn with_owner_per_second(self, per_second: NonZeroU32) -> Self {
-        Self { owner_per_second: Some(per_second), ..self }
+    pub fn with_owner_per_second(mut self, per_second: NonZeroU32) -> Self {
+        Arc::make_mut(&mut self.config).owner_per_second = Some(per_second);
+        self
     }
 }
 

@@ -10,9 +10,9 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::customer::ActionError;
 use crate::queue::OperateError;
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::is_lock_or_idle_timeout;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 /// A longer text of a rejection repeats too much of the request.
@@ -77,17 +77,12 @@ impl ApiError {
         Self::new(StatusCode::CONFLICT, detail)
     }
 
-    /// Another customer's data gets the same response, so that a token cannot find out which ids exist.
     pub(super) fn not_found(noun: &str) -> Self {
-        Self::new(StatusCode::NOT_FOUND, format!("there is no such {noun}"))
+        ActionError::not_found(noun).into()
     }
 
     pub(super) fn unavailable(why: &str) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{why}; try again")).with_retry_after(Duration::ZERO)
-    }
-
-    pub(super) fn with_status(self, status: StatusCode) -> Self {
-        Self { status, ..self }
     }
 
     pub(super) fn with_retry_after(self, wait: Duration) -> Self {
@@ -119,66 +114,49 @@ impl IntoResponse for ApiError {
     }
 }
 
-impl From<sqlx::Error> for ApiError {
-    fn from(error: sqlx::Error) -> Self {
-        if crate::receivers::refusal(&error).is_some() {
-            return ReceiverError::from(error).into();
-        }
-        if is_lock_or_idle_timeout(&error) {
-            let unavailable =
-                Self::unavailable("another transaction has locked what the request needs, or this process stalled");
-            return Self { lock_timeout: Some(LockTimeoutMarker), ..unavailable };
-        }
-        let refused = error.as_database_error();
-        let (code, message) =
-            (refused.and_then(|error| error.code()).unwrap_or_default(), refused.map(|error| error.message()));
-        match (&error, code.get(..2)) {
-            // Rust checks the content of a mail before it seals it.
-            (sqlx::Error::InvalidArgument(why), _) => Self::invalid(why.strip_prefix("postrider: ").unwrap_or(why)),
-            (sqlx::Error::Encode(_), _) => Self::invalid("a value is out of the database's range; correct it"),
-            // Data exceptions such as a NUL, violated constraints, and values that are too large for an index.
-            (_, Some("22" | "23" | "54")) => {
-                Self::invalid(format!("the database refuses a value ({}); correct it", message.unwrap_or_default()))
+impl From<ActionError> for ApiError {
+    fn from(error: ActionError) -> Self {
+        let denied = |action: &str| format!("a customer's token may not {action}");
+        match error {
+            ActionError::NotFound(why) => Self::new(StatusCode::NOT_FOUND, why),
+            ActionError::OutOfScope(action) => Self::insufficient_scope(denied(&action)),
+            ActionError::Restricted(action) => Self::forbidden(denied(action)),
+            ActionError::Forbidden(why) => Self::forbidden(why),
+            ActionError::Conflict(why) => Self::conflict(why),
+            ActionError::Invalid(why) => Self::invalid(why),
+            ActionError::LockTimeout => {
+                let unavailable =
+                    Self::unavailable("another transaction has locked what the request needs, or this process stalled");
+                Self { lock_timeout: Some(LockTimeoutMarker), ..unavailable }
             }
-            (_, Some("3F" | "42"))
-                if message.is_some_and(|message| message.contains("postrider_identity")) && code != "42501" =>
-            {
-                let why = "this needs the identity schema; run `postrider migrate` without --without-identity";
-                Self::new(StatusCode::NOT_FOUND, why)
-            }
-            (sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed, _)
-            | (_, Some("08" | "25" | "40" | "53" | "55" | "57")) => {
+            ActionError::Unavailable(error) => {
                 tracing::debug!(%error, "the database did not answer a request to the API");
                 Self::unavailable("the database is busy or cannot be reached")
             }
-            _ => Self::internal(&error),
+            ActionError::TestResultUnknown => {
+                Self::unavailable("the test message was recorded, but its result could not be read")
+            }
+            ActionError::Record(error) => Self::internal(&error),
+            ActionError::Database(error) => Self::internal(&error),
         }
+    }
+}
+
+impl From<sqlx::Error> for ApiError {
+    fn from(error: sqlx::Error) -> Self {
+        ActionError::from(error).into()
     }
 }
 
 impl From<ReceiverError> for ApiError {
     fn from(error: ReceiverError) -> Self {
-        match error {
-            ReceiverError::Missing(field) => Self::invalid(format!("the field {field} is missing or empty")),
-            ReceiverError::Invalid { .. } => Self::invalid(error),
-            ReceiverError::WouldRedirect(_) => {
-                Self::conflict(format!("{error}; pass redirect_waiting=true, or wait until they are sent"))
-            }
-            ReceiverError::Refused { why, next: Some(next) } => Self::invalid(format!("{why}; {next}")),
-            ReceiverError::Refused { why, next: None } => Self::invalid(why),
-            ReceiverError::Database(error) => error.into(),
-            error => Self::internal(&error),
-        }
+        ActionError::from(error).into()
     }
 }
 
 impl From<OperateError> for ApiError {
     fn from(error: OperateError) -> Self {
-        match error {
-            OperateError::NotFound(_) => Self::not_found("delivery"),
-            OperateError::NotAllowed { .. } => Self::conflict(error),
-            OperateError::Database(error) => error.into(),
-        }
+        ActionError::from(error).into()
     }
 }
 

@@ -9,10 +9,9 @@ use serde_json::json;
 use sqlx::{Connection, PgConnection, PgPool};
 use uuid::Uuid;
 
-use crate::channels::webhook::SYSTEM_CUSTOMER;
+use crate::customer::{NameError, check_name};
 use crate::identity::directory::TokenDigest;
 use crate::keys::hex;
-use crate::model::delivery::MAX_KEY_BYTES;
 use crate::queue::{Operator, interval, log_action};
 
 /// Lets scanners for leaked secrets recognize a token.
@@ -227,11 +226,12 @@ pub(super) async fn issue(
 
 fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
     let customer = scope.customer.as_deref();
-    if customer.is_some_and(|customer| !(1..=MAX_KEY_BYTES).contains(&customer.len())) {
+    let customer_error = customer.and_then(|customer| check_name(customer).err());
+    if customer_error == Some(NameError::Length) {
         Err(TokenError::Customer)
     } else if Operator::new(name).is_none() || name.chars().count() > MAX_NAME_CHARS {
         Err(TokenError::Name)
-    } else if customer == Some(SYSTEM_CUSTOMER) {
+    } else if customer_error == Some(NameError::Reserved) {
         Err(TokenError::Reserved)
     } else if !scope.permissions.is_empty() && (customer.is_some() || scope.is_read_only) {
         Err(TokenError::Limited)

@@ -3,7 +3,6 @@
 use axum::Json;
 use axum::extract::Path;
 use serde::{Deserialize, Serialize};
-use sqlx::PgConnection;
 use utoipa::ToSchema;
 use utoipa::openapi::HttpMethod::{Get, Post};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -12,10 +11,10 @@ use super::context::ApiContext;
 use super::inputs::{empty_period_warning, resolve_period};
 use super::openapi::RouteBuilder;
 use super::problem::ApiError;
-use super::receivers::{find_visible, refusal_to_conflict};
-use crate::channels::webhook::{self, EndpointId, Endpoints, WebhookKey, endpoint_secret, rotate_endpoint_secret};
+use crate::channels::webhook::{self, Endpoints};
+use crate::customer::endpoints::{AllowedReplay, SecretAccess};
+use crate::customer::receivers::find;
 use crate::model::time::Moment;
-use crate::queue::replicas;
 use crate::receivers::at_old_url;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
@@ -48,53 +47,27 @@ struct Secret {
     secret: String,
 }
 
-async fn find_endpoint_id(
-    context: &ApiContext,
-    connection: &mut PgConnection,
-    id: &str,
-) -> Result<EndpointId, ApiError> {
-    Ok(EndpointId(find_visible::<Endpoints>(context, connection, id).await?.id.parse().unwrap_or_default()))
-}
-
-/// The key that messages are signed with. A secret from another key would verify nothing.
-async fn signing_key<'a>(context: &'a ApiContext, connection: &mut PgConnection) -> Result<&'a WebhookKey, ApiError> {
-    let replicas = replicas(connection).await?;
-    let key = context.api.webhook_key.as_ref().filter(|key| key.is_used_by(&replicas) != Some(false));
-    key.ok_or_else(|| {
-        ApiError::conflict("this replica lacks the key that signs webhooks; give every replica the same --webhook-key (Settings.webhook_key)")
-    })
-}
-
-async fn read_current_secret(
-    connection: &mut PgConnection,
-    key: &WebhookKey,
-    id: EndpointId,
-) -> Result<Json<Secret>, ApiError> {
-    let secret = endpoint_secret(connection, key, id).await.map_err(refusal_to_conflict)?;
-    Ok(Json(Secret { secret: secret.ok_or_else(|| ApiError::not_found("endpoint"))?.to_text() }))
-}
-
 async fn get_secret(context: ApiContext, Path(id): Path<String>) -> Result<Json<Secret>, ApiError> {
     if context.token.is_read_only {
         return Err(ApiError::insufficient_scope("a read-only token sees no secret"));
     }
     let mut connection = context.connect().await?;
-    let id = find_endpoint_id(&context, &mut connection, &id).await?;
-    let key = signing_key(&context, &mut connection).await?;
-    read_current_secret(&mut connection, key, id).await
+    let endpoint = find::<Endpoints>(&context.caller, &mut connection, &id).await?;
+    let access = SecretAccess::check(&context.caller, &mut connection, &endpoint).await?;
+    Ok(Json(Secret { secret: access.read(&mut connection).await?.to_text() }))
 }
 
 async fn rotate_secret(context: ApiContext, Path(id): Path<String>) -> Result<Json<Secret>, ApiError> {
     let mut transaction = context.begin().await?;
-    let id = find_endpoint_id(&context, &mut transaction, &id).await?;
-    let key = signing_key(&context, &mut transaction).await?;
+    let endpoint = find::<Endpoints>(&context.caller, &mut transaction, &id).await?;
+    let access = SecretAccess::check(&context.caller, &mut transaction, &endpoint).await?;
     if context.idempotency.reserve(&mut transaction).await?.is_none() {
-        rotate_endpoint_secret(&mut transaction, key, id, &context.operator()).await.map_err(refusal_to_conflict)?;
-        context.idempotency.store_result(&mut transaction, &id.to_string()).await?;
+        access.rotate(&mut transaction).await?;
+        context.idempotency.store_result(&mut transaction, &endpoint.id).await?;
     }
-    let secret = read_current_secret(&mut transaction, key, id).await?;
+    let secret = access.read(&mut transaction).await?.to_text();
     transaction.commit().await?;
-    Ok(secret)
+    Ok(Json(Secret { secret }))
 }
 
 /// The messages to send again, by the time of their creation.
@@ -132,19 +105,14 @@ async fn replay(
     Json(body): Json<Replay>,
 ) -> Result<Json<Replayed>, ApiError> {
     let mut transaction = context.begin().await?;
-    let receiver = find_visible::<Endpoints>(&context, &mut transaction, &id).await?;
-    let id = EndpointId(receiver.id.parse().unwrap_or_default());
+    let receiver = find::<Endpoints>(&context.caller, &mut transaction, &id).await?;
     let mut replay = webhook::Replay::of(resolve_period(&mut transaction, Some(body.since), body.until).await?);
     (replay.accepted, replay.cancelled) = (body.accepted.unwrap_or_default(), body.cancelled.unwrap_or_default());
-    if replay.accepted || replay.cancelled {
-        // The first reads every customer's messages while it blocks hosts, and the second would undo an operator's cancel.
-        context.deny_customer_token("replay accepted or cancelled messages")?;
-    }
+    let allowed = AllowedReplay::check(&context.caller, &receiver, replay)?;
     let messages = match context.idempotency.reserve(&mut transaction).await? {
         Some(messages) => messages.parse().unwrap_or_default(),
         None => {
-            let messages =
-                replay.send_for_customer(&mut transaction, id, context.customer(), &context.operator()).await?;
+            let messages = allowed.send(&mut transaction).await?;
             context.idempotency.store_result(&mut transaction, &messages.to_string()).await?;
             messages
         }

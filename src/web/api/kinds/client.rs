@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
+use super::{ApiContext, ApiError, ManagedKind, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::logout::{ClientSettings, Clients};
 use crate::identity::ListedClient;
 use crate::web::api::enums::Algorithm;
@@ -46,6 +46,8 @@ pub(in crate::web::api) struct Client {
     omit_typ: bool,
     retry_400: bool,
 }
+
+impl ManagedKind for Clients {}
 
 impl ReceiverResource for Clients {
     const REQUIRED: &'static [&'static str] = &["id"];

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
+use super::{ApiContext, ApiError, ManagedKind, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
 use crate::web::api::enums::ScimMethod;
 
@@ -36,6 +36,8 @@ pub(in crate::web::api) struct Destination {
     #[schema(value_type = ScimMethod)]
     method: String,
 }
+
+impl ManagedKind for Destinations {}
 
 impl ReceiverResource for Destinations {
     const REQUIRED: &'static [&'static str] = &["name", "url", "authorization"];

@@ -2,19 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use sqlx::PgConnection;
 use utoipa::ToSchema;
 
-use super::{ApiContext, ApiError, ReceiverFields, ReceiverQuery, ReceiverResource};
-use crate::channels::Webhook;
-use crate::channels::webhook::{
-    EndpointDetails, EndpointId, EndpointSettings, Endpoints, HeaderChanges, endpoint, endpoint_page,
-};
-use crate::receivers::{Listed, Receiver, ReceiverError, with_holds};
-use crate::web::api::customer_settings;
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource};
+use crate::channels::webhook::{EndpointDetails, EndpointSettings, Endpoints, HeaderChanges};
+use crate::receivers::ReceiverError;
 use crate::web::api::inputs::whole_number;
 
 /// The settings of a webhook endpoint.
@@ -107,43 +101,23 @@ impl Given {
     }
 }
 
-#[async_trait]
 impl ReceiverResource for Endpoints {
     const REQUIRED: &'static [&'static str] = &["url"];
-    const HAS_CUSTOMERS: bool = true;
     type RequestBody = Given;
     type ResponseBody = Endpoint;
 
     fn parse_settings(context: &ApiContext, body: Given) -> Result<(Option<String>, EndpointSettings), ApiError> {
         let settings = EndpointSettings {
             headers: body.header_changes()?,
-            customer: context.resolve_customer(body.customer)?,
+            customer: context.caller.resolve_customer(body.customer)?,
             event_types: body.event_types,
             description: body.description,
             is_ordered: body.is_ordered,
             per_second: body.per_second,
             secret: body.secret.map(|secret| secret.parse()).transpose()?,
-            key: context.api.webhook_key.clone(),
-            pins_headers: context.customer().is_some(),
+            ..EndpointSettings::default()
         };
         Ok((body.url, settings))
-    }
-
-    async fn apply_customer_restrictions(
-        context: &ApiContext,
-        connection: &mut PgConnection,
-        id: Option<&str>,
-        url: Option<&str>,
-        settings: &mut EndpointSettings,
-    ) -> Result<Option<u32>, ApiError> {
-        if context.customer().is_none() {
-            return Ok(None);
-        }
-        let current = match id {
-            Some(id) => endpoint(connection, EndpointId(id.parse().unwrap_or_default())).await?,
-            None => None,
-        };
-        customer_settings::apply_restrictions(current.as_ref(), url, settings)
     }
 
     fn to_response(common: ReceiverFields, EndpointDetails { endpoint, header_names }: EndpointDetails) -> Endpoint {
@@ -158,20 +132,5 @@ impl ReceiverResource for Endpoints {
             created_at: endpoint.created_at,
             failing_since: endpoint.failing_since,
         }
-    }
-
-    /// There can be very many endpoints, so the database selects them.
-    async fn read(
-        connection: &mut PgConnection,
-        query: &ReceiverQuery<'_>,
-    ) -> Result<Vec<Listed<EndpointDetails>>, sqlx::Error> {
-        let listed = |details: EndpointDetails| {
-            let endpoint = details.endpoint.clone();
-            let (id, url) = (endpoint.id.to_string(), Some(endpoint.url));
-            let receiver = Receiver { id, name: endpoint.owner, url, channel: Webhook::channel_name() };
-            (receiver, details)
-        };
-        let page = endpoint_page(connection, query.name, query.id, query.after, query.limit).await?;
-        with_holds(connection, page.into_iter().map(listed).collect()).await
     }
 }

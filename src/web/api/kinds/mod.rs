@@ -8,17 +8,15 @@ mod stream;
 use std::fmt::Display;
 use std::str::FromStr;
 
-use async_trait::async_trait;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sqlx::PgConnection;
 use utoipa::ToSchema;
 
 use super::context::ApiContext;
 use super::problem::ApiError;
+use crate::customer::ManagedKind;
 use crate::queue::HoldKind;
-use crate::receivers::{self, Listed, ReceiverKind};
 
 /// The fields of every receiver.
 #[derive(Serialize, ToSchema)]
@@ -50,22 +48,10 @@ pub(super) struct ReceiverFields {
     pub(super) warning: Option<&'static str>,
 }
 
-/// The receivers to read. All conditions that are set apply.
-pub(super) struct ReceiverQuery<'a> {
-    pub(super) id: Option<&'a str>,
-    pub(super) name: Option<&'a str>,
-    /// Only those with a greater id.
-    pub(super) after: Option<&'a str>,
-    pub(super) limit: u32,
-}
-
 /// A kind of receiver in the API. The route is the plural of the kind's noun.
-#[async_trait]
-pub(super) trait ReceiverResource: ReceiverKind<Settings: Send> + Default + 'static {
+pub(super) trait ReceiverResource: ManagedKind {
     /// The fields that a new receiver needs.
     const REQUIRED: &'static [&'static str];
-    /// Whether customers' tokens may use this kind.
-    const HAS_CUSTOMERS: bool = false;
 
     /// The body that adds or changes one.
     type RequestBody: DeserializeOwned + ToSchema + Send + 'static;
@@ -77,34 +63,7 @@ pub(super) trait ReceiverResource: ReceiverKind<Settings: Send> + Default + 'sta
         body: Self::RequestBody,
     ) -> Result<(Option<String>, Self::Settings), ApiError>;
 
-    /// Applies the rules for a customer's token to the settings of the receiver `id`, or of a new one. Returns the rate that
-    /// the customer wants, which the settings then lack.
-    async fn apply_customer_restrictions(
-        _: &ApiContext,
-        _: &mut PgConnection,
-        _id: Option<&str>,
-        _url: Option<&str>,
-        _: &mut Self::Settings,
-    ) -> Result<Option<u32>, ApiError> {
-        Ok(None)
-    }
-
     fn to_response(common: ReceiverFields, details: Self::Details) -> Self::ResponseBody;
-
-    /// Reads receivers in the order of their ids. This reads all first, which suits a kind that has few.
-    async fn read(
-        connection: &mut PgConnection,
-        query: &ReceiverQuery<'_>,
-    ) -> Result<Vec<Listed<Self::Details>>, sqlx::Error> {
-        let mut all = receivers::list(&Self::default(), connection, query.name).await?;
-        all.retain(|listed| {
-            let id = listed.receiver.id.as_str();
-            query.id.is_none_or(|query| id == query) && query.after.is_none_or(|after| id > after)
-        });
-        all.sort_by(|listed, other| listed.receiver.id.cmp(&other.receiver.id));
-        all.truncate(query.limit as usize);
-        Ok(all)
-    }
 }
 
 /// Parses the value of a field, if it is given.

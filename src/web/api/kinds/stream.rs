@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
+use super::{ApiContext, ApiError, ManagedKind, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::ssf::{StreamDetails, StreamSettings, Streams};
 use crate::web::api::enums::{Algorithm, SecurityEvent, StreamStatus, SubjectClaim, SubjectFormat};
 
@@ -60,6 +60,8 @@ pub(in crate::web::api) struct Stream {
     #[schema(value_type = StreamStatus)]
     status: String,
 }
+
+impl ManagedKind for Streams {}
 
 impl ReceiverResource for Streams {
     const REQUIRED: &'static [&'static str] = &["name", "audience"];

@@ -16,11 +16,11 @@ use sqlx::{Postgres, Transaction};
 use utoipa::openapi::HttpMethod::Post;
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::connections::ConnectionWithPermit;
 use super::context::ApiContext;
 use super::openapi::RouteBuilder;
 use super::problem::ApiError;
 use super::tokens::Permission;
+use crate::customer::ConnectionWithPermit;
 
 const OUTSIDE_TRANSACTION_DESCRIPTION: &str = "This happens outside your own transaction, so a rollback of yours does not undo it. Call it after your \
                        commit, and repeat it with the same Idempotency-Key until you get an answer.";
