@@ -32,7 +32,8 @@
 //! | start, send, mount routes, reload and shut down | [`Postrider`], from a [`Builder`](service::Builder) |
 //! | set it up in code | [`Settings`], [`Key`] |
 //! | write a message | [`Mail`] with an [`Attachment`], [`WebhookEvent`], [`Logout`] |
-//! | add an endpoint or a client | [`receivers::add`], as [`Postrider::webhook_key`] shows |
+//! | let a customer manage its webhook endpoints | [`Customer`] |
+//! | add an endpoint or a client as an operator | [`receivers::add`], as [`Postrider::webhook_key`] shows |
 //! | read, cancel or retry a delivery | [`queue::get`], [`queue::cancel`], [`queue::retry`] |
 //! | hold or find the messages of a person or a customer | [`channels::owners_meant`] |
 //! | test your service | [`Expected`](host::testing::Expected), [`Mailbox`](local::mailbox::Mailbox) |
@@ -69,7 +70,7 @@
 
 pub mod channels;
 mod compat;
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 mod customer;
 pub mod host;
 pub mod identity;
@@ -108,7 +109,7 @@ pub use schema::{check_schema, migrate, migrate_without_identity};
 pub use send::{Logout, Mail, Refusal, SendError, Statement, WebhookEvent};
 #[cfg(feature = "embed")]
 #[doc(inline)]
-pub use service::{Failure, Key, Postrider, Settings};
+pub use service::{Customer, CustomerError, Failure, Key, Postrider, Settings};
 pub use telemetry::metrics::HISTOGRAM_BUCKETS;
 
 pub use postrider_actors as actors;

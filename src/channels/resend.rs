@@ -21,6 +21,8 @@ pub fn can_send_again(row: &DeliveryRow) -> bool {
 /// to the endpoint's current URL, and its metadata names the original in `copy_of`. Records a `delivery_sent_again` event
 /// with the operator's name.
 ///
+/// This copies anybody's delivery. For a customer's request, use [`Customer::resend`](crate::Customer::resend).
+///
 /// # Errors
 /// [`can_send_again`] says no, the delivery or its endpoint is gone, the endpoint has another customer, or the database failed.
 pub async fn send_again(

@@ -24,8 +24,8 @@ impl VisibleDelivery {
         DeliveryId::from_uuid(self.0.id)
     }
 
-    pub(crate) fn into_row(self) -> DeliveryRow {
-        self.0
+    pub(crate) const fn row(&self) -> &DeliveryRow {
+        &self.0
     }
 }
 

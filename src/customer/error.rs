@@ -8,7 +8,7 @@ use crate::receivers::third_party::is_lock_or_idle_timeout;
 /// An action was refused or failed. Each text gives the cause and the next step.
 #[derive(Debug)]
 pub(crate) enum ActionError {
-    NotFound(String),
+    NotFound(#[cfg_attr(not(feature = "http"), allow(dead_code))] String),
     /// Only an operator may ask for this. The text completes "a customer may not".
     OutOfScope(String),
     /// Only an operator may choose this value. The text completes "a customer may not".

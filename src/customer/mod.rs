@@ -19,7 +19,17 @@ pub(crate) mod receivers;
 mod settings;
 pub(crate) mod test_message;
 
+use std::time::Duration;
+
 pub(crate) use self::caller::{ActionConfig, Caller, NameError, check_name};
+#[cfg(feature = "http")]
 pub(crate) use self::connections::ConnectionWithPermit;
 pub(crate) use self::error::ActionError;
-pub(crate) use self::kind::{ManagedKind, ReceiverQuery};
+#[cfg(feature = "http")]
+pub(crate) use self::kind::ManagedKind;
+pub(crate) use self::kind::ReceiverQuery;
+
+/// The time for a whole request or call, with its waits for locks and for a test message.
+pub(crate) const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most items in one page of a list.
+pub(crate) const MAX_PAGE_SIZE: u32 = 100;

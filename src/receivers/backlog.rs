@@ -6,7 +6,9 @@ use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
 
 use super::Receiver;
-use super::third_party::{self, LockRetries, is_lock_or_idle_timeout};
+use super::third_party;
+#[cfg(feature = "http")]
+use super::third_party::{LockRetries, is_lock_or_idle_timeout};
 use crate::queue::{self, InFlightPolicy};
 
 /// The deliveries that one transaction cancels.
@@ -29,6 +31,7 @@ pub(crate) async fn cancel_excess_backlog(
 ///
 /// # Errors
 /// The database failed, or a lock lasted for several seconds.
+#[cfg(feature = "http")]
 pub async fn prepare_removal(
     connection: &mut PgConnection,
     receiver: &Receiver,

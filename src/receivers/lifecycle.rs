@@ -19,6 +19,8 @@ use crate::queue::{self, InFlightPolicy, Operator};
 /// [`Endpoints`](crate::channels::webhook::Endpoints), [`Clients`](crate::channels::logout::Clients),
 /// [`Streams`](crate::channels::ssf::Streams) or [`Destinations`](crate::channels::scim::Destinations).
 ///
+/// This has an operator's rights. For a webhook customer's request, use [`Customer::add`](crate::Customer::add).
+///
 /// # Errors
 /// A setting is missing or not valid, or the database failed.
 pub async fn add<K: ReceiverKind>(
@@ -74,6 +76,8 @@ pub struct Changed {
 ///
 /// Redirected deliveries that wait for a retry are due at once. Failed ones stay failed until an operator retries them.
 /// A retry goes to the new URL even without a redirect.
+///
+/// This has an operator's rights. For a webhook customer's request, use [`Customer::change`](crate::Customer::change).
 ///
 /// # Errors
 /// A setting is not valid, or the database failed.
@@ -133,6 +137,8 @@ pub async fn at_old_url(connection: &mut PgConnection, receiver: &Receiver) -> R
 
 /// Stops sending to a receiver, as [`queue::hold`] describes. Returns false if an operator already holds it.
 ///
+/// This is an operator's hold. For a webhook customer's own, use [`Customer::hold`](crate::Customer::hold).
+///
 /// # Errors
 /// The database failed.
 pub async fn hold(connection: &mut PgConnection, receiver: &Receiver, by: &Operator) -> Result<bool, sqlx::Error> {
@@ -140,6 +146,8 @@ pub async fn hold(connection: &mut PgConnection, receiver: &Receiver, by: &Opera
 }
 
 /// Ends a hold of any kind. Returns false if the receiver was not held.
+///
+/// This also ends an operator's hold. For a webhook customer's request, use [`Customer::release`](crate::Customer::release).
 ///
 /// # Errors
 /// The database failed.
@@ -158,6 +166,8 @@ pub async fn release<K: ReceiverKind>(
 
 /// Removes a receiver with its hold and its rate, and cancels its pending and failed deliveries. Returns how many those
 /// are. The receiver is not told.
+///
+/// This has an operator's rights. For a webhook customer's request, use [`Customer::remove`](crate::Customer::remove).
 ///
 /// # Errors
 /// The database failed.

@@ -4,16 +4,19 @@
 //! [`Receivers`]. If operators register them, it also implements [`ReceiverKind`], which only reads and writes the
 //! channel's table. The rules for waiting deliveries, holds and the record of actions are here.
 //!
+//! **These functions have an operator's rights.** They check neither whose receiver it is, nor a customer's limits. For the requests of a
+//! webhook customer, use [`Postrider::customer`](crate::Postrider::customer).
+//!
 //! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
 
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 mod backlog;
 mod changes;
 mod error;
 mod find;
 mod lifecycle;
 mod test_message;
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) mod third_party;
 
 use async_trait::async_trait;
@@ -21,19 +24,19 @@ use postrider_actors::{ChannelName, DeliveryId};
 use serde::Serialize;
 use sqlx::PgConnection;
 
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::backlog::cancel_excess_backlog;
 #[cfg(feature = "http")]
 #[doc(hidden)]
 pub use self::backlog::prepare_removal;
 pub use self::error::{ReceiverError, refusal};
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
 pub(crate) use self::find::{can_read_tables, find, find_by_id_name_or_url};
 pub(crate) use self::lifecycle::cancel_unfinished;
 pub use self::lifecycle::{Change, Changed, add, at_old_url, change, hold, release, remove};
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::lifecycle::{begin_adding, begin_changing};
 #[cfg(feature = "http")]
 pub(crate) use self::test_message::last_attempt;

@@ -15,6 +15,8 @@ const RECHECK_DELAY: Duration = Duration::from_millis(100);
 /// Records a test message for a receiver. If the receiver is held, this message alone gets one attempt, so that an operator
 /// can check a repair before the backlog follows.
 ///
+/// This also passes an operator's hold. For a webhook customer's request, use [`Customer::test`](crate::Customer::test).
+///
 /// # Errors
 /// The channel is held, a held receiver would have to fetch the message, the channel refuses it, or the database failed.
 pub async fn test(

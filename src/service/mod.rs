@@ -19,6 +19,7 @@ mod builder;
 // `internal` exports parts of the hidden modules.
 #[doc(hidden)]
 pub(crate) mod checks;
+mod customer;
 #[doc(hidden)]
 pub(crate) mod database;
 #[doc(hidden)]
@@ -34,6 +35,8 @@ mod running;
 pub(crate) mod settings;
 
 pub use self::builder::Builder;
+#[doc(no_inline)]
+pub use self::customer::{Customer, CustomerError};
 #[doc(no_inline)]
 pub use self::failure::Failure;
 pub use self::http::health::HealthAnswer;

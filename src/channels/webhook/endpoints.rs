@@ -145,6 +145,8 @@ macro_rules! select_endpoints_sql {
 
 /// The endpoints of `owner`, or all if it is `None`, the oldest first.
 ///
+/// The result names operators. For a customer's page, use [`Customer::list`](crate::Customer::list).
+///
 /// # Errors
 /// The database failed.
 pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Result<Vec<Endpoint>, sqlx::Error> {

@@ -1,7 +1,9 @@
 //! Webhooks in the form of Standard Webhooks: endpoints of the host's customers, their secrets, and events for them.
 //!
 //! The host records a [`WebhookEvent`] in its own transaction. The channel [`Webhook`] sends the messages afterwards.
-//! [`Postrider::webhook_key`](crate::Postrider::webhook_key) shows how to add an endpoint and get its secret.
+//!
+//! Customers manage their own endpoints through [`Postrider::customer`](crate::Postrider::customer). The functions here have an
+//! operator's rights, and do not check whose endpoint it is.
 
 mod channel;
 mod compat;
@@ -22,17 +24,19 @@ mod targets;
 
 pub use self::channel::Webhook;
 pub use self::compat::{remove_endpoint, rotate_secret};
+#[cfg(any(feature = "embed", feature = "http"))]
+pub(crate) use self::endpoints::endpoint_page;
+#[cfg(feature = "http")]
+pub(crate) use self::endpoints::validate_settings as check_endpoint;
 pub use self::endpoints::{Endpoint, add_endpoint, endpoint, endpoints};
 #[doc(hidden)]
 pub use self::endpoints::{EndpointRefused, NewEndpoint};
-#[cfg(feature = "http")]
-pub(crate) use self::endpoints::{endpoint_page, validate_settings as check_endpoint};
 pub(crate) use self::failing::FailureTracker;
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::failing::SYSTEM_CUSTOMER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
-#[cfg(feature = "http")]
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::receivers::has_former_customer_backlog;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};

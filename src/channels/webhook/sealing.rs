@@ -23,6 +23,8 @@ const MAX_HEADER_ORIGINS: usize = 10;
 /// **Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key),** which has an example. The secret is
 /// derived from the key, so any other key than the sender's gives a wrong secret and no error.
 ///
+/// This reads any endpoint's secret. For a customer's request, use [`Customer::secret`](crate::Customer::secret).
+///
 /// # Errors
 /// The secret is stored and `key` does not open it, or the database failed.
 pub async fn endpoint_secret(
@@ -39,7 +41,8 @@ pub async fn endpoint_secret(
 ///
 /// Each earlier secret signs for a day after it was replaced, so the receiver can change over without losing a message.
 ///
-/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), as for [`endpoint_secret`].
+/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), as for [`endpoint_secret`]. For a customer's
+/// request, use [`Customer::rotate`](crate::Customer::rotate).
 ///
 /// # Errors
 /// The secret was rotated ten times within a day, or the database failed.

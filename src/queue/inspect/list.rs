@@ -132,7 +132,7 @@ pub struct Cursor {
 impl Cursor {
     /// The period and the id that a cursor stands for. Callers also make cursors of a time alone: with the highest id
     /// from [`Found::back_to`], and with the lowest id for the end of a period.
-    pub(super) fn search_bounds(cursor: Option<Self>) -> (Period, Option<Uuid>) {
+    pub(crate) fn search_bounds(cursor: Option<Self>) -> (Period, Option<Uuid>) {
         match cursor {
             Some(Self { status_since, id }) if id.is_max() => (Period::default(), Some(first_id_at(status_since))),
             Some(Self { status_since, id }) if id.is_nil() => (Period { since: None, until: Some(status_since) }, None),
@@ -151,7 +151,7 @@ pub struct Found {
 }
 
 impl Found {
-    fn from_page(page: SearchPage) -> Self {
+    pub(crate) fn from_page(page: SearchPage) -> Self {
         Self { rows: page.rows, back_to: page.back_to }
     }
 }

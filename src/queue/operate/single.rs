@@ -139,6 +139,8 @@ pub(super) async fn lock_delivery(
 /// backoff start over. It goes to the current URL of a registered receiver. Records a `delivery_retried` event with the
 /// operator's name.
 ///
+/// This takes anybody's delivery. For a customer's request, use [`Customer::resend`](crate::Customer::resend).
+///
 /// # Errors
 /// There is no such delivery, its status does not allow a retry, its content was erased, or the database failed.
 pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
@@ -159,6 +161,8 @@ pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator)
 /// Cancels a pending or failed delivery. One with an ordering key cannot be retried afterwards. An attempt in flight
 /// may still reach the receiver, but its outcome is discarded, and the key's next delivery waits until the attempt's
 /// lease ends. Records a `delivery_cancelled` event with the operator's name.
+///
+/// This takes anybody's delivery. For a customer's request, use [`Customer::cancel`](crate::Customer::cancel).
 ///
 /// # Errors
 /// There is no such delivery, its status does not allow a cancel, or the database failed.

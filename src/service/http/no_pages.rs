@@ -1,6 +1,9 @@
 //! Takes the place of pages.rs without the feature `service`, and names the settings that need it.
 
+use std::sync::Arc;
+
 use super::routes::Routers;
+use crate::customer::ActionConfig;
 use crate::host::subsystem::Subsystem;
 use crate::keys::signing::SigningKeys;
 use crate::primary::Primary;
@@ -32,7 +35,12 @@ impl PagesPlan {
         Ok(Self)
     }
 
-    pub(crate) fn open(self, _: &Settings, _: &Primary) -> Result<impl FnOnce(&Subsystem) -> Routers + use<>, Failure> {
+    pub(crate) fn open(
+        self,
+        _: &Settings,
+        _: &Primary,
+        _: &Arc<ActionConfig>,
+    ) -> Result<impl FnOnce(&Subsystem) -> Routers + use<>, Failure> {
         Ok(|_: &Subsystem| Routers::default())
     }
 }

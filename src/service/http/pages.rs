@@ -1,5 +1,7 @@
 //! The routes that the feature `service` adds: the admin page, the API and those of security events.
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::response::Redirect;
 use axum::routing::get;
@@ -8,6 +10,7 @@ use super::admin::AdminAuthentication;
 use super::api;
 use super::routes::Routers;
 use super::ssf::SsfRoutes;
+use crate::customer::ActionConfig;
 use crate::host::subsystem::Subsystem;
 use crate::keys::signing::SigningKeys;
 use crate::primary::Primary;
@@ -39,8 +42,9 @@ impl PagesPlan {
         self,
         settings: &Settings,
         primary: &Primary,
+        actions: &Arc<ActionConfig>,
     ) -> Result<impl FnOnce(&Subsystem) -> Routers + use<>, Failure> {
-        let mut router = Router::new().nest_service("/api/v1", api::router(settings, primary)?);
+        let mut router = Router::new().nest_service("/api/v1", api::router(settings, actions)?);
         if let Some(ssf) = self.ssf {
             router = router.merge(ssf.router(super::routes::build_pool(settings, primary))?);
         }

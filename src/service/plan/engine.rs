@@ -33,7 +33,6 @@ impl Settings {
     }
 
     /// The rate of a webhook endpoint that has none of its own.
-    #[cfg(feature = "service")]
     pub(crate) fn endpoint_per_second(&self) -> Option<NonZeroU32> {
         channel_value(&ChannelPolicy::named(names::WEBHOOK), &self.owner_per_second)
             .or(shared_value(&self.owner_per_second))

@@ -188,15 +188,15 @@ async fn find_visible(
 
 async fn load_response(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<Delivery, ApiError> {
     let found = find_visible(context, connection, id).await?;
-    to_response(context, connection, found).await
+    to_response(context, connection, &found).await
 }
 
 async fn to_response(
     context: &ApiContext,
     connection: &mut PgConnection,
-    delivery: VisibleDelivery,
+    delivery: &VisibleDelivery,
 ) -> Result<Delivery, ApiError> {
-    to_responses(context, connection, vec![delivery.into_row()])
+    to_responses(context, connection, vec![delivery.row().clone()])
         .await?
         .pop()
         .ok_or_else(|| ApiError::not_found("delivery"))
@@ -354,7 +354,7 @@ async fn get(context: ApiContext, Path(id): Path<String>) -> Result<Json<Deliver
     let mut connection = context.connect().await?;
     let found = find_visible(&context, &mut connection, &id).await?;
     let about = actions::read_content(&mut connection, &found).await?;
-    let delivery = to_response(&context, &mut connection, found).await?;
+    let delivery = to_response(&context, &mut connection, &found).await?;
     let payload = RawValue::from_string(about.payload_text).map_err(|error| ApiError::internal(&error))?;
     let reason = actions::read_reason(&context.caller, &mut connection, DeliveryId::from_uuid(delivery.id)).await?;
     let StoredReceipt { relay, provider_message_id } =

@@ -14,15 +14,16 @@ use tracing::Instrument;
 
 use super::context::ApiContext;
 use super::idempotency::IdempotencyKey;
-use super::limits::{BODY_TIMEOUT, MAX_BODY_BYTES, REQUEST_TIMEOUT};
+use super::limits::{BODY_TIMEOUT, MAX_BODY_BYTES};
 use super::problem::{ApiError, LockTimeoutMarker, rejection_to_problem};
 use super::tokens::{self, TokenLookup};
 use super::{Api, OPENAPI_PATH, record};
+use crate::customer::ACTION_TIMEOUT;
 use crate::receivers::third_party::LockRetries;
 
 pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     // A statement keeps its connection if the client hangs up. In a task of its own, the request keeps its limits as long.
-    let handling = async move { timeout(REQUEST_TIMEOUT, authorize_and_run(&api, request, next)).await };
+    let handling = async move { timeout(ACTION_TIMEOUT, authorize_and_run(&api, request, next)).await };
     let mut response = match tokio::spawn(handling.in_current_span()).await {
         Ok(Ok(Ok(response))) => rejection_to_problem(response).await,
         Ok(Ok(Err(error))) => error.into_response(),

@@ -17,7 +17,6 @@ use super::tokens::Token;
 use crate::model::mutex::IgnorePoison;
 
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// An event or a mail may have more.
 pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 /// A body above this size takes memory several times over, and a connection for long. So only two are handled at a time.

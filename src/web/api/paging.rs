@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
 use super::problem::ApiError;
+use crate::customer::MAX_PAGE_SIZE;
 
 const DEFAULT_PAGE_SIZE: u32 = 50;
-const MAX_PAGE_SIZE: u32 = 100;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
