@@ -3,6 +3,7 @@
 
 mod channels;
 mod commands;
+mod customer;
 mod database;
 mod database_guard;
 mod demo;
