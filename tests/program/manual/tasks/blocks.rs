@@ -348,28 +348,6 @@ pub async fn mock_resend(settings: &mut Settings) -> std::io::Result<(Receiver, 
 }
 
 // docs/webhooks.md
-pub mod add_endpoint {
-use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, endpoint_secret};
-use postrider::{Postrider, queue::Operator, receivers};
-use sqlx::PgConnection;
-use std::error::Error;
-
-pub async fn add_endpoint(
-    post: &Postrider,
-    tx: &mut PgConnection,
-    customer: &str,
-    url: &str,
-    by: &Operator,
-) -> Result<String, Box<dyn Error>> {
-    let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
-    let mut settings = EndpointSettings::default();
-    settings.customer = Some(customer.into());
-    let id = receivers::add(&Endpoints, tx, Some(url), &settings, &post.address_policy(), by).await?;
-    Ok(endpoint_secret(tx, &key, EndpointId(id.parse()?)).await?.ok_or("no such endpoint")?.to_text())
-}
-}
-
-// docs/webhooks.md
 pub mod send_paid {
 use postrider::{Postrider, WebhookEvent};
 use sqlx::PgConnection;
@@ -388,59 +366,126 @@ pub async fn send_paid(post: &Postrider, tx: &mut PgConnection, customer: &str) 
 }
 
 // docs/webhooks.md
-pub mod webhooks_of {
-use postrider::channels::webhook;
-use postrider::queue::{self, DeliveryRow, Filter};
-use sqlx::PgConnection;
+pub mod list_endpoints {
+use axum::extract::{Path, State};
+use axum::{Extension, Json, Router, http::StatusCode, routing};
+use postrider::channels::webhook::{EndpointId, EndpointSettings};
+use postrider::{Customer, CustomerError, Postrider, queue::Operator};
+use serde_json::{Value, json};
 
-pub async fn webhooks_of(tx: &mut PgConnection, customer: &str) -> sqlx::Result<Vec<DeliveryRow>> {
-    let mut rows = Vec::new();
-    for endpoint in webhook::endpoints(tx, Some(customer)).await? {
-        let owner = Some(endpoint.id.to_string());
-        let filter = Filter { owner, subject: Some(customer.into()), ..Filter::default() };
-        rows.extend(queue::search(tx, &filter, 50).await?.rows);
-    }
-    Ok(rows)
+/// Your authentication leaves this in each request.
+#[derive(Clone)]
+pub struct Session {
+    pub customer: String,
+    pub user: Operator,
+}
+
+#[derive(serde::Deserialize)]
+pub struct NewEndpoint {
+    url: String,
+    event_types: Option<Vec<String>>,
+}
+
+type Reply<T> = Result<T, (StatusCode, String)>;
+
+pub fn routes(post: Postrider) -> Router {
+    Router::new()
+        .route("/endpoints", routing::get(list_endpoints).post(add_endpoint))
+        .route("/endpoints/{id}", routing::delete(remove_endpoint))
+        .with_state(post)
+}
+
+pub async fn list_endpoints(State(post): State<Postrider>, session: Extension<Session>) -> Reply<Json<Value>> {
+    let endpoints = customer(&post, &session)?.list().await.map_err(to_reply)?;
+    let rows = endpoints.into_iter().map(|listed| {
+        let endpoint = listed.details.endpoint;
+        json!({ "id": endpoint.id, "url": endpoint.url, "hold": listed.hold_kind })
+    });
+    Ok(Json(rows.collect()))
+}
+
+/// Returns the `whsec_…` secret with which the customer verifies each message.
+async fn add_endpoint(State(post): State<Postrider>, session: Extension<Session>, Json(new): Json<NewEndpoint>) -> Reply<String> {
+    let customer = customer(&post, &session)?;
+    let mut settings = EndpointSettings::default();
+    settings.event_types = new.event_types; // such as `invoice.*`; `None` means all
+    let id = customer.add(&new.url, settings).await.map_err(to_reply)?;
+    Ok(customer.secret(id).await.map_err(to_reply)?.to_text())
+}
+
+async fn remove_endpoint(State(post): State<Postrider>, session: Extension<Session>, Path(id): Path<EndpointId>) -> Reply<()> {
+    customer(&post, &session)?.remove(id).await.map_err(to_reply)
+}
+
+fn customer(post: &Postrider, session: &Session) -> Reply<Customer> {
+    post.customer(&session.customer, &session.user).map_err(to_reply)
+}
+
+fn to_reply(error: CustomerError) -> (StatusCode, String) {
+    let status = match &error {
+        CustomerError::NotFound => StatusCode::NOT_FOUND, // also for another customer's id
+        CustomerError::Forbidden(_) => StatusCode::FORBIDDEN,
+        CustomerError::Conflict(_) => StatusCode::CONFLICT,
+        CustomerError::Invalid(_) => StatusCode::UNPROCESSABLE_ENTITY,
+        CustomerError::Busy => StatusCode::SERVICE_UNAVAILABLE,
+        other => {
+            eprintln!("{other:?}");
+            StatusCode::INTERNAL_SERVER_ERROR
+        }
+    };
+    (status, error.to_string())
 }
 }
 
 // docs/webhooks.md
 pub mod manage_endpoint {
-use postrider::Postrider;
-use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, Replay, rotate_endpoint_secret};
-use postrider::queue::{Operator, Period};
-use postrider::receivers::{self, Change};
-use sqlx::PgConnection;
-use std::error::Error;
+use postrider::channels::webhook::{EndpointId, EndpointSettings};
+use postrider::queue::Period;
+use postrider::receivers::{Change, Tested};
+use postrider::{Customer, CustomerError};
 
-pub async fn manage_endpoint(
-    post: &Postrider,
-    tx: &mut PgConnection,
-    id: EndpointId,
-    by: &Operator,
-) -> Result<String, Box<dyn Error>> {
-    let endpoint = receivers::get(&Endpoints, tx, &id.to_string()).await?.ok_or("no such endpoint")?;
-
-    // Pause it, record a test message, and resume it.
-    receivers::hold(tx, &endpoint, by).await?;
-    receivers::test(&Endpoints, tx, &endpoint).await?;
-    receivers::release(&Endpoints, tx, &endpoint, by).await?;
+pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str) -> Result<String, CustomerError> {
+    // Pause it. Its messages wait.
+    customer.hold(id).await?;
 
     // Change its URL, also for the messages that wait.
     let mut change = Change::<EndpointSettings>::default();
-    change.url = Some("https://hooks.acme.example/new".into());
+    change.url = Some(new_url.into());
     change.redirect_waiting = true;
-    receivers::change(&Endpoints, tx, &endpoint, &change, &post.address_policy(), by).await?;
+    change.settings.description = Some("billing".into());
+    customer.change(id, change).await?;
 
-    // Send its failed messages again. Release it too if it is held, as it is after a 410.
-    Replay::of(Period::default()).send(tx, id, by).await?;
+    // Send a test message, which passes the hold. This waits for up to 15 s.
+    match customer.test(id).await? {
+        Tested::Accepted => println!("It works."),
+        Tested::NotAccepted { error, meaning } => println!("It failed: {}", meaning.unwrap_or(error)),
+        Tested::NotSent => println!("The test message still waits."),
+    }
+
+    // Resume it. This also ends an automatic hold, such as that after a 410.
+    customer.release(id).await?;
+
+    // Send all its failed messages again. Set `since` or `until` for a shorter period.
+    customer.replay(id, Period::default()).await?;
 
     // Rotate its secret. For a day, each message is signed with the old one too.
-    let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
-    let secret = rotate_endpoint_secret(tx, &key, id, by).await?.ok_or("no such endpoint")?;
+    Ok(customer.rotate(id).await?.to_text())
+}
+}
 
-    // Remove it, which cancels its pending and failed messages.
-    receivers::remove(&Endpoints, tx, &endpoint, by).await?;
-    Ok(secret.to_text())
+// docs/webhooks.md
+pub mod deliveries_of {
+use postrider::channels::webhook::EndpointId;
+use postrider::queue::{DeliveryRow, Filter};
+use postrider::{Customer, CustomerError, send::DeliveryId};
+
+pub async fn deliveries_of(customer: &Customer, id: EndpointId) -> Result<Vec<DeliveryRow>, CustomerError> {
+    let filter = Filter { owner: Some(id.to_string()), ..Filter::default() };
+    Ok(customer.deliveries(&filter, None, 50).await?.rows)
+}
+
+/// `id` is the `id` of a row.
+pub async fn resend(customer: &Customer, id: uuid::Uuid) -> Result<DeliveryId, CustomerError> {
+    customer.resend(DeliveryId::from_uuid(id)).await
 }
 }

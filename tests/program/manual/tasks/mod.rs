@@ -17,18 +17,20 @@ use postrider::local::ca::Ca;
 use postrider::local::https::{Answer, Receiver, Request};
 use postrider::local::mailbox::{Mailbox, Received};
 use postrider::queue::{self, Operator};
+use postrider::receivers;
 use postrider::{Key, Mail, Postrider, Settings};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 use tempfile::TempDir;
 
-use self::blocks::add_endpoint::add_endpoint;
+use self::blocks::deliveries_of::{deliveries_of, resend};
+use self::blocks::list_endpoints::{Session, routes};
 use self::blocks::mail_of::mail_of;
 use self::blocks::send_code::send_code;
 use self::blocks::send_paid::send_paid;
 use self::blocks::status_of::{cancel, retry, status_of};
-use self::blocks::webhooks_of::webhooks_of;
 use self::blocks::welcome::welcome;
+use support::http::Response;
 use support::outbound::dns::{Dns, Found};
 use support::program::{TIMEOUT, secret};
 use support::{TempDirExt, TestDatabase, eventually, sized, temp_dir};
@@ -94,6 +96,25 @@ impl Host {
 
 fn operator() -> Operator {
     Operator::new("support").unwrap()
+}
+
+/// Sends a request to the manual's routes for endpoints, in a session of `customer`.
+async fn ask_as(post: &Postrider, customer: &str, request: &str, body: Value) -> Response {
+    let session = Session { customer: customer.into(), user: operator() };
+    let routes = routes(post.clone()).layer(axum::Extension(session));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let request = support::http::Request::new(listener.local_addr().unwrap(), request);
+    tokio::select! {
+        _ = axum::serve(listener, routes).into_future() => panic!("the server has ended"),
+        response = request.header("Content-Type", "application/json").body(&body.to_string()).send() => response,
+    }
+}
+
+/// Returns the secret of the new endpoint.
+async fn add_endpoint(post: &Postrider, customer: &str, url: &str) -> String {
+    let response = ask_as(post, customer, "POST /endpoints", json!({ "url": url })).await;
+    assert_eq!(response.status, 200, "{}", response.body);
+    response.body
 }
 
 #[test]
@@ -197,7 +218,7 @@ async fn the_secret_of_a_new_endpoint_verifies_its_webhook_also_after_a_reload()
         fs::remove_file(host.scratch.join("webhook.key"))?;
         secret(&host.scratch, "webhook.key");
         let path = format!("/{customer}");
-        let shown = add_endpoint(post, tx, customer, &host.receiver.url(&path), &operator()).await?;
+        let shown = add_endpoint(post, customer, &host.receiver.url(&path)).await;
         send_paid(post, tx, customer).await?;
         let request = host.request_to(&path).await;
         standardwebhooks::Webhook::new(&shown)?.verify(&request.body, &request.headers)?;
@@ -208,6 +229,7 @@ async fn the_secret_of_a_new_endpoint_verifies_its_webhook_also_after_a_reload()
         tokio::time::timeout(TIMEOUT, old_actors.ended()).await?;
         let id = webhook::endpoints(tx, Some(customer)).await?[0].id;
         assert_ne!(webhook::endpoint_secret(tx, &post.webhook_key().unwrap(), id).await?.unwrap().to_text(), shown);
+        assert_ne!(post.customer(customer, &operator())?.secret(id).await?.to_text(), shown);
     }
     Ok(())
 }
@@ -217,12 +239,20 @@ async fn a_reload_takes_away_a_network_and_the_webhook_key() -> Done {
     let mut host = Host::new().await;
     let (post, tx) = &mut host.start().await;
     let url = host.receiver.url("/in");
-    add_endpoint(post, tx, "acme", &url, &operator()).await?;
+    add_endpoint(post, "acme", &url).await;
+    let mut settings = webhook::EndpointSettings::default();
+    settings.customer = Some("mill".into());
+    let mut add_as_operator = async || {
+        receivers::add(&webhook::Endpoints, tx, Some(&url), &settings, &post.address_policy(), &operator()).await
+    };
+    add_as_operator().await?;
 
     host.settings.networks.allow_network_for_tests_and_demos.clear();
     post.reload(host.settings.clone()).await?;
-    let refusal = add_endpoint(post, tx, "mill", &url, &operator()).await.unwrap_err();
+    let refusal = add_as_operator().await.unwrap_err();
     assert!(refusal.to_string().contains("not public"), "{refusal}");
+    let refused = ask_as(post, "mill", "POST /endpoints", json!({ "url": url })).await;
+    assert!(refused.status == 422 && refused.body.contains("not public"), "{}", refused.body);
 
     host.settings.webhook_key.clear();
     post.reload(host.settings.clone()).await?;
@@ -235,19 +265,28 @@ async fn a_customers_webhooks_are_found_behind_newer_ones_and_its_endpoint_is_ma
     let mut host = Host::new().await;
     host.settings.send = false;
     let (post, tx) = &mut host.start().await;
-    let old_secret = add_endpoint(post, tx, "acme", &host.receiver.url("/acme"), &operator()).await?;
-    add_endpoint(post, tx, "mill", &host.receiver.url("/mill"), &operator()).await?;
+    let old_secret = add_endpoint(post, "acme", &host.receiver.url("/acme")).await;
+    add_endpoint(post, "mill", &host.receiver.url("/mill")).await;
+    let listed = ask_as(post, "acme", "GET /endpoints", Value::Null).await.is(200);
+    let id = webhook::endpoints(tx, Some("acme")).await?[0].id;
+    assert_eq!(listed, json!([{ "id": id, "url": host.receiver.url("/acme"), "hold": null }]));
+    let acme = post.customer("acme", &operator())?;
     send_paid(post, tx, "acme").await?;
     let newer = sqlx::query("select postrider.send_webhook('mill', 'invoice.paid', '{}') from generate_series(1, $1)");
     newer.bind(sized(100, 25_000)).execute(&mut *tx).await?;
-    let rows = webhooks_of(tx, "acme").await?;
+    let rows = deliveries_of(&acme, id).await?;
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.reference())), [Some("invoice 7")]);
 
-    let id = webhook::endpoints(tx, Some("acme")).await?[0].id;
     assert_eq!(owners_meant(tx, &"webhook".parse()?, "acme").await?, [id.to_string()]);
-    assert_ne!(blocks::manage_endpoint::manage_endpoint(post, tx, id, &operator()).await?, old_secret);
+    let new_url = host.receiver.url("/new");
+    assert_ne!(blocks::manage_endpoint::manage_endpoint(&acme, id, &new_url).await?, old_secret);
+    host.database.execute("update postrider.deliveries set last_error = '503' where subject = 'acme'").await;
+    assert_eq!(resend(&acme, rows[0].id).await?.as_uuid(), rows[0].id);
+    let removal = format!("DELETE /endpoints/{id}");
+    assert_eq!(ask_as(post, "mill", &removal, Value::Null).await.status, 404);
+    assert_eq!(ask_as(post, "acme", &removal, Value::Null).await.status, 200);
     let row = queue::get(tx, postrider::send::DeliveryId::from_uuid(rows[0].id)).await?.unwrap();
-    assert_eq!([row.status, row.destination], ["cancelled", "https://hooks.acme.example/new"]);
+    assert_eq!([row.status, row.destination], ["cancelled", &new_url]);
     Ok(())
 }
 
