@@ -4,7 +4,7 @@ use crate::customer::{ActionError, NameError};
 use crate::model::delivery::MAX_KEY_BYTES;
 use crate::model::event::RecordError;
 
-/// A call of a [`Customer`](super::Customer) was refused or failed. You can show the text of each to the customer.
+/// A call of a [`Customer`](super::Customer) was refused or failed. No text has a secret or another customer's data.
 ///
 /// The first four are refusals, which change nothing. Each variant names the status that the HTTP API gives a customer's token.
 #[derive(Debug, thiserror::Error)]

@@ -20,13 +20,11 @@ use crate::receivers::{Change, Changed, Listed, Tested};
 /// **It does not limit the rate of calls,** so limit that in your routes, most of all for [`test`](Self::test) and [`resend`](Self::resend).
 ///
 /// ```
-/// use postrider::channels::webhook::EndpointSettings;
+/// use postrider::channels::webhook::{EndpointId, EndpointSettings};
 /// use postrider::{CustomerError, Postrider, queue::Operator};
 ///
-/// async fn add_endpoint(post: &Postrider, user: &Operator, url: &str) -> Result<String, CustomerError> {
-///     let customer = post.customer("acme", user)?;
-///     let id = customer.add(url, EndpointSettings::default()).await?;
-///     Ok(customer.secret(id).await?.to_text())
+/// async fn add_endpoint(post: &Postrider, user: &Operator, url: &str) -> Result<EndpointId, CustomerError> {
+///     post.customer("acme", user)?.add(url, EndpointSettings::default()).await
 /// }
 /// ```
 ///
@@ -158,6 +156,7 @@ impl Customer {
     /// # Errors
     /// - `Forbidden`: an operator holds the endpoint.
     /// - `Conflict`: an operator holds all webhooks.
+    /// - `Busy`: the message may have been recorded, and is then retried like any other.
     pub async fn test(&self, id: EndpointId) -> Result<Tested, CustomerError> {
         calls::test(self.caller(), id).await
     }

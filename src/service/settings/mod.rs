@@ -159,7 +159,7 @@ pub struct Settings {
     #[arg(help_heading = API_HEADING)]
     pub api_per_second: NonZeroU32,
 
-    /// A customer's token cannot add an endpoint if the customer already has this many.
+    /// A customer cannot add an endpoint, by token or in Rust, if it already has this many.
     #[arg(long, env = "POSTRIDER_API_ENDPOINTS_PER_CUSTOMER", value_name = "N", default_value_t = of_api::DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER)]
     #[arg(help_heading = API_HEADING)]
     pub api_endpoints_per_customer: NonZeroU32,

@@ -391,6 +391,7 @@ type Reply<T> = Result<T, (StatusCode, String)>;
 pub fn routes(post: Postrider) -> Router {
     Router::new()
         .route("/endpoints", routing::get(list_endpoints).post(add_endpoint))
+        .route("/endpoints/{id}/secret", routing::get(show_secret))
         .route("/endpoints/{id}", routing::delete(remove_endpoint))
         .with_state(post)
 }
@@ -404,13 +405,15 @@ pub async fn list_endpoints(State(post): State<Postrider>, session: Extension<Se
     Ok(Json(rows.collect()))
 }
 
-/// Returns the `whsec_…` secret with which the customer verifies each message.
 async fn add_endpoint(State(post): State<Postrider>, session: Extension<Session>, Json(new): Json<NewEndpoint>) -> Reply<String> {
-    let customer = customer(&post, &session)?;
     let mut settings = EndpointSettings::default();
     settings.event_types = new.event_types; // such as `invoice.*`; `None` means all
-    let id = customer.add(&new.url, settings).await.map_err(to_reply)?;
-    Ok(customer.secret(id).await.map_err(to_reply)?.to_text())
+    Ok(customer(&post, &session)?.add(&new.url, settings).await.map_err(to_reply)?.to_string())
+}
+
+/// Returns the `whsec_…` secret with which the customer verifies each message.
+async fn show_secret(State(post): State<Postrider>, session: Extension<Session>, Path(id): Path<EndpointId>) -> Reply<String> {
+    Ok(customer(&post, &session)?.secret(id).await.map_err(to_reply)?.to_text())
 }
 
 async fn remove_endpoint(State(post): State<Postrider>, session: Extension<Session>, Path(id): Path<EndpointId>) -> Reply<()> {
@@ -448,7 +451,7 @@ pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str)
     // Pause it. Its messages wait.
     customer.hold(id).await?;
 
-    // Change its URL, also for the messages that wait.
+    // Change its URL, also for the messages that wait. A setting that is `None` stays, so name `*` for all event types.
     let mut change = Change::<EndpointSettings>::default();
     change.url = Some(new_url.into());
     change.redirect_waiting = true;
@@ -465,7 +468,7 @@ pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str)
     // Resume it. This also ends an automatic hold, such as that after a 410.
     customer.release(id).await?;
 
-    // Send all its failed messages again. Set `since` or `until` for a shorter period.
+    // Send all its failed messages again, and count them. For a shorter period, set `since` or `until` to a `DateTime<Utc>`.
     customer.replay(id, Period::default()).await?;
 
     // Rotate its secret. For a day, each message is signed with the old one too.

@@ -112,9 +112,11 @@ async fn ask_as(post: &Postrider, customer: &str, request: &str, body: Value) ->
 
 /// Returns the secret of the new endpoint.
 async fn add_endpoint(post: &Postrider, customer: &str, url: &str) -> String {
-    let response = ask_as(post, customer, "POST /endpoints", json!({ "url": url })).await;
-    assert_eq!(response.status, 200, "{}", response.body);
-    response.body
+    let added = ask_as(post, customer, "POST /endpoints", json!({ "url": url })).await;
+    assert_eq!(added.status, 200, "{}", added.body);
+    let secret = ask_as(post, customer, &format!("GET /endpoints/{}/secret", added.body), Value::Null).await;
+    assert_eq!(secret.status, 200, "{}", secret.body);
+    secret.body
 }
 
 #[test]
