@@ -33,7 +33,12 @@ impl<'a> SecretAccess<'a> {
         let replicas = replicas(connection).await?;
         let key = caller.config.webhook_key.as_ref().filter(|key| key.is_used_by(&replicas) != Some(false));
         let why = "this replica lacks the key that signs webhooks; give every replica the same --webhook-key (Settings.webhook_key)";
-        Ok(Self { caller, id: endpoint_id(endpoint), key: key.ok_or_else(|| ActionError::Conflict(why.into()))? })
+        let Some(key) = key else {
+            // Only an operator can fix this, and a customer may be the only one who sees the refusal.
+            tracing::warn!("cannot show or rotate an endpoint's secret: {why}");
+            return Err(ActionError::Conflict(why.into()));
+        };
+        Ok(Self { caller, id: endpoint_id(endpoint), key })
     }
 
     pub(crate) async fn read(&self, connection: &mut PgConnection) -> Result<EndpointSecret, ActionError> {
