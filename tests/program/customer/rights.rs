@@ -60,7 +60,7 @@ const ROWS: &str = "select concat(
 
 /// Acme's endpoints and deliveries and the history, without times and ids.
 const SUMMARY: &str = "select concat_ws(' | ',
-    (select string_agg(concat_ws(' ', e.url, 'chosen:' || e.customer_url, e.event_types, nullif(e.description, ''),
+    (select string_agg(concat_ws(' ', 'url:' || e.url, 'chosen:' || e.customer_url, e.event_types, nullif(e.description, ''),
                                  'generation:' || e.generation, nullif(e.header_names, '{}'), 'rate:' || r.per_second,
                                  'hold:' || h.kind), ', ' order by e.id)
        from postrider.webhook_endpoints e
@@ -147,7 +147,7 @@ fn cases_of_own_endpoints(key: &WebhookKey) -> Vec<Case> {
         case("read under an operator's hold", Get(OWN), shows(json!([URL, "operator", null]))).given(OPERATOR_HOLD),
 
         case("change the URL", set("url", json!(NEW_URL)), does("chosen:https://new.example/in")),
-        case("save the same URL", set("url", json!(URL)), does("https://acme.example/in {invoice.*}")),
+        case("save the same URL", set("url", json!(URL)), does("url:https://acme.example/in {invoice.*}")),
         case("change to a private network", set("url", json!(PRIVATE_URL)), refused(422, "not public")),
         case("give it away", set("customer", json!("globex")), refused(403, "may not name another customer")),
         case("move stored headers", set("url", json!(NEW_URL)), refused(422, "do not follow")).after(set("bearer", json!("old"))),
