@@ -9,6 +9,8 @@ WORKDIR /source
 COPY . .
 # This has no cache mount, because Railway accepts one only with the id of a service in it.
 RUN cargo build --release --locked --bin postrider && strip target/release/postrider
+# The image of a Rust release is not rebuilt after the next release, so its own root certificates are out of date.
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates
 
 FROM ${DEBIAN_IMAGE}
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
