@@ -48,25 +48,37 @@ pub(super) struct AdminCredential {
 #[derive(Debug, Clone)]
 pub(super) struct AdminCredentials(Vec<AdminCredential>);
 
-enum AccountsError<'a> {
-    BadLine { number: usize, line: &'a str },
-    Empty,
+/// A line that is no account.
+struct BadLine<'a> {
+    number: usize,
+    line: &'a str,
+}
+
+/// The accounts of a file, which may be none.
+pub(super) struct CredentialsFile {
+    pub(super) credentials: AdminCredentials,
+    /// The error for the first line that is no account.
+    pub(super) bad_line: Option<Failure>,
 }
 
 impl AdminCredentials {
     /// Reads the file. If several lines have the same name, the last one counts, so a new password can be appended.
-    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+    pub(super) fn read(file: &Path) -> Result<CredentialsFile, Failure> {
         let refused = || Failure::new(Exit::Usage, "cannot use --admin-credentials (POSTRIDER_ADMIN_CREDENTIALS)");
         let text = text_file::read(file, SMALL).map_err(|error| refused().because(&error))?;
-        Self::from_lines(&text, parse_line).map_err(|error| {
-            let what = match error {
-                AccountsError::BadLine { number, .. } => {
-                    format!("line {number} of {} is not `name:role:hash`", file.display())
-                }
-                AccountsError::Empty => format!("{} has no admin accounts", file.display()),
-            };
-            refused().advise(format!("{what}; {CREATE_ACCOUNT_HINT}"))
-        })
+        let (credentials, bad_line) = Self::from_lines(&text, parse_line);
+        let bad_line = bad_line.map(|BadLine { number, .. }| {
+            refused()
+                .advise(format!("line {number} of {} is not `name:role:hash`; {CREATE_ACCOUNT_HINT}", file.display()))
+        });
+        if credentials.0.is_empty() && bad_line.is_none() {
+            tracing::warn!(
+                file = %file.display(),
+                next = CREATE_ACCOUNT_HINT,
+                "the file has no admin accounts, so nobody can sign in to the admin page"
+            );
+        }
+        Ok(CredentialsFile { credentials, bad_line })
     }
 
     /// Reads the lines from the value of `setting`. No error repeats a part of the value.
@@ -77,26 +89,31 @@ impl AdminCredentials {
             PasswordHash::new(&account.hash)
                 .is_ok_and(|it| it.hash.is_some_and(|hash| hash.len() >= argon2::Params::DEFAULT_OUTPUT_LEN))
         };
-        Self::from_lines(&text, |line| parse_line(line).filter(is_whole)).map_err(|error| {
-            let refused = |why: &str| Failure::new(Exit::Usage, format!("cannot use {setting}: {why}"));
-            match error {
-                AccountsError::BadLine { number, line } => {
-                    let (why, next) = explain_bad_line(line);
-                    refused(&format!("line {number} {why}")).advise(next)
-                }
-                AccountsError::Empty => refused("it has no admin accounts").advise(CREATE_ACCOUNT_HINT),
-            }
-        })
+        let refused = |why: &str| Failure::new(Exit::Usage, format!("cannot use {setting}: {why}"));
+        let (credentials, bad_line) = Self::from_lines(&text, |line| parse_line(line).filter(is_whole));
+        if let Some(BadLine { number, line }) = bad_line {
+            let (why, next) = explain_bad_line(line);
+            return Err(refused(&format!("line {number} {why}")).advise(next));
+        }
+        if credentials.0.is_empty() {
+            return Err(refused("it has no admin accounts").advise(CREATE_ACCOUNT_HINT));
+        }
+        Ok(credentials)
     }
 
-    fn from_lines(text: &str, parse: impl Fn(&str) -> Option<AdminCredential>) -> Result<Self, AccountsError<'_>> {
+    /// Also returns the first bad line. A bad line replaces the earlier ones of its name too, whose passwords may have leaked.
+    fn from_lines(text: &str, parse: impl Fn(&str) -> Option<AdminCredential>) -> (Self, Option<BadLine<'_>>) {
         let mut credentials: Vec<AdminCredential> = Vec::new();
+        let mut bad_line = None;
         for (number, line) in text_file::lines(text).filter(|(_, line)| !line.starts_with('#')) {
-            let credential = parse(line).ok_or(AccountsError::BadLine { number, line })?;
-            credentials.retain(|known| known.name() != credential.name());
-            credentials.push(credential);
+            let name = line.split(':').next().unwrap_or_default().trim();
+            credentials.retain(|known| known.name() != name);
+            match parse(line) {
+                Some(credential) => credentials.push(credential),
+                None => bad_line = bad_line.or(Some(BadLine { number, line })),
+            }
         }
-        if credentials.is_empty() { Err(AccountsError::Empty) } else { Ok(Self(credentials)) }
+        (Self(credentials), bad_line)
     }
 
     /// The login with this name.

@@ -1,4 +1,6 @@
 //! The logins of the admin page while `serve` runs. A change of their file takes effect at once.
+//!
+//! Only the file as it is now admits anyone. If a fault in it kept the earlier accounts, a removal could fail unnoticed.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -7,7 +9,7 @@ use std::time::{Instant, SystemTime};
 
 use crate::model::mutex::IgnorePoison;
 use crate::service::failure::Failure;
-use crate::service::http::credentials::AdminCredentials;
+use crate::service::http::credentials::{AdminCredentials, CredentialsFile};
 use crate::web::admin::Visitor;
 
 /// When a file was changed, and its size. `None` if it cannot be looked at.
@@ -23,6 +25,8 @@ pub(crate) struct ReloadingCredentials {
 struct LoadedCredentials {
     stamp: ModifiedTimeAndSize,
     credentials: AdminCredentials,
+    /// While the file cannot be read, `credentials` are not used. They only show afterwards whose sessions may go on.
+    is_unreadable: bool,
     /// When the line of a name changed. Sessions that began before have ended.
     changed_at: HashMap<String, Instant>,
 }
@@ -30,54 +34,71 @@ struct LoadedCredentials {
 impl ReloadingCredentials {
     pub(crate) fn read(file: PathBuf) -> Result<Self, Failure> {
         let stamp = read_file_stamp(&file);
-        let current =
-            LoadedCredentials { stamp, credentials: AdminCredentials::read(&file)?, changed_at: HashMap::new() };
+        let CredentialsFile { credentials, bad_line } = AdminCredentials::read(&file)?;
+        bad_line.map_or(Ok(()), Err)?;
+        let current = LoadedCredentials { stamp, credentials, is_unreadable: false, changed_at: HashMap::new() };
         Ok(Self { file: Some(file), current: Mutex::new(current) })
     }
 
     pub(super) fn without_file(credentials: AdminCredentials) -> Self {
-        let current = LoadedCredentials { stamp: None, credentials, changed_at: HashMap::new() };
+        let current = LoadedCredentials { stamp: None, credentials, is_unreadable: false, changed_at: HashMap::new() };
         Self { file: None, current: Mutex::new(current) }
     }
 
     /// The visitor with this name and password.
     pub(crate) fn verify(&self, name: &str, password: &str) -> Option<Visitor> {
-        let credentials = self.reload_if_changed().credentials.clone();
+        let credentials = self.reload_if_changed()?.credentials.clone();
         credentials.verify(name, password)
     }
 
     pub(crate) fn password_hash(&self, name: &str) -> Option<String> {
-        self.reload_if_changed().credentials.find(name).map(|login| login.hash.clone())
+        self.reload_if_changed()?.credentials.find(name).map(|login| login.hash.clone())
     }
 
     /// Whether the login of a session is still the one that it began with.
     pub(crate) fn is_session_valid(&self, visitor: &Visitor, session_began: Instant) -> bool {
-        let current = self.reload_if_changed();
+        let Some(current) = self.reload_if_changed() else { return false };
         let name = visitor.operator.name();
         current.credentials.find(name).is_some()
             && current.changed_at.get(name).is_none_or(|changed| *changed <= session_began)
     }
 
-    /// The logins as the file has them now. If it cannot be used, the last ones stay.
-    fn reload_if_changed(&self) -> MutexGuard<'_, LoadedCredentials> {
+    /// The logins as the file has them now. `None` if it cannot be read.
+    fn reload_if_changed(&self) -> Option<MutexGuard<'_, LoadedCredentials>> {
         let mut current = self.current.locked();
-        let Some(file) = &self.file else { return current };
+        let Some(file) = &self.file else { return Some(current) };
         let stamp = read_file_stamp(file);
-        if stamp != current.stamp {
-            current.stamp = stamp;
-            match AdminCredentials::read(file) {
-                Ok(credentials) => current.replace(credentials),
-                Err(failure) => {
+        // A change of the file's permissions leaves its stamp as it was.
+        if stamp == current.stamp && !current.is_unreadable {
+            return Some(current);
+        }
+        current.stamp = stamp;
+        match AdminCredentials::read(file) {
+            Ok(CredentialsFile { credentials, bad_line }) => {
+                current.replace(credentials);
+                if let Some(failure) = bad_line {
                     let (error, next) = failure.told();
                     tracing::error!(
                         error,
                         next,
-                        "the accounts of the admin page changed and cannot be read; the old ones stay"
+                        "a line of the admin accounts is damaged; only the others can sign in"
                     );
                 }
+                Some(current)
+            }
+            Err(failure) => {
+                if !current.is_unreadable {
+                    let (error, next) = failure.told();
+                    tracing::error!(
+                        error,
+                        next,
+                        "the admin accounts cannot be read; nobody can use the page until they can"
+                    );
+                }
+                current.is_unreadable = true;
+                None
             }
         }
-        current
     }
 }
 
@@ -88,6 +109,7 @@ impl LoadedCredentials {
             self.changed_at.insert(name.to_owned(), now);
         }
         self.credentials = credentials;
+        self.is_unreadable = false;
         tracing::info!("the accounts of the admin page were read again, because their file changed");
     }
 }
@@ -125,10 +147,43 @@ mod tests {
         assert_eq!(logins.verify("ada", "the second password"), Some(ada_visitor.clone()));
         assert!(logins.is_session_valid(&ada_visitor, Instant::now()), "a new session");
 
-        // Half a line, as while an editor writes, changes nothing.
-        std::fs::write(&file, "ada:vie").unwrap();
-        assert!(logins.is_session_valid(&bob_visitor, began));
         std::fs::write(&file, &new).unwrap();
         assert!(!logins.is_session_valid(&bob_visitor, began) && logins.verify("bob", "the password of bob").is_none());
+    }
+
+    #[test]
+    fn a_removal_works_whatever_is_left_of_the_file() {
+        const PASSWORD: &str = "the password of both";
+        let folder = support::temp_dir();
+        let file = folder.path().join("logins");
+        let [ada, bob] = ["ada", "bob"].map(|name| hash_password(name, CredentialRole::Viewer, PASSWORD).unwrap());
+        let both = format!("{ada}{bob}");
+        for (left, is_bob_left) in [
+            (String::new(), false),
+            (format!("# {ada}"), false),
+            (format!("{bob}carl:vie"), true),
+            (format!("{both}ada:viewer:locked\n"), true),
+        ] {
+            std::fs::write(&file, &both).unwrap();
+            let logins = ReloadingCredentials::read(file.clone()).unwrap();
+            let visitor = logins.verify("ada", PASSWORD).unwrap();
+            let began = Instant::now();
+            std::fs::write(&file, &left).unwrap();
+            assert!(logins.verify("ada", PASSWORD).is_none() && !logins.is_session_valid(&visitor, began), "{left}");
+            assert_eq!(logins.password_hash("bob").is_some(), is_bob_left, "{left}");
+            std::fs::write(&file, &both).unwrap();
+            assert!(!logins.is_session_valid(&visitor, began), "the session has ended for good: {left}");
+        }
+
+        let logins = ReloadingCredentials::read(file.clone()).unwrap();
+        let visitor = logins.verify("ada", PASSWORD).unwrap();
+        let began = Instant::now();
+        std::fs::remove_file(&file).unwrap();
+        assert!(logins.verify("ada", PASSWORD).is_none() && !logins.is_session_valid(&visitor, began));
+        std::fs::write(&file, &both).unwrap();
+        assert!(logins.is_session_valid(&visitor, began), "a file that was only away ends no session");
+
+        std::fs::write(&file, format!("{both}carl:vie")).unwrap();
+        assert!(ReloadingCredentials::read(file).is_err(), "a start refuses a damaged line");
     }
 }
