@@ -19,7 +19,8 @@ const FAILURE_BURST: u32 = 5;
 const THROTTLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum number of attempts in one queue. The last one waits for about half a minute, which proxies allow.
 const MAX_QUEUE_LEN: usize = 16;
-/// The maximum number of attempts of one client address in one queue.
+/// The maximum number of attempts of one client address in one queue, once that queue is half full. Before that, the address is
+/// not limited, because a proxy may show the same one for all clients.
 const MAX_QUEUED_PER_ADDRESS: usize = 2;
 /// Strangers choose any number of names, so those share queues.
 const SHARED_QUEUE_COUNT: u64 = 1024;
@@ -127,7 +128,8 @@ impl LoginThrottle {
         let address = address.map(|address| self.hasher.hash_one(address));
         let mut waiting = queue.waiting.locked();
         let of_address = waiting.iter().filter(|other| other.is_some() && **other == address).count();
-        if waiting.len() >= MAX_QUEUE_LEN || of_address >= MAX_QUEUED_PER_ADDRESS {
+        let is_half_full = waiting.len() >= MAX_QUEUE_LEN / 2;
+        if waiting.len() >= MAX_QUEUE_LEN || (is_half_full && of_address >= MAX_QUEUED_PER_ADDRESS) {
             return None;
         }
         waiting.push(address);
@@ -279,6 +281,18 @@ mod tests {
             throttle.verify(&LoginAttempt { address: Some("192.0.2.2"), ..correct_login(trust) }).await.unwrap();
             flood.join_all().await;
             assert!(hashes.load(Ordering::Relaxed) <= 22, "{hashes:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_all_clients_share_is_limited_only_in_a_half_full_queue() {
+        let proxy = Some("192.0.2.1");
+        for (waiting, is_admitted) in [(MAX_QUEUE_LEN / 2 - 1, true), (MAX_QUEUE_LEN / 2, false)] {
+            let (throttle, _) = counting_throttle();
+            let enqueue = |_| throttle.try_enqueue(QueueKey::Name("ann".to_owned()), proxy).unwrap();
+            let _others: Vec<QueuePermit> = (0..waiting).map(enqueue).collect();
+            let attempt = LoginAttempt { address: proxy, ..correct_login(TrustLevel::KnownName) };
+            assert_eq!(throttle.verify(&attempt).await.is_ok(), is_admitted, "behind {waiting}");
         }
     }
 
