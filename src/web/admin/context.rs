@@ -33,6 +33,8 @@ pub(super) struct RequestContext {
     pub(super) query: FormFields,
     pub(super) csrf_token: String,
     is_new_token: bool,
+    /// The end of the token's cookie.
+    secure_attribute: &'static str,
     /// For the frame of the page. The first connection of the request reads them.
     pub(super) held_channels: OnceLock<Vec<HeldChannel>>,
 }
@@ -63,6 +65,7 @@ impl FromRequestParts<Admin> for RequestContext {
             query,
             csrf_token,
             is_new_token,
+            secure_attribute: secure_attribute(&parts.headers),
             held_channels: OnceLock::new(),
         })
     }
@@ -96,6 +99,14 @@ impl ActionRequest {
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let pairs = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok()).flat_map(|all| all.split(';'));
     pairs.filter_map(|pair| pair.trim().split_once('=')).find(|(known, _)| *known == name).map(|(_, value)| value)
+}
+
+/// The attribute that keeps a cookie off plain HTTP, if a proxy has received the request over TLS. Each further proxy may append
+/// its own protocol, so the first one is the browser's.
+pub(super) fn secure_attribute(headers: &HeaderMap) -> &'static str {
+    let protocols = headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let is_tls = protocols.split(',').next().is_some_and(|first| first.trim().eq_ignore_ascii_case("https"));
+    if is_tls { "; Secure" } else { "" }
 }
 
 /// Checks the headers that browsers use to name the origin of a request. A request without them passes, so
@@ -185,7 +196,10 @@ impl RequestContext {
     fn with_csrf_cookie(&self, mut response: Response) -> Response {
         if self.is_new_token {
             let path = if self.base.is_empty() { "/" } else { &self.base };
-            let cookie = format!("{CSRF_COOKIE}={}; Path={path}; SameSite=Strict; HttpOnly", self.csrf_token);
+            let cookie = format!(
+                "{CSRF_COOKIE}={}; Path={path}; SameSite=Strict; HttpOnly{}",
+                self.csrf_token, self.secure_attribute
+            );
             if let Ok(cookie) = HeaderValue::try_from(cookie) {
                 response.headers_mut().append(SET_COOKIE, cookie);
             }

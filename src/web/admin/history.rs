@@ -40,7 +40,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let tab = |topic: Option<ActionTopic>| {
         let chosen = topic.map(|topic| ("topic", topic.as_str()));
         let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), addresses].concat());
-        json!({ "name": topic.map_or("all but sign-ins", ActionTopic::as_str), "chosen": filter.topic == topic, "query": query })
+        json!({ "name": tab_name(topic), "chosen": filter.topic == topic, "query": query })
     };
     let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(DATETIME_INPUT_FORMAT).to_string());
     Ok(json!({
@@ -58,6 +58,15 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         "back_to": page.next.filter(|_| page.is_truncated).map(|next| time_view(next.at, now)),
         "toggled": build_query(&fields.only(&[&FILTER_NAMES[..], &["after"]].concat()), context.toggled_masking_params()),
     }))
+}
+
+/// The topic `sign-ins` has no sign-ins to this page, which only the log has. So its tab names what it lists.
+const fn tab_name(topic: Option<ActionTopic>) -> &'static str {
+    match topic {
+        None => "all but portal tokens",
+        Some(ActionTopic::SignIns) => "portal tokens",
+        Some(topic) => topic.as_str(),
+    }
 }
 
 fn entry_view(context: &RequestContext, action: &HistoryEntry, now: DateTime<Utc>) -> Value {

@@ -1,6 +1,7 @@
 //! The login of [`Admin::with_login`]: sessions in memory, bounded in time and number.
 
 use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -16,10 +17,11 @@ use axum::routing::{get, post};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::json;
+use tracing::field::display;
 use url::form_urlencoded::{Serializer, parse};
 use uuid::Uuid;
 
-use super::context::{cookie, is_same_origin};
+use super::context::{cookie, is_same_origin, secure_attribute};
 use super::login_throttle::{LoginAttempt, LoginError, LoginThrottle, TrustLevel, VerifyPasswordFn};
 use super::view::render;
 use super::{Admin, MAX_BODY_BYTES, Visitor, middleware};
@@ -169,19 +171,25 @@ async fn log_in(
     let mark = state.browser_cookie_value(&name);
     let trust = state.trust_level(mark.as_deref(), &headers);
     let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };
+    // Anyone can send any text, and people type their password into the field for the name. So the log gets no other text than these.
+    let account = matches!(trust, TrustLevel::KnownBrowser | TrustLevel::KnownName).then_some(name.as_str());
+    let address = attempt.address.and_then(parse_address).map(display);
     let visitor = match state.login.throttle.verify(&attempt).await {
         Ok(visitor) => visitor,
         Err(LoginError::TooManyAttempts) => {
+            // Nothing limits the rate of these, and no password was checked.
+            tracing::debug!(account, address, "too many sign-ins to the admin page are waiting");
             let why = "Too many sign-ins are waiting. Try again in a minute, or in a browser that you have signed in with before.";
             return refused(StatusCode::TOO_MANY_REQUESTS, why);
         }
         Err(LoginError::InvalidCredentials) => {
-            tracing::warn!("failed login to the admin page");
+            tracing::warn!(account, address, "failed login to the admin page");
             return refused(StatusCode::FORBIDDEN, "The name or the password is wrong.");
         }
     };
+    tracing::info!(account = visitor.operator.name(), address, "successful login to the admin page");
     let token = state.login.start_session(visitor);
-    let secure = if headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https") { "; Secure" } else { "" };
+    let secure = secure_attribute(&headers);
     let (path, age) = (base.as_str(), SESSION_LIFETIME.as_secs());
     let session = format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
     let age = BROWSER_LIFETIME.as_secs();
@@ -195,6 +203,11 @@ async fn log_in(
 fn client_address(headers: &HeaderMap) -> Option<&str> {
     let last = headers.get_all("x-forwarded-for").iter().next_back()?;
     last.to_str().ok()?.rsplit(',').next().map(str::trim)
+}
+
+/// Some proxies add the client's port.
+fn parse_address(text: &str) -> Option<IpAddr> {
+    text.parse().ok().or_else(|| text.parse::<SocketAddr>().ok().map(|socket| socket.ip()))
 }
 
 async fn log_out(State(state): State<LoginState>, base: NestedPath, headers: HeaderMap) -> Response {

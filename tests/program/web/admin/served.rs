@@ -3,6 +3,7 @@
 use std::process::Stdio;
 
 use chrono::Utc;
+use postrider::internal::{CredentialRole, hash_password};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -399,5 +400,55 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     run(&["webhooks", "remove", added.trim(), "--database-url", &url]).await.ok();
     shows("GET /admin/history", &["removed endpoint acme"], &[]).await;
     assert_eq!(act("again").await.0, 400, "its endpoint is gone");
+    serve.terminate().await;
+}
+
+#[tokio::test]
+async fn sign_ins_are_logged_without_typed_text_and_the_last_account_can_be_removed() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let line = hash_password("ann", CredentialRole::Operator, "correct horse battery").unwrap();
+    std::fs::write(scratch.join("people"), line).unwrap();
+    let flags = ["--admin-credentials", &scratch.arg("people"), "--log", "info", "--log-format", "json"];
+    let serve = quiet(&scratch, &database, &flags).await;
+    let sign_in = async |serve: &Serve, form: &str, address: &str| {
+        send(serve, "POST /admin/login", &[("X-Forwarded-For", address)], form).await
+    };
+    let right = "name=ann&password=correct+horse+battery";
+    let session = cookie(&sign_in(&serve, right, "typed-text, 127.0.0.2").await);
+    sign_in(&serve, "name=ann&password=typed-text", "[::1]:4711").await;
+    sign_in(&serve, "name=typed-text&password=x", "typed-text").await;
+    for (protocol, is_secure) in [("https", true), ("https, http", true), ("http", false)] {
+        let page = send(&serve, "GET /admin", &[("Cookie", &session), ("X-Forwarded-Proto", protocol)], "").await;
+        let set = header(&page, "set-cookie");
+        assert!(set.starts_with("postrider_admin_token=") && set.ends_with("; Secure") == is_secure, "{set}");
+    }
+    let history = send(&serve, "GET /admin/history", &[("Cookie", &session)], "").await.2;
+    assert!(history.contains("sign-ins\">portal tokens<"), "{history}");
+
+    std::fs::write(scratch.join("people"), "").unwrap();
+    assert_eq!(send(&serve, "GET /admin", &[("Cookie", &session)], "").await.0, 303);
+    assert_eq!(sign_in(&serve, right, "127.0.0.3").await.0, 403);
+    let log = serve.terminate().await;
+    let logins: Vec<&str> = log.lines().filter(|line| line.contains("login to the admin page")).collect();
+    let expected = [
+        ("successful login", true, Some("127.0.0.2")),
+        ("failed login", true, Some("::1")),
+        ("failed login", false, None),
+        ("failed login", false, Some("127.0.0.3")),
+    ];
+    assert_eq!(logins.len(), expected.len(), "{log}");
+    for (line, (words, has_account, address)) in logins.into_iter().zip(expected) {
+        let logged = line.split_once("\"address\":\"").and_then(|(_, rest)| rest.split('"').next());
+        assert!(
+            line.contains(words) && line.contains("\"account\":\"ann\"") == has_account && logged == address,
+            "{line}"
+        );
+    }
+    assert!(!log.contains("typed-text") && !log.contains("horse") && log.contains("has no admin accounts"), "{log}");
+
+    // The restart must neither fail, which would stop all mail, nor open the page.
+    let serve = quiet(&scratch, &database, &flags).await;
+    assert_eq!(send(&serve, "GET /admin", &[], "").await.0, 303);
+    assert_eq!(sign_in(&serve, right, "127.0.0.3").await.0, 403);
     serve.terminate().await;
 }
