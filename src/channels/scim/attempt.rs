@@ -22,6 +22,7 @@ use super::other_directory::needs_other_tables;
 use super::peer::{RequestPurpose, ScimPeer};
 use super::provision::{DesiredAndLink, Provisioner, read_error_outcome, read_subject_state};
 use super::quirks::QuirkCache;
+use super::shared_ids::unlink_others;
 use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
@@ -121,6 +122,8 @@ impl ScimSender {
             may_lack_address: false,
             lost: Vec::new(),
             left_out: Vec::new(),
+            newly_linked: Vec::new(),
+            reassigned: Vec::new(),
             may_be_disabled,
         };
         // End the attempt before the engine does. The observations so far are then written, so that a slow destination is
@@ -158,7 +161,17 @@ impl ScimSender {
             provisioner.observe(RemoteObservation::Linked(subject, link.invalidate_with_etag(None)));
         }
         provisioner.save_member_progress(None);
-        let Provisioner { observations, has_arrived, lost, mut left_out, may_be_disabled, peer, .. } = provisioner;
+        let Provisioner {
+            observations,
+            has_arrived,
+            lost,
+            mut left_out,
+            newly_linked,
+            reassigned,
+            may_be_disabled,
+            peer,
+            ..
+        } = provisioner;
         // Restoring a user marks the user's memberships dirty. Another restore could go on for ever, without any wait.
         if !left_out.is_empty() && handled.members > 0 && lease.attempt == 1 {
             tracing::warn!(
@@ -184,6 +197,7 @@ impl ScimSender {
         let handled =
             if has_succeeded || matches!(subject, Subject::Group(_)) { handled } else { HandledMarkCounts::default() };
         let concerns_groups = match subject {
+            _ if !reassigned.is_empty() => true,
             // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
             // the writing of its observations and the search for groups.
             Subject::User(_) => has_arrived || !dirty.is_empty() || (has_succeeded && lease.attempt > 1),
@@ -203,7 +217,17 @@ impl ScimSender {
             for remote_id in &dirty {
                 mark_memberships_dirty(&mut *connection, id, remote_id).await?;
             }
-            store_observations(&mut *connection, lease, id, &observations, handled).await?;
+            for observation in &observations {
+                if let RemoteObservation::Linked(owner, link) = observation
+                    && newly_linked.contains(owner)
+                    && unlink_others(&mut *connection, id, *owner, &link.remote_id, Some(*owner)).await?
+                    && matches!(owner, Subject::User(_))
+                {
+                    dirty.push(&link.remote_id);
+                }
+            }
+            store_observations(&mut *connection, lease, id, &observations, &newly_linked, handled).await?;
+            dirty.extend(reassigned.iter().map(String::as_str));
             dirty.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
             match concerns_groups {
                 true => refresh_groups(connection, id, subject, &dirty, &left_out, directory.tables()).await,

@@ -6,6 +6,7 @@ use json_event_parser::{JsonEvent, LowLevelJsonParser};
 use postrider_actors::{Outcome, Reason};
 
 use super::flat_attributes::FlatAttributes;
+use super::subject::Subject;
 use crate::model::error_kinds::{ANSWER_TOO_LARGE, COMPRESSED_ANSWER};
 
 /// The maximum size of an id or a version. Real ones are shorter.
@@ -71,6 +72,8 @@ pub(super) struct Resource {
     pub(super) version: Option<String>,
     pub(super) created: Option<DateTime<Utc>>,
     pub(super) emails: Vec<String>,
+    /// Whether `emails` has an entry, even one with an empty address, as django-scim2 shows a user without any.
+    pub(super) has_email_entry: bool,
     /// The address that is marked as primary.
     pub(super) primary_email: Option<String>,
     /// All attributes, with [`BodySelection::Resources`].
@@ -80,7 +83,16 @@ pub(super) struct Resource {
 }
 
 impl Resource {
+    /// The name that users see, if the resource is of the same kind as `subject`.
+    pub(super) fn name(&self, subject: Subject) -> Option<&str> {
+        match subject {
+            Subject::User(_) => self.user_name.as_deref(),
+            Subject::Group(_) => self.display_name.as_deref(),
+        }
+    }
+
     fn end_email(&mut self, (address, is_primary): (Option<String>, bool)) {
+        self.has_email_entry = true;
         if is_primary {
             self.primary_email = address;
         }

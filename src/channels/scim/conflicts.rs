@@ -139,7 +139,7 @@ impl Provisioner<'_> {
         let linked = self.reads.with_connection(async |connection| {
             subjects_by_remote_id(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
         });
-        let linked = linked.await.map_err(read_error_outcome)?.remove(&found.id);
+        let linked = linked.await.map_err(read_error_outcome)?.into_values().flatten().next();
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
             Some(external_id) if linked.is_none() => {

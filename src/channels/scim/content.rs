@@ -21,6 +21,8 @@ const RESERVED_ATTRIBUTES: [&str; 5] = ["schemas", "id", "externalId", "meta", "
 /// Sent only when a user is created. Nothing about it is stored.
 const PASSWORD_ATTRIBUTE: &str = "password";
 pub(super) const ACTIVE_ATTRIBUTE: &str = "active";
+pub(super) const EMAILS_ATTRIBUTE: &str = "emails";
+pub(super) const EXTERNAL_ID_ATTRIBUTE: &str = "externalId";
 
 /// Whether a resource without a link belongs to a subject.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,17 +121,21 @@ impl DesiredResource {
         shares_name: bool,
         by_name: bool,
     ) -> Ownership {
-        let is_verified =
-            |address: &str| self.verified_emails.iter().any(|verified| verified.eq_ignore_ascii_case(address));
-        let is_proven = matches!(self.subject, Subject::Group(_))
-            || by_name
-            || emails.iter().map(String::as_str).chain([self.name()]).any(is_verified);
+        let is_proven =
+            matches!(self.subject, Subject::Group(_)) || by_name || self.has_verified_address(self.name(), emails);
         match theirs {
             Some(id) if id == self.external_id() => Ownership::Own,
             _ if shares_name || !is_proven => Ownership::Unproven,
             Some(_) => Ownership::Foreign,
             None => Ownership::Own,
         }
+    }
+
+    /// Whether a user's `name` or one of the user's `emails` is a verified address of the account.
+    pub(super) fn has_verified_address(&self, name: &str, emails: &[String]) -> bool {
+        let is_verified =
+            |address: &str| self.verified_emails.iter().any(|verified| verified.eq_ignore_ascii_case(address));
+        emails.iter().map(String::as_str).chain([name]).any(is_verified)
     }
 
     /// All attributes that requests set, except a group's members.
@@ -165,6 +171,11 @@ impl DesiredResource {
     /// Whether the last request gave the resource of `link` the same value of `attribute`.
     pub(super) fn is_attribute_in_sync(&self, attribute: &str, link: &ResourceLink) -> bool {
         self.attributes.get(attribute).is_some_and(|value| link.content.get(attribute) == Some(&digest_of(value)))
+    }
+
+    /// Whether the destination has once confirmed this value of `attribute`, and no other since.
+    pub(super) fn was_attribute_sent(&self, attribute: &str, link: &ResourceLink) -> bool {
+        self.attributes.get(attribute).is_some_and(|value| link.was_sent(attribute, value.clone()))
     }
 
     /// Whether requests name other e-mail addresses than the primary one.
@@ -315,7 +326,7 @@ pub(super) fn is_enabled(link: &ResourceLink) -> bool {
         && !link.dirty.attributes.iter().any(|name| name == ACTIVE_ATTRIBUTE)
 }
 
-fn digest_of(value: &Value) -> String {
+pub(super) fn digest_of(value: &Value) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, value.to_string().as_bytes()))
 }
 

@@ -11,7 +11,7 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::links::ResourceLink;
+use super::links::{ResourceLink, invalidate_digest};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
@@ -68,7 +68,7 @@ impl ResourceLink {
         // The names stay, so that an attribute that the host has dropped is still removed.
         for (name, digest) in self.content.iter_mut() {
             if dirty.iter().any(|dirty| dirty == name || dirty == ALL_ATTRIBUTES) {
-                digest.clear();
+                invalidate_digest(name, digest);
             }
         }
         if dirty.iter().any(|dirty| dirty == MEMBERS_ATTRIBUTE) {

@@ -3,16 +3,32 @@
 use std::collections::HashMap;
 
 use postrider_actors::Lease;
+use serde_json::Value;
 use sqlx::PgConnection;
 use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::content::AttributeDigests;
+use super::content::{AttributeDigests, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, digest_of};
 use super::dirty::{DirtyMarks, HandledMarkCounts};
 use super::paging::PagingState;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::{AccountId, DestinationId};
+
+/// The attributes that identify a resource. These digests outlast an invalidation, because a comparison must still recognize
+/// the resource while a change of them waits for a retry.
+const IDENTIFYING_ATTRIBUTES: [&str; 4] = [EXTERNAL_ID_ATTRIBUTE, "userName", "displayName", EMAILS_ATTRIBUTE];
+/// Precedes a digest that is no longer valid. No value has such a digest, so every release sends the attribute again.
+const INVALID_DIGEST_PREFIX: char = '?';
+
+/// Makes the digest of the attribute `name` differ from that of any value.
+pub(super) fn invalidate_digest(name: &str, digest: &mut String) {
+    if !IDENTIFYING_ATTRIBUTES.contains(&name) {
+        digest.clear();
+    } else if !digest.starts_with(INVALID_DIGEST_PREFIX) {
+        digest.insert(0, INVALID_DIGEST_PREFIX);
+    }
+}
 
 /// A subject's resource at a destination.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
@@ -20,7 +36,7 @@ pub(super) struct ResourceLink {
     pub(super) remote_id: String,
     /// The resource's version at the destination (RFC 7644 3.14), exactly as it was received.
     pub(super) etag: Option<String>,
-    /// The digests of the last content sent. Empty if it is not known or no longer valid.
+    /// The digests of the last content sent. None is valid if that content is not known.
     pub(super) content: Json<AttributeDigests>,
     /// The remote ids of a group's members.
     #[sqlx(try_from = "String")]
@@ -31,6 +47,8 @@ pub(super) struct ResourceLink {
     pub(super) unread_members: Option<Json<PagingState>>,
     #[sqlx(flatten)]
     pub(super) dirty: DirtyMarks,
+    /// Whether another subject was linked to the same resource when this link was read.
+    pub(super) is_shared: bool,
 }
 
 impl ResourceLink {
@@ -44,6 +62,7 @@ impl ResourceLink {
             missing: Vec::new(),
             unread_members: None,
             dirty: DirtyMarks::default(),
+            is_shared: false,
         }
     }
 
@@ -54,8 +73,12 @@ impl ResourceLink {
     }
 
     /// The link to a resource that another client has changed. A group's members may still be there.
-    pub(super) fn invalidate_with_etag(self, etag: Option<String>) -> Self {
-        Self { etag, content: Json::default(), ..self }
+    pub(super) fn invalidate_with_etag(mut self, etag: Option<String>) -> Self {
+        self.content.retain(|name, _| IDENTIFYING_ATTRIBUTES.contains(&name.as_str()));
+        for (name, digest) in self.content.iter_mut() {
+            invalidate_digest(name, digest);
+        }
+        Self { etag, ..self }
     }
 
     /// The link to a resource that an unnoted request may have changed.
@@ -66,7 +89,13 @@ impl ResourceLink {
 
     /// Whether the last content sent is known.
     pub(super) fn is_content_known(&self) -> bool {
-        !self.content.is_empty()
+        self.content.values().any(|digest| !digest.starts_with(INVALID_DIGEST_PREFIX))
+    }
+
+    /// Whether `value` is the last one of an identifying attribute that the destination has confirmed.
+    pub(super) fn was_sent(&self, attribute: &str, value: impl Into<Value>) -> bool {
+        let sent = self.content.get(attribute).map(|digest| digest.trim_start_matches(INVALID_DIGEST_PREFIX));
+        sent.is_some_and(|sent| sent == digest_of(&value.into()))
     }
 }
 
@@ -86,7 +115,10 @@ pub(super) async fn read_link(
     sqlx::query_as(
         "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
                 l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
-                array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members
+                array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members,
+                exists (select from postrider_identity.scim_links other
+                         where other.destination_id = l.destination_id and other.remote_id = l.remote_id
+                           and other.kind = l.kind and other.subject <> l.subject) as is_shared
            from postrider_identity.scim_links l
           where l.destination_id = $1 and l.subject = $2",
     )
@@ -96,16 +128,17 @@ pub(super) async fn read_link(
     .await
 }
 
-/// The subjects that these resources are linked to, by remote id.
+/// The subjects that these resources are linked to, by remote id. Several can [share one](super::shared_ids).
 pub(super) async fn subjects_by_remote_id(
     connection: &mut PgConnection,
     destination: DestinationId,
     kind: &str,
     remote_ids: &[&str],
-) -> Result<HashMap<String, Subject>, sqlx::Error> {
+) -> Result<HashMap<String, Vec<Subject>>, sqlx::Error> {
     let rows: Vec<(String, Uuid)> = sqlx::query_as(
         "select l.remote_id, l.subject from postrider_identity.scim_links l
-          where l.destination_id = $1 and l.remote_id = any ($2) and l.kind = $3",
+          where l.destination_id = $1 and l.remote_id = any ($2) and l.kind = $3
+          order by l.subject",
     )
     .bind(destination)
     .bind(remote_ids)
@@ -113,7 +146,11 @@ pub(super) async fn subjects_by_remote_id(
     .persistent(false)
     .fetch_all(connection)
     .await?;
-    Ok(rows.into_iter().map(|(remote_id, id)| (remote_id, Subject::from_kind(kind, id))).collect())
+    let mut subjects: HashMap<String, Vec<Subject>> = HashMap::new();
+    for (remote_id, id) in rows {
+        subjects.entry(remote_id).or_default().push(Subject::from_kind(kind, id));
+    }
+    Ok(subjects)
 }
 
 /// A group's members, parted into those that the destination has and those that it lacks.
@@ -260,11 +297,15 @@ pub(super) enum RemoteObservation {
 /// This happens before the outcome is stored and not with it, because outcomes without an effect are stored many at
 /// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
 /// disk: the outcome does, and follows in the log. `handled` counts the dirty marks that the observations resolve.
+///
+/// Only the subjects in `newly_linked` get a new link. The link of another one may have been deleted during the attempt, because its
+/// id is someone else's now, and must not come back.
 pub(super) async fn store_observations(
     connection: &mut PgConnection,
     lease: &Lease,
     destination: DestinationId,
     observations: &[RemoteObservation],
+    newly_linked: &[Subject],
     handled: HandledMarkCounts,
 ) -> Result<(), sqlx::Error> {
     // Each statement checks that the claim token `$2` still holds the delivery `$1`. `set_config` turns off the wait for the
@@ -276,7 +317,7 @@ pub(super) async fn store_observations(
         match observation {
             RemoteObservation::Linked(
                 subject,
-                ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty },
+                ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, is_shared: _ },
             ) => {
                 // The select adds no link if the destination has been removed in the meantime.
                 let upsert = fenced(
@@ -285,6 +326,8 @@ pub(super) async fn store_observations(
                      select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n')
                        from postrider_identity.scim_destinations d
                       where d.id = $3
+                        and ($15 or exists (select from postrider_identity.scim_links known
+                                             where known.destination_id = $3 and known.subject = $4 and known.remote_id = $6))
                         and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
                         and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'
                          on conflict (destination_id, subject) do update
@@ -305,6 +348,7 @@ pub(super) async fn store_observations(
                     .bind(dirty.members.lines())
                     .bind(handled.for_subject(*subject).members)
                     .bind(handled.for_subject(*subject).attributes)
+                    .bind(newly_linked.contains(subject))
                     .execute(&mut *connection)
                     .await?;
                 // Each statement has a part of the members, because all would need much memory. If the process ends in
@@ -312,11 +356,11 @@ pub(super) async fn store_observations(
                 for part in members.chunks().skip(1) {
                     let append = fenced(
                         "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
-                          where l.destination_id = $3 and l.subject = $4
+                          where l.destination_id = $3 and l.subject = $4 and l.remote_id = $6
                             and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
                             and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
                     );
-                    append.bind(subject.id()).bind(part).execute(&mut *connection).await?;
+                    append.bind(subject.id()).bind(part).bind(remote_id).execute(&mut *connection).await?;
                 }
             }
             RemoteObservation::Gone(subject) => {

@@ -30,6 +30,7 @@ mod destinations;
 mod dirty;
 mod flat_attributes;
 mod group_refresh;
+mod link_proof;
 mod links;
 mod member_list;
 mod members;
@@ -44,6 +45,7 @@ mod quirks;
 mod receivers;
 mod remote_ids;
 mod response;
+mod shared_ids;
 mod subject;
 mod synchronise;
 

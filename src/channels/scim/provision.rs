@@ -56,7 +56,7 @@ pub(super) struct Provisioner<'a> {
     pub(super) observations: Vec<RemoteObservation>,
     /// Subjects that this attempt has started on. Each is brought up to date only once.
     pub(super) visited: Vec<Subject>,
-    /// Whether a part of a group's members was sent, so that another attempt can go on from there.
+    /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from there.
     pub(super) has_progressed: bool,
     /// The change of a group's members that is being sent.
     pub(super) member_sync: Option<MemberSync>,
@@ -72,6 +72,10 @@ pub(super) struct Provisioner<'a> {
     pub(super) lost: Vec<String>,
     /// The remote ids of joiners that the group was sent without, because the destination has lost them.
     pub(super) left_out: Vec<String>,
+    /// The subjects whose resource this attempt has created or found.
+    pub(super) newly_linked: Vec<Subject>,
+    /// The remote ids that several accounts were linked to. The memberships of these ids have been marked dirty.
+    pub(super) reassigned: Vec<String>,
     /// Whether the account may have been disabled at the destination before this attempt.
     pub(super) may_be_disabled: bool,
 }
@@ -101,10 +105,14 @@ impl Provisioner<'_> {
     /// Brings the resource of `subject` to its wanted state: creates, updates or deletes it, or does nothing.
     pub(super) async fn reconcile(&mut self, subject: Subject) -> StepResult<()> {
         self.visited.push(subject);
-        let (content, mut link) = match self.prefetched_state.take() {
+        let mut state = match self.prefetched_state.take() {
             Some(state) => state,
             None => self.read_state(subject).await?,
         };
+        if Box::pin(self.resolve_shared_ids(subject, &state)).await? {
+            state = self.read_state(subject).await?;
+        }
+        let (content, mut link) = state;
         if let Some(dirty) = link.take_if(|link| !link.dirty.attributes.is_empty()) {
             let invalidated = link.insert(dirty.invalidate_dirty_attributes());
             self.observe(RemoteObservation::Linked(subject, invalidated.clone()));
@@ -184,8 +192,7 @@ impl Provisioner<'_> {
         // Without an id it could be neither changed nor deleted. Another attempt could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
         let link = content.link_after_update(ResourceLink::with_unknown_content(id, None), response.etag());
-        self.observe(RemoteObservation::Linked(subject, link.clone()));
-        self.has_arrived |= matches!(subject, Subject::User(_));
+        self.observe_new_link(subject, link.clone());
         // A new group has no members yet.
         if content.is_in_sync(&link) { Ok(()) } else { self.update(content, link, false).await }
     }
@@ -230,8 +237,7 @@ impl Provisioner<'_> {
     /// Links a resource that exists already, and updates it.
     async fn adopt(&mut self, content: DesiredResource, found: FoundResource) -> StepResult<()> {
         let link = ResourceLink::for_adopted_resource(content.subject, found.id, found.etag);
-        self.observe(RemoteObservation::Linked(content.subject, link.clone()));
-        self.has_arrived |= matches!(content.subject, Subject::User(_));
+        self.observe_new_link(content.subject, link.clone());
         self.update(content, link, false).await
     }
 
@@ -413,7 +419,7 @@ impl Provisioner<'_> {
     }
 
     /// Reads a resource by its id. `None` if the destination does not have it any longer.
-    async fn fetch_resource(&self, subject: Subject, id: &str) -> StepResult<Option<ParsedBody>> {
+    pub(super) async fn fetch_resource(&self, subject: Subject, id: &str) -> StepResult<Option<ParsedBody>> {
         let response = self.peer.read(subject, id, BodySelection::Nothing).await?;
         match response.outcome() {
             Outcome::Succeeded => {
@@ -471,6 +477,12 @@ impl Provisioner<'_> {
     fn observe_patch_support(&mut self, patches: bool) {
         self.observations.retain(|earlier| !matches!(earlier, RemoteObservation::SupportsPatch(_)));
         self.observations.push(RemoteObservation::SupportsPatch(patches));
+    }
+
+    fn observe_new_link(&mut self, subject: Subject, link: ResourceLink) {
+        self.observe(RemoteObservation::Linked(subject, link));
+        self.newly_linked.push(subject);
+        self.has_arrived |= matches!(subject, Subject::User(_));
     }
 
     /// Notes a fact about a subject's resource. It replaces earlier ones about the same subject.

@@ -73,7 +73,7 @@ pub async fn synchronise(
     destination: DestinationId,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    synchronise_except(connection, recorder, directory, destination, HashSet::new(), progress).await
+    synchronise_except(connection, recorder, directory, destination, HashSet::new(), HashSet::new(), progress).await
 }
 
 /// Like [`synchronise`], but sends every account and group again, whatever was sent before. This repairs a destination
@@ -98,13 +98,15 @@ pub async fn resend(
     synchronise(connection, recorder, directory, destination, progress).await
 }
 
-/// Like [`synchronise`], but does not compare the accounts again that were found `equal` a while ago.
+/// Like [`synchronise`], but does not compare the accounts again that were found `equal` a while ago. The older
+/// deliveries about the subjects in `replaced` are cancelled even if these get no new one.
 pub(super) async fn synchronise_except(
     connection: &mut PgConnection,
     recorder: &Recorder,
     directory: &dyn ProvisioningDirectory,
     destination: DestinationId,
     mut equal: HashSet<Uuid>,
+    mut replaced: HashSet<Uuid>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
     super::check_row_security(connection).await?;
@@ -116,7 +118,7 @@ pub(super) async fn synchronise_except(
             equal.remove(&subject);
         }
     }
-    let (mut done, mut replaced) = (Synchronised::default(), HashSet::new());
+    let mut done = Synchronised::default();
     for source in SubjectSource::ALL {
         let mut after = Uuid::nil();
         loop {
@@ -198,7 +200,7 @@ async fn needs_sync(
     Ok(match (content, link) {
         (None, link) => link.is_some(),
         (Some(_), _) if source == SubjectSource::Gone => false,
-        (Some(content), Some(link)) => content.has_missing_members() || !content.is_in_sync(&link),
+        (Some(content), Some(link)) => link.is_shared || content.has_missing_members() || !content.is_in_sync(&link),
         (Some(_), None) => true,
     })
 }

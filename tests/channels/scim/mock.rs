@@ -105,7 +105,7 @@ pub const PLAIN: Profile = Profile {
     rewrites: |_, _| {},
 };
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct State {
     /// By endpoint and id.
     resources: BTreeMap<(String, String), Map<String, Value>>,
@@ -114,6 +114,9 @@ struct State {
     /// The most members that one request changed.
     most_members: usize,
 }
+
+/// All resources, and the last id that was given out.
+pub struct Backup(State);
 
 #[derive(Clone)]
 pub struct Mock {
@@ -154,6 +157,15 @@ impl Mock {
     /// Accepts only this value of the Authorization header from now on.
     pub fn accept(&self, token: &str) {
         token.clone_into(&mut self.token.lock().unwrap());
+    }
+
+    pub fn back_up(&self) -> Backup {
+        Backup(self.state.lock().unwrap().clone())
+    }
+
+    /// The ids of later resources are given out again.
+    pub fn restore(&self, Backup(state): Backup) {
+        *self.state.lock().unwrap() = state;
     }
 
     /// Adds a user that was created before.

@@ -21,6 +21,7 @@ mod provision;
 mod proxies;
 mod quirks;
 mod response;
+mod reused_ids;
 mod row_security;
 mod scimmy;
 mod server;

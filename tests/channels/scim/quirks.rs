@@ -17,7 +17,7 @@ use crate::scim::played::{Played, attempt};
 use support::eventually;
 
 /// With this habit, a resource cannot be found again if its id is not known.
-const NO_EXTERNAL_IDS: &str = "external ids are not shown";
+pub const NO_EXTERNAL_IDS: &str = "external ids are not shown";
 
 #[rustfmt::skip] // one line each
 pub const HABITS: &[(&str, Profile)] = &[
@@ -256,7 +256,7 @@ fn rename(value: &mut Value, change: &dyn Fn(&str) -> String) {
     }
 }
 
-fn remove_all(value: &mut Value, name: &str) {
+pub fn remove_all(value: &mut Value, name: &str) {
     match value {
         Value::Object(object) => {
             object.remove(name);

@@ -1,7 +1,8 @@
 //! Makes one comparison. It reads the destination's lists and checks the linked resources on each page. Then it goes
 //! through the directory and decides about each account and group.
 //!
-//! A resource is never taken for deleted because a list lacks it. It is asked for by its id first.
+//! A resource is never taken for deleted because a list lacks it. It is asked for by its id first. Nor is it taken
+//! for its subject's because of its id: a link is lost without [a proof](crate::channels::scim::link_proof).
 
 use std::collections::HashMap;
 
@@ -12,10 +13,11 @@ use super::attributes::AttributeComparer;
 use super::error::CompareError;
 use super::memberships::MembershipComparer;
 use super::report::{Action, Comparison, ComparisonProgress, Difference, Gap};
-use super::unlinked::UnlinkedResources;
+use super::unlinked::{UnlinkedResource, UnlinkedResources};
 use crate::channels::scim::body::{BodySelection, Resource};
 use crate::channels::scim::conflicts::subject_by_external_id;
 use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, Ownership};
+use crate::channels::scim::link_proof::{LinkJudge, LinkOwner, LinkProof, ShownAttributes};
 use crate::channels::scim::links::{ResourceLink, subjects_by_remote_id};
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::paging::{ListError, PagingState};
@@ -29,8 +31,8 @@ use crate::identity::directory::ProvisioningDirectory;
 const LINK_LOOKUP_BATCH_SIZE: usize = 1000;
 
 pub(super) struct Comparer<'a> {
-    connection: &'a mut PgConnection,
-    directory: &'a dyn ProvisioningDirectory,
+    pub(super) connection: &'a mut PgConnection,
+    pub(super) directory: &'a dyn ProvisioningDirectory,
     pub(super) peer: ScimPeer<'a>,
     links_by_name: bool,
     progress: &'a mut (dyn FnMut(ComparisonProgress) + Send),
@@ -47,7 +49,15 @@ pub(super) struct RemoteListing {
     /// By remote id.
     names: HashMap<Box<str>, Box<str>>,
     unlinked: UnlinkedResources,
+    shown: ShownAttributes,
     may_be_incomplete: bool,
+}
+
+/// A link that holds only if the rest of the list shows no better proof for others.
+struct WeakLink {
+    subject: Subject,
+    proof: LinkProof,
+    resource: UnlinkedResource,
 }
 
 impl RemoteListing {
@@ -110,6 +120,7 @@ impl<'a> Comparer<'a> {
 
     async fn read_list(&mut self, kind: Subject) -> Result<(), CompareError> {
         let mut paging = PagingState::default();
+        let mut weak_links = Vec::new();
         while !paging.is_complete {
             let names = &self.lists[list_index(kind)].names;
             let page = match paging.next_page(&self.peer, kind, None, |id| names.contains_key(id)).await {
@@ -121,27 +132,68 @@ impl<'a> Comparer<'a> {
                 Err(error) => return Err(list_error(kind, error)),
             };
             let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
-            let owners = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
+            let mut linked = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
             for (id, resource) in page {
-                let name = [&resource.user_name, &resource.display_name][list_index(kind)]
-                    .clone()
-                    .unwrap_or_else(|| id.clone());
-                self.lists[list_index(kind)].names.insert(id.as_str().into(), name.as_str().into());
-                match owners.get(&id) {
-                    Some(subject) => {
-                        if let (Some(content), Some(link)) = self.read_state(*subject).await? {
-                            self.compare_linked(&content, &link, &resource);
-                        }
-                    }
-                    None => self.lists[list_index(kind)].unlinked.add(id, &name, resource),
+                let name = resource.name(kind).unwrap_or(&id);
+                self.lists[list_index(kind)].names.insert(id.as_str().into(), name.into());
+                self.lists[list_index(kind)].shown.note(&resource);
+                let linked = linked.remove(&id).unwrap_or_default();
+                let Some(LinkOwner { subject, proof, content, link }) =
+                    self.find_owner(&linked, &id, &resource).await?
+                else {
+                    self.lists[list_index(kind)].unlinked.add(name, UnlinkedResource::new(&id, &resource));
+                    continue;
+                };
+                if proof < LinkProof::Adoptable {
+                    weak_links.push(WeakLink { subject, proof, resource: UnlinkedResource::new(&id, &resource) });
+                }
+                if let Some(content) = content {
+                    self.compare_linked(&content, &link, &resource);
                 }
             }
             self.report_progress();
         }
-        let RemoteListing { names, unlinked, may_be_incomplete } = &mut self.lists[list_index(kind)];
+        self.judge_weak_links(kind, weak_links);
+        let RemoteListing { names, unlinked, may_be_incomplete, .. } = &mut self.lists[list_index(kind)];
         names.iter().for_each(|(id, name)| unlinked.detect_duplicate_name(id, name));
         *may_be_incomplete = paging.has_changed;
         Ok(())
+    }
+
+    /// The one among `linked` that `resource` belongs to. The links of the others are lost.
+    async fn find_owner(
+        &mut self,
+        linked: &[Subject],
+        id: &str,
+        resource: &Resource,
+    ) -> Result<Option<LinkOwner>, sqlx::Error> {
+        let judge =
+            LinkJudge { directory: self.directory, destination: self.peer.id, links_by_name: self.links_by_name };
+        let owner = judge.find_owner(self.connection, linked, id, resource).await?;
+        for &subject in linked.iter().filter(|subject| owner.as_ref().is_none_or(|owner| owner.subject != **subject)) {
+            self.note_lost_link(subject, id);
+        }
+        Ok(owner)
+    }
+
+    fn judge_weak_links(&mut self, kind: Subject, weak_links: Vec<WeakLink>) {
+        let shown = self.lists[list_index(kind)].shown;
+        for WeakLink { subject, resource, .. } in weak_links.into_iter().filter(|weak| !shown.accepts(weak.proof)) {
+            self.note_lost_link(subject, &resource.id);
+            self.memberships.forget_user(&resource.id);
+            let list = &mut self.lists[list_index(kind)];
+            let name = list.name_of(&resource.id);
+            list.unlinked.add(&name, resource);
+        }
+    }
+
+    fn note_lost_link(&mut self, subject: Subject, id: &str) {
+        self.comparison.equal_accounts.remove(&subject.id());
+        self.comparison.lost_links.insert(subject, id.to_owned());
+    }
+
+    fn is_link_lost(&self, subject: Subject, id: &str) -> bool {
+        self.comparison.lost_links.get(&subject).is_some_and(|lost| lost == id)
     }
 
     /// Whether the destination has no groups at all, and is sent none.
@@ -175,6 +227,12 @@ impl<'a> Comparer<'a> {
                 }
                 let difference = match (source, self.read_state(subject).await?) {
                     (SubjectSource::Gone, (None, Some(ResourceLink { remote_id, .. }))) => {
+                        if !self.lists[list_index(subject)].names.contains_key(remote_id.as_str()) {
+                            self.fetch_and_compare(subject, &remote_id).await?;
+                        }
+                        if self.is_link_lost(subject, &remote_id) {
+                            continue;
+                        }
                         let name = self.lists[list_index(subject)].name_of(&remote_id);
                         Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
                     }
@@ -198,10 +256,13 @@ impl<'a> Comparer<'a> {
         link: Option<ResourceLink>,
     ) -> Result<Option<Difference>, CompareError> {
         let subject = content.subject;
-        let link = match link {
-            Some(link) if self.attributes.has_checked(subject) || self.fetch_and_compare(content, &link).await? => link,
-            link => return self.compare_unlinked(content, link.map(|link| link.remote_id)).await.map(Some),
-        };
+        let Some(link) = link else { return self.compare_unlinked(content, Action::Create).await.map(Some) };
+        if !self.is_link_lost(subject, &link.remote_id) && !self.attributes.has_checked(subject) {
+            self.fetch_and_compare(subject, &link.remote_id).await?;
+        }
+        if self.is_link_lost(subject, &link.remote_id) {
+            return self.compare_unlinked(content, Action::Restore).await.map(Some);
+        }
         let mut difference = Difference::from_desired(Action::Update, content, Some(link.remote_id.clone()));
         difference.attributes = self.attributes.take_differing(subject);
         if let Subject::Group(_) = subject {
@@ -214,17 +275,13 @@ impl<'a> Comparer<'a> {
         Ok(differs.then_some(difference))
     }
 
-    /// Checks a linked resource that the list did not have, or not yet with its link. Returns false if it is gone.
-    async fn fetch_and_compare(
-        &mut self,
-        content: &DesiredResource,
-        link: &ResourceLink,
-    ) -> Result<bool, CompareError> {
-        let (subject, id) = (content.subject, link.remote_id.as_str());
+    /// Checks a linked resource that the list did not have, or not yet with its link. Notes if the link is lost.
+    async fn fetch_and_compare(&mut self, subject: Subject, id: &str) -> Result<(), CompareError> {
         let request_error = |outcome| list_error(subject, ListError::Request(outcome));
         let response = self.peer.read(subject, id, BodySelection::Resources).await.map_err(request_error)?;
         if is_gone(&response) {
-            return Ok(false);
+            self.note_lost_link(subject, id);
+            return Ok(());
         }
         let resource = response.into_body().map_err(request_error)?.resource;
         if !resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)) {
@@ -232,21 +289,26 @@ impl<'a> Comparer<'a> {
         }
         let list = &mut self.lists[list_index(subject)];
         list.may_be_incomplete |= !list.names.contains_key(id);
-        list.names.entry(id.into()).or_insert_with(|| content.name().into());
-        self.compare_linked(content, link, &resource);
-        Ok(true)
+        list.names.entry(id.into()).or_insert_with(|| resource.name(subject).unwrap_or(id).into());
+        list.shown.note(&resource);
+        let shown = list.shown;
+        let mut linked = subjects_by_remote_id(self.connection, self.peer.id, subject.kind(), &[id]).await?;
+        match self.find_owner(&linked.remove(id).unwrap_or_default(), id, &resource).await? {
+            Some(owner) if !shown.accepts(owner.proof) => self.note_lost_link(owner.subject, id),
+            Some(LinkOwner { content: Some(content), link, .. }) => self.compare_linked(&content, &link, &resource),
+            Some(_) | None => {}
+        }
+        Ok(())
     }
 
-    /// The difference of a subject that has no link, or whose resource `lost` is gone.
+    /// The difference of a subject that has no link, or has lost it. `action` applies unless a resource can be linked.
     async fn compare_unlinked(
         &mut self,
         content: &DesiredResource,
-        lost: Option<String>,
+        action: Action,
     ) -> Result<Difference, CompareError> {
-        let action = if lost.is_some() { Action::Restore } else { Action::Create };
         let mut difference =
             self.match_unlinked(content).await?.unwrap_or_else(|| Difference::from_desired(action, content, None));
-        difference.lost_remote_id = lost;
         match (content.subject, difference.action, difference.remote_id.clone()) {
             (Subject::User(_), ..) => {
                 self.memberships.note_unlinked(content, &difference, self.comparison.differences.len())
@@ -295,8 +357,8 @@ impl<'a> Comparer<'a> {
         for ids in ids.chunks(LINK_LOOKUP_BATCH_SIZE) {
             let mut ids: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
             // A delivery may have linked one since it was listed.
-            let owners = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
-            ids.retain(|id| !owners.contains_key(*id));
+            let linked = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
+            ids.retain(|id| linked.get(*id).into_iter().flatten().all(|subject| self.is_link_lost(*subject, id)));
             let difference = |id: &str| Difference::new(Action::Unmanaged, kind, list.name_of(id), Some(id.to_owned()));
             self.comparison.differences.extend(ids.into_iter().map(difference));
         }
@@ -304,7 +366,7 @@ impl<'a> Comparer<'a> {
         Ok(())
     }
 
-    pub(super) async fn read_state(&mut self, subject: Subject) -> Result<DesiredAndLink, sqlx::Error> {
+    async fn read_state(&mut self, subject: Subject) -> Result<DesiredAndLink, sqlx::Error> {
         read_subject_state(self.connection, self.directory, self.peer.id, subject).await
     }
 

@@ -9,9 +9,11 @@ use super::error::CompareError;
 use super::report::{Action, Difference, Gap};
 use crate::channels::scim::content::DesiredResource;
 use crate::channels::scim::dirty::MEMBERS_ATTRIBUTE;
+use crate::channels::scim::links::{ResolvedMembers, read_link, resolve_members};
 use crate::channels::scim::member_list::{MemberListStatus, read_all_members};
 use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
+use crate::identity::directory::ids::{AccountId, GroupId};
 
 /// The facts about users and about the destination that groups are judged by.
 #[derive(Default)]
@@ -19,9 +21,8 @@ pub(super) struct MembershipComparer {
     /// The remote ids of users whom the host has disabled. Some destinations take them out of their groups, so their
     /// absence is no difference. They are added when they are enabled again.
     disabled: HashSet<String>,
-    /// The indices in the list of differences of accounts without a link, and of those whose resource is lost.
+    /// The indices in the list of differences of accounts whose link is missing or lost.
     unlinked: HashMap<Uuid, usize>,
-    lost: HashMap<String, usize>,
     /// Whether any group has shown a member, or a search has found one.
     has_seen_members: bool,
     /// The groups that have shown none and were taken for empty, with their names.
@@ -35,21 +36,22 @@ impl MembershipComparer {
         }
     }
 
+    /// Undoes [`Self::note_user`] for a resource that has turned out to be someone else's.
+    pub(super) fn forget_user(&mut self, remote_id: &str) {
+        self.disabled.remove(remote_id);
+    }
+
     pub(super) fn note_unlinked(&mut self, content: &DesiredResource, difference: &Difference, index: usize) {
-        match &difference.lost_remote_id {
-            Some(lost) => self.lost.insert(lost.clone(), index),
-            None => self.unlinked.insert(content.subject.id(), index),
-        };
+        self.unlinked.insert(content.subject.id(), index);
         difference.remote_id.iter().for_each(|remote_id| self.note_user(content, remote_id));
     }
 
     /// The remote ids that a group will have after the repair, and the names of its members that are yet to be created.
-    fn members_after_repair(&self, content: &DesiredResource, differences: &[Difference]) -> (RemoteIds, Vec<String>) {
-        let lost = content.members.iter().filter_map(|id| self.lost.get(id));
-        let unlinked = content.missing.iter().filter_map(|account| self.unlinked.get(account));
-        let mut ids: Vec<&str> = content.members.iter().filter(|id| !self.lost.contains_key(*id)).collect();
+    fn members_after_repair(&self, members: &ResolvedMembers, differences: &[Difference]) -> (RemoteIds, Vec<String>) {
+        let unlinked = members.missing.iter().filter_map(|account| self.unlinked.get(account));
+        let mut ids: Vec<&str> = members.there.iter().collect();
         let mut created = Vec::new();
-        for difference in lost.chain(unlinked).filter_map(|index| differences.get(*index)) {
+        for difference in unlinked.filter_map(|index| differences.get(*index)) {
             match difference.action {
                 Action::Link | Action::TakeOver => ids.extend(difference.remote_id.as_deref()),
                 Action::Create | Action::Restore => created.push(difference.name.clone()),
@@ -85,8 +87,10 @@ impl Comparer<'_> {
             _ => {}
         }
         // The reading may have taken a while, so ask the host again.
-        let (Some(content), _) = self.read_state(group).await? else { return Ok(()) };
-        let (wanted, created) = self.memberships.members_after_repair(&content, &self.comparison.differences);
+        let Some(members) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
+        let (wanted, created) = self.memberships.members_after_repair(&members, &self.comparison.differences);
+        drop(members);
+        let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
         let disabled = &self.memberships.disabled;
         let joining: Vec<&str> = wanted.iter().filter(|id| !remote.contains(id) && !disabled.contains(*id)).collect();
         // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.
@@ -96,10 +100,20 @@ impl Comparer<'_> {
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
-        // A restored user may get her old id, which the link still counts as a member.
-        let lost = content.members.iter().filter(|id| self.memberships.lost.contains_key(*id));
+        // A user whom the repair creates may get an id that the link still counts as a member.
+        let lost = sent.iter().filter(|id| !remote.contains(id) && !disabled.contains(*id));
         difference.members = Some(joining.into_iter().chain(leaving).chain(lost).collect());
         Ok(())
+    }
+
+    /// The members of a group. One whose link is lost counts as missing, because the id in that link may be another member's.
+    async fn read_wanted_members(&mut self, group: GroupId) -> Result<Option<ResolvedMembers>, sqlx::Error> {
+        let Some(group) = self.directory.group(self.connection, self.peer.id, group).await? else { return Ok(None) };
+        let is_lost = |account: &AccountId| self.comparison.lost_links.contains_key(&Subject::User(*account));
+        let (lost, others): (Vec<AccountId>, Vec<AccountId>) = group.members.into_iter().partition(is_lost);
+        let mut members = resolve_members(self.connection, self.peer.id, &others).await?;
+        members.missing.extend(lost.into_iter().map(|account| account.0));
+        Ok(Some(members))
     }
 
     /// If no group has shown a member, the destination may never show any. Those that seemed to lack theirs are then sent

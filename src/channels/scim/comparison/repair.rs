@@ -39,17 +39,37 @@ impl Scim {
         progress: &mut (dyn FnMut(Repaired) + Send),
     ) -> Result<Repaired, CompareError> {
         let (id, mut taken_over) = (comparison.destination, 0);
+        delete_lost_links(connection, comparison).await?;
         for batch in comparison.differences.chunks(BATCH_SIZE) {
             taken_over += correct_links(connection, comparison, batch).await?;
             progress(Repaired { taken_over, ..Repaired::default() });
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
         let (equal, progress) = (comparison.equal_accounts.clone(), &mut |done| progress(repaired(done)));
-        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, progress).await?;
+        // A deletion has nothing left to do if its resource is lost.
+        let lost = comparison.lost_links.keys().map(|subject| subject.id()).collect();
+        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, lost, progress).await?;
         // Nothing is recorded for a destination that has been removed.
         lock_destination(connection, id).await?;
         Ok(repaired(done))
     }
+}
+
+/// This comes before any new link, which may need the id of a lost one. Without a link, an account's groups wait for the account
+/// instead of naming its former id.
+async fn delete_lost_links(connection: &mut PgConnection, comparison: &Comparison) -> Result<(), CompareError> {
+    let mut lost: Vec<(&Subject, &String)> = comparison.lost_links.iter().collect();
+    // All statements lock links in this order.
+    lost.sort_unstable_by_key(|(subject, _)| (matches!(subject, Subject::Group(_)), subject.id()));
+    for batch in lost.chunks(BATCH_SIZE) {
+        let mut transaction = connection.begin().await?;
+        lock_destination(&mut transaction, comparison.destination).await?;
+        for (subject, remote_id) in batch {
+            delete_link(&mut transaction, comparison.destination, **subject, remote_id).await?;
+        }
+        transaction.commit().await?;
+    }
+    Ok(())
 }
 
 /// Returns the number of resources taken over. It locks no ordering key, so no login waits for it.
@@ -63,10 +83,6 @@ async fn correct_links(
     let name = lock_destination(&mut transaction, id).await?;
     for difference in differences {
         let Some(subject) = difference.id.map(|id| Subject::from_kind(difference.kind, id)) else { continue };
-        // Without the link, her groups wait for her instead of naming an id that the destination would refuse.
-        if let Some(lost) = &difference.lost_remote_id {
-            delete_link(&mut transaction, id, subject, lost).await?;
-        }
         match (difference.action, &difference.remote_id) {
             (Action::Link | Action::TakeOver, Some(remote_id)) => {
                 // This spares the search for the groups of a user who is enabled again.

@@ -1,6 +1,6 @@
 //! The result of a comparison and of its repair.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use serde::Serialize;
@@ -28,6 +28,9 @@ pub struct Comparison {
     /// The accounts that are the same at the destination and in their links.
     #[serde(skip)]
     pub(super) equal_accounts: HashSet<Uuid>,
+    /// The remote id in each link whose resource is gone or is someone else's.
+    #[serde(skip)]
+    pub(super) lost_links: HashMap<Subject, String>,
     #[serde(skip)]
     pub(super) takeover_by: Option<Operator>,
 }
@@ -40,6 +43,7 @@ impl Comparison {
             differences: Vec::new(),
             gaps: Vec::new(),
             equal_accounts: HashSet::new(),
+            lost_links: HashMap::new(),
             takeover_by,
         }
     }
@@ -79,12 +83,9 @@ pub struct Difference {
     pub joining: Vec<String>,
     /// The names of its members there who do not belong.
     pub leaving: Vec<String>,
-    /// The remote ids of both.
+    /// The remote ids of both, and of the members that the link has and the destination lacks.
     #[serde(skip)]
     pub(super) members: Option<RemoteIds>,
-    /// The remote id in the link, if the destination no longer has that resource.
-    #[serde(skip)]
-    pub(super) lost_remote_id: Option<String>,
     /// Whether the user to link is enabled there.
     #[serde(skip)]
     pub(super) is_enabled: bool,
@@ -102,7 +103,6 @@ impl Difference {
             joining: Vec::new(),
             leaving: Vec::new(),
             members: None,
-            lost_remote_id: None,
             is_enabled: false,
         }
     }
@@ -133,7 +133,7 @@ impl fmt::Debug for Difference {
 pub enum Action {
     /// Creates a resource that the destination has never had.
     Create,
-    /// Creates a resource again that was deleted at the destination.
+    /// Creates a resource again that the destination has lost. Another resource may have the former id now.
     Restore,
     /// Sends the attributes and members that differ. If none do, the last change was not confirmed, and is sent again.
     Update,

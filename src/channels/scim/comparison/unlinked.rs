@@ -17,6 +17,19 @@ pub(super) struct UnlinkedResource {
     pub(super) is_conflicting: bool,
 }
 
+impl UnlinkedResource {
+    pub(super) fn new(id: &str, resource: &Resource) -> Self {
+        Self {
+            id: id.into(),
+            external_id: resource.external_id.as_deref().map(Box::from),
+            emails: resource.emails.as_slice().into(),
+            is_enabled: resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["true"],
+            shares_name: false,
+            is_conflicting: false,
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct UnlinkedResources {
     /// `None` for a resource that will be linked.
@@ -27,23 +40,12 @@ pub(super) struct UnlinkedResources {
 }
 
 impl UnlinkedResources {
-    pub(super) fn add(&mut self, id: String, name: &str, resource: Resource) {
-        let (index, is_enabled) = (self.all.len(), resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["true"]);
-        let external_id = resource.external_id.map(Box::<str>::from);
-        if let Some(external_id) = &external_id {
+    pub(super) fn add(&mut self, name: &str, unlinked: UnlinkedResource) {
+        let index = self.all.len();
+        if let Some(external_id) = &unlinked.external_id {
             self.by_external_id.entry(external_id.clone()).or_insert(index);
         }
         self.by_name.entry(name.to_lowercase().into()).or_insert(index);
-        // A copy has the exact size. Shrinking the list would leave a gap beside each of many.
-        let emails = resource.emails.as_slice().into();
-        let unlinked = UnlinkedResource {
-            id: id.into(),
-            external_id,
-            emails,
-            is_enabled,
-            shares_name: false,
-            is_conflicting: false,
-        };
         self.all.push(Some(unlinked));
     }
 

@@ -23,7 +23,7 @@ use support::eventually;
 use support::outbound::NEVER;
 
 /// A line for each difference and each gap, sorted.
-fn found(comparison: &Comparison) -> Vec<String> {
+pub fn found(comparison: &Comparison) -> Vec<String> {
     let line = |Difference { action, name, attributes, joining, leaving, .. }: &Difference| {
         let members =
             joining.iter().map(|name| format!("+{name}")).chain(leaving.iter().map(|name| format!("-{name}")));

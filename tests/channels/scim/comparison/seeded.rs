@@ -12,7 +12,7 @@ use crate::scim::fixture::ScimFixture;
 use crate::scim::front::{Behind, Front, Lost};
 use crate::scim::mock::Mock;
 use crate::scim::profiles::{PROFILES, WithMailNickname};
-use crate::scim::quirks::HABITS;
+use crate::scim::quirks::{HABITS, NO_EXTERNAL_IDS};
 use crate::scim::server::{Everything, ScimServer};
 use support::{SeededRng, sized};
 
@@ -64,7 +64,7 @@ impl Server {
     }
 
     /// Makes one change as an administrator of the destination would.
-    async fn tamper(&self, rng: &mut SeededRng) {
+    async fn tamper(&self, rng: &mut SeededRng, shows_external_ids: bool) {
         let (endpoint, name) = if rng.percent_chance(50) { ("Users", "userName") } else { ("Groups", "displayName") };
         let (word, kind) = (format!("x{}", rng.next_serial()), rng.below(6));
         let Some(mut one) = pick(rng, &self.parted(endpoint).await.0).filter(|_| kind > 0) else {
@@ -72,6 +72,8 @@ impl Server {
         };
         match (kind, endpoint) {
             (1, _) => return self.delete(endpoint, one["id"].as_str().unwrap()).await,
+            // Nothing would tell the result from a stranger with a reused id, as docs/scim-sync.md says.
+            (2, "Groups") | (3, "Users") if !shows_external_ids => return,
             (2, _) => one[name] = json!(word),
             (3, "Users") => one["emails"] = json!([{ "value": format!("{word}@b.example"), "primary": true }]),
             (_, "Users") => one["active"] = json!(one["active"] != true),
@@ -225,9 +227,9 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
     for _ in 0..sized(2, 4) {
         // A group fails if a new member was deleted at the destination, and its later changes wait for the sync.
         world.settled_or_blocked().await;
-        for Destination { server, front, .. } in &destinations {
+        for Destination { name, server, front, .. } in &destinations {
             for _ in 0..3 {
-                server.tamper(tampering).await;
+                server.tamper(tampering, *name != NO_EXTERNAL_IDS).await;
             }
             front.fault(
                 tampering.below(6) as usize,
