@@ -283,7 +283,7 @@ fn build_name_attribute(display_name: &str) -> Value {
 }
 
 /// The addresses. Exactly one is primary (RFC 7643 2.4): the first that the host marks, or else the first.
-fn build_emails_attribute(emails: Vec<ProvisionedEmail>) -> Value {
+pub(super) fn build_emails_attribute(emails: Vec<ProvisionedEmail>) -> Value {
     let primary = emails.iter().position(|email| email.is_primary).unwrap_or(0);
     let value = |(nth, email): (usize, ProvisionedEmail)| {
         let kind = if nth == primary { "work" } else { "other" };

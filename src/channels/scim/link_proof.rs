@@ -5,19 +5,24 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::body::Resource;
-use super::content::{DesiredResource, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE};
+use super::content::{DesiredResource, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, build_emails_attribute};
 use super::links::ResourceLink;
 use super::provision::read_subject_state;
 use super::subject::Subject;
-use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
+use crate::identity::directory::{ProvisionedEmail, ProvisioningDirectory};
+
+/// A group's name counts as shortened only if this many letters and digits are left. A shorter one may be another name.
+const MIN_SHORTENED_NAME_CHARS: usize = 16;
 
 /// The evidence that a resource is still its subject's, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LinkProof {
     /// A user with another name, who shows neither an `externalId` nor an address.
     Nothing,
-    /// A user without an `externalId` has the name. No address can be compared: the user shows none, or the account's have changed.
+    /// A user has the last name of an account that the host has removed. No more may be known about that account.
+    RemovedName,
+    /// A user without an `externalId` has the name, and no address can be compared. Or such a group has a form of the name.
     Name,
     /// The proof that would link an existing resource: a verified address, or a name if that suffices.
     Adoptable,
@@ -27,8 +32,10 @@ pub(super) enum LinkProof {
 /// The attributes that a destination has shown for any resource of one kind. A resource without them may be a stranger's.
 #[derive(Default, Clone, Copy)]
 pub(super) struct ShownAttributes {
-    has_external_ids: bool,
+    pub(super) has_external_ids: bool,
     has_addresses: bool,
+    /// Whether the list lacks at least half of the linked resources. The few of a new installation do not tell what it can show.
+    pub(super) seems_reinstalled: bool,
 }
 
 impl ShownAttributes {
@@ -40,9 +47,9 @@ impl ShownAttributes {
     /// Whether `proof` keeps a link at this destination.
     pub(super) const fn accepts(self, proof: LinkProof) -> bool {
         match proof {
-            LinkProof::Nothing => !self.has_external_ids && !self.has_addresses,
+            LinkProof::Nothing => !self.has_external_ids && !self.has_addresses && !self.seems_reinstalled,
             LinkProof::Name => !self.has_external_ids,
-            LinkProof::Adoptable | LinkProof::ExternalId => true,
+            LinkProof::RemovedName | LinkProof::Adoptable | LinkProof::ExternalId => true,
         }
     }
 }
@@ -113,7 +120,8 @@ impl LinkJudge<'_> {
         }
         // A resource that was taken over has the former provider's id until its first delivery.
         let proof = proof_by_attributes(subject, content, link, resource, self.links_by_name);
-        Ok(proof.filter(|proof| *proof == LinkProof::Adoptable))
+        let is_unsent = !link.content.contains_key(EXTERNAL_ID_ATTRIBUTE);
+        Ok(proof.filter(|proof| *proof == LinkProof::Adoptable || (*proof == LinkProof::RemovedName && is_unsent)))
     }
 
     /// The subjects of this kind that `external_id` would stand for, as Postrider's id or as the host's.
@@ -132,7 +140,7 @@ impl LinkJudge<'_> {
     }
 }
 
-/// Judges by name and addresses. The name that was last sent counts too, because a change may still wait.
+/// Judges by name and addresses. Those that were last sent count too, because a change or a deletion may still wait.
 fn proof_by_attributes(
     subject: Subject,
     content: Option<&DesiredResource>,
@@ -142,18 +150,47 @@ fn proof_by_attributes(
 ) -> Option<LinkProof> {
     let name = resource.name(subject).unwrap_or_default();
     let has_name = content.is_some_and(|content| content.name().to_lowercase() == name.to_lowercase())
-        || link.was_sent(subject.name_attribute(), name);
+        || link.was_sent(subject.name_attribute(), name)
+        || link.was_sent(subject.name_attribute(), name.to_lowercase());
     if let Subject::Group(_) = subject {
-        return has_name.then_some(LinkProof::Adoptable);
+        if has_name {
+            return Some(LinkProof::Adoptable);
+        }
+        return content.is_some_and(|content| is_form_of_name(name, content.name())).then_some(LinkProof::Name);
     }
-    if content.is_some_and(|content| content.has_verified_address(name, &resource.emails))
-        || (has_name && links_by_name)
-    {
+    if has_address(content, link, name, resource) || (has_name && links_by_name) {
         return Some(LinkProof::Adoptable);
     }
-    let were_addresses_sent = content.is_some_and(|content| content.was_attribute_sent(EMAILS_ATTRIBUTE, link));
+    if has_name && content.is_none() {
+        return Some(LinkProof::RemovedName);
+    }
+    let were_addresses_sent = content.is_some_and(|content| {
+        content.addresses().next().is_some() && content.was_attribute_sent(EMAILS_ATTRIBUTE, link)
+    });
     if has_name && (resource.emails.is_empty() || !were_addresses_sent) {
         return Some(LinkProof::Name);
     }
     resource.emails.is_empty().then_some(LinkProof::Nothing)
+}
+
+/// Whether the user has a verified address of the account, or one that requests name. Of a removed account, only the
+/// digest of all its addresses is left.
+fn has_address(content: Option<&DesiredResource>, link: &ResourceLink, name: &str, resource: &Resource) -> bool {
+    let Some(content) = content else {
+        let as_sent = |address: &String| ProvisionedEmail {
+            address: address.clone(),
+            is_primary: resource.primary_email.as_ref() == Some(address),
+        };
+        let emails = build_emails_attribute(resource.emails.iter().map(as_sent).collect());
+        return !resource.emails.is_empty() && link.was_sent(EMAILS_ATTRIBUTE, emails);
+    };
+    content.has_verified_address(name, &resource.emails)
+        || content.addresses().any(|ours| resource.emails.iter().any(|theirs| theirs.eq_ignore_ascii_case(ours)))
+}
+
+/// Whether a destination may have made `theirs` of `ours`, by changing its punctuation or by cutting off its end.
+fn is_form_of_name(theirs: &str, ours: &str) -> bool {
+    let letters = |name: &str| name.to_lowercase().chars().filter(|one| one.is_alphanumeric()).collect::<Vec<char>>();
+    let (theirs, ours) = (letters(theirs), letters(ours));
+    !theirs.is_empty() && ours.starts_with(&theirs) && theirs.len() >= ours.len().min(MIN_SHORTENED_NAME_CHARS)
 }

@@ -94,9 +94,34 @@ impl ResourceLink {
 
     /// Whether `value` is the last one of an identifying attribute that the destination has confirmed.
     pub(super) fn was_sent(&self, attribute: &str, value: impl Into<Value>) -> bool {
-        let sent = self.content.get(attribute).map(|digest| digest.trim_start_matches(INVALID_DIGEST_PREFIX));
-        sent.is_some_and(|sent| sent == digest_of(&value.into()))
+        self.last_digest(attribute).is_some_and(|sent| sent == digest_of(&value.into()))
     }
+
+    /// The digest of an identifying attribute, even if it is no longer valid.
+    pub(super) fn last_digest(&self, attribute: &str) -> Option<&str> {
+        self.content.get(attribute).map(|digest| digest.trim_start_matches(INVALID_DIGEST_PREFIX))
+    }
+
+    /// Notes the name that a resource was found by. The next request still sends it.
+    pub(super) fn with_found_name(mut self, subject: Subject, name: &str) -> Self {
+        let digest = format!("{INVALID_DIGEST_PREFIX}{}", digest_of(&name.into()));
+        self.content.insert(subject.name_attribute().to_owned(), digest);
+        self
+    }
+}
+
+pub(super) async fn count_links(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    kind: &str,
+) -> Result<i64, sqlx::Error> {
+    sqlx::query_scalar(
+        "select count(*) from postrider_identity.scim_links l where l.destination_id = $1 and l.kind = $2",
+    )
+    .bind(destination)
+    .bind(kind)
+    .fetch_one(connection)
+    .await
 }
 
 /// Whether the destination is known to have any account or group.
@@ -268,16 +293,29 @@ pub(super) async fn insert_if_absent(
     Ok(inserted.rows_affected() == 1)
 }
 
-/// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now.
+/// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now. With a
+/// `lease`, it does so only while that holds its delivery. Returns whether it did.
 pub(super) async fn delete_link(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
     remote_id: &str,
-) -> Result<(), sqlx::Error> {
-    let delete =
-        "delete from postrider_identity.scim_links where destination_id = $1 and subject = $2 and remote_id = $3";
-    sqlx::query(delete).bind(destination).bind(subject.id()).bind(remote_id).execute(connection).await.map(drop)
+    lease: Option<&Lease>,
+) -> Result<bool, sqlx::Error> {
+    let deleted = sqlx::query(
+        "delete from postrider_identity.scim_links
+          where destination_id = $1 and subject = $2 and remote_id = $3
+            and ($4::uuid is null
+                 or exists (select from postrider.deliveries held where held.id = $4 and held.claim_token = $5))",
+    )
+    .bind(destination)
+    .bind(subject.id())
+    .bind(remote_id)
+    .bind(lease.map(|lease| lease.delivery.id.as_uuid()))
+    .bind(lease.map(|lease| lease.token.as_uuid()))
+    .execute(connection)
+    .await?;
+    Ok(deleted.rows_affected() == 1)
 }
 
 /// A fact about a destination that an attempt found out. It holds whatever the attempt's outcome is.

@@ -419,7 +419,7 @@ impl Provisioner<'_> {
     }
 
     /// Reads a resource by its id. `None` if the destination does not have it any longer.
-    pub(super) async fn fetch_resource(&self, subject: Subject, id: &str) -> StepResult<Option<ParsedBody>> {
+    async fn fetch_resource(&self, subject: Subject, id: &str) -> StepResult<Option<ParsedBody>> {
         let response = self.peer.read(subject, id, BodySelection::Nothing).await?;
         match response.outcome() {
             Outcome::Succeeded => {

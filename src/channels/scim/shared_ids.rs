@@ -2,23 +2,27 @@
 //! its id. No unique index enforces that, because earlier releases have stored such links, and still do during an upgrade. An
 //! attempt that meets them asks the destination whose resource it is.
 
+use postrider_actors::{Lease, Outcome, Reason};
 use sqlx::{Connection, PgConnection};
 
+use super::body::{BodySelection, Resource};
 use super::dirty::mark_memberships_dirty;
 use super::link_proof::LinkJudge;
 use super::links::{delete_link, subjects_by_remote_id};
-use super::provision::{DesiredAndLink, Provisioner, StepResult, read_error_outcome};
+use super::provision::{DesiredAndLink, Provisioner, StepResult, is_gone, read_error_outcome};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 
 /// Deletes the links of this kind to `remote_id`, except that of `owner`. Returns whether there were any.
+/// A `lease` fences this, for an attempt whose own link is fenced too.
 pub(super) async fn unlink_others(
     connection: &mut PgConnection,
     destination: DestinationId,
     kind: Subject,
     remote_id: &str,
     owner: Option<Subject>,
+    lease: Option<&Lease>,
 ) -> Result<bool, sqlx::Error> {
     let linked = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
     let others: Vec<Subject> = linked.into_values().flatten().filter(|subject| Some(*subject) != owner).collect();
@@ -26,14 +30,23 @@ pub(super) async fn unlink_others(
         return Ok(false);
     }
     let mut transaction = connection.begin().await?;
+    let mut has_deleted = false;
     for other in others {
-        delete_link(&mut transaction, destination, other, remote_id).await?;
+        has_deleted |= delete_link(&mut transaction, destination, other, remote_id, lease).await?;
+    }
+    if !has_deleted {
+        return transaction.rollback().await.map(|()| false);
     }
     // The groups that were sent with this id may have meant another user.
     if let Subject::User(_) = kind {
         mark_memberships_dirty(&mut transaction, destination, remote_id).await?;
     }
     transaction.commit().await?;
+    tracing::warn!(
+        destination = %destination,
+        "a destination has given out an id twice, as after a restore, so changes may reach the wrong person; \
+         hold it and run `scim sync --read`"
+    );
     Ok(true)
 }
 
@@ -70,6 +83,7 @@ impl Provisioner<'_> {
         if let Some(link) = own {
             self.keep_owners_link(subject, &link.remote_id).await?;
         }
+        // Check a group that seems up to date too. The ids stay the same if one of two members with one id leaves.
         let members = match content {
             Some(content) if !content.members.is_empty() => self
                 .reads
@@ -86,19 +100,32 @@ impl Provisioner<'_> {
         Ok(own.is_some() || !members.is_empty())
     }
 
+    /// `None` if the resource is gone. A refusal ends the attempt, because it does not tell whose the resource is.
+    async fn read_shared_resource(&self, kind: Subject, remote_id: &str) -> StepResult<Option<Resource>> {
+        let response = self.peer.read(kind, remote_id, BodySelection::Resources).await?;
+        if is_gone(&response) {
+            return Ok(None);
+        }
+        let resource = response.into_body()?.resource;
+        if !resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(remote_id)) {
+            return Err(Outcome::retry(Reason::Protocol));
+        }
+        Ok(Some(resource))
+    }
+
     /// Reads a resource, and deletes the links of all subjects but the one that it belongs to.
     async fn keep_owners_link(&mut self, kind: Subject, remote_id: &str) -> StepResult<()> {
-        let remote = self.fetch_resource(kind, remote_id).await?;
+        let remote = self.read_shared_resource(kind, remote_id).await?;
         let destination = self.destination.id;
         let judge = LinkJudge { directory: self.directory, destination, links_by_name: self.links_by_name };
         let unlink = self.reads.with_connection(async |connection| {
             let mut linked = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
             let linked = linked.remove(remote_id).unwrap_or_default();
             let owner = match &remote {
-                Some(remote) => judge.find_owner(connection, &linked, remote_id, &remote.resource).await?,
+                Some(remote) => judge.find_owner(connection, &linked, remote_id, remote).await?,
                 None => None,
             };
-            unlink_others(connection, destination, kind, remote_id, owner.map(|owner| owner.subject)).await
+            unlink_others(connection, destination, kind, remote_id, owner.map(|owner| owner.subject), None).await
         });
         let has_unlinked =
             self.reads.with_visibility_checks(super::REQUIRED_TABLES, unlink).await.map_err(read_error_outcome)?;

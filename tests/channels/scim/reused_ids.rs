@@ -2,16 +2,22 @@
 
 use std::sync::{Arc, Mutex, mpsc};
 
-use postrider::identity::{AccountId, GroupId, delete_group, rename_group};
+use async_trait::async_trait;
+use postrider::channels::scim::Subject;
+use postrider::identity::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory, delete_group, rename_group};
 use postrider::queue::Operator;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use sqlx::PgConnection;
 
 use crate::scim::comparison::found;
 use crate::scim::fixture::{Imitated, SOON};
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::played::attempt;
 use crate::scim::quirks::remove_all;
 use support::eventually;
+use support::outbound::Captured;
 
 const WITH_PUT: Profile = Profile { declares_patch: Some(false), methods: &["PUT"], ..PLAIN };
 const WITHOUT_EXTERNAL_IDS: Profile =
@@ -358,4 +364,219 @@ async fn a_takeover_that_is_not_yet_sent_keeps_its_links_in_the_next_sync() {
     world.repair(&world.channel().compare(connection, site.destination, by, &mut |_| ()).await.unwrap()).await;
     repair(&site).await;
     assert_eq!(mock.everything(), world.everything().await);
+}
+
+#[tokio::test]
+async fn without_external_ids_a_sync_deletes_a_removed_user_by_his_last_name_or_addresses() {
+    let other_address = json!([{ "value": "ben@wiki.example" }]);
+    for changes in [vec![("userName", json!("count"))], vec![("emails", other_address), ("userName", json!("BEN"))]] {
+        let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+        site.world.account("ada").await;
+        let ben = site.world.account("ben").await;
+        site.world.deliver().await;
+        for (attribute, value) in changes {
+            site.mock.set("ben", attribute, value);
+        }
+        site.world.purge(ben).await;
+        repair(&site).await;
+        assert_eq!(site.mock.everything(), site.world.everything().await);
+    }
+}
+
+/// Postrider 0.9.0 cleared a link's digests after an attempt without a clear answer.
+#[tokio::test]
+async fn a_sync_reports_a_deletion_that_nothing_proves_and_cancels_only_one_whose_user_is_gone() {
+    let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+    let (([_, ben, eve], _), world) = (site.staff().await, &site.world);
+    world.database.execute("update postrider_identity.scim_links set content = '{}'").await;
+    site.mock.delete("Users", site.mock.named("eve")["id"].as_str().unwrap());
+    world.purge(ben).await;
+    world.purge(eve).await;
+    let found = found(&world.compare(site.destination).await);
+    assert!(found.iter().any(|line| line == "Unmanaged ben"), "{found:?}");
+    assert!(!found.iter().any(|line| line.starts_with("Delete")), "{found:?}");
+    repair(&site).await;
+    let failed = world.rows().await.into_iter().filter(|row| row.status == "failed");
+    let failed: Vec<_> = failed.map(|row| (row.subject, row.last_error)).collect();
+    assert_eq!(failed, [(Some(ben.to_string()), Some("unconfirmed_deletion".to_owned()))]);
+}
+
+#[tokio::test]
+async fn a_sync_deletes_a_user_who_was_linked_and_removed_before_any_delivery() {
+    for external_id in [Value::Null, json!("00u")] {
+        let site = Imitated::new(PLAIN).await;
+        let (world, mock) = (&site.world, &site.mock);
+        site.staff().await;
+        let emails = json!([{ "value": "bob@a.example" }]);
+        mock.put("Users", &json!({ "userName": "bob", "externalId": external_id, "emails": emails }));
+        let bob = world.account("bob").await;
+        let (connection, by) = (&mut world.database.connect().await, Operator::new("olga"));
+        world.repair(&world.channel().compare(connection, site.destination, by, &mut |_| ()).await.unwrap()).await;
+        world.purge(bob).await;
+        assert_eq!(repair(&site).await, ["Delete bob"]);
+        assert!(mock.named("bob").is_null());
+    }
+}
+
+#[tokio::test]
+async fn a_sync_deletes_a_removed_user_who_has_another_id_by_now() {
+    let site = Imitated::new(PLAIN).await;
+    let (([.., eve], _), mock) = (site.staff().await, &site.mock);
+    let mut moved = mock.named("eve");
+    mock.delete("Users", moved["id"].as_str().unwrap());
+    moved["id"] = json!("77");
+    mock.put("Users", &moved);
+    site.world.purge(eve).await;
+    assert_eq!(repair(&site).await, ["Delete eve"]);
+    assert_eq!(mock.everything(), site.world.everything().await);
+}
+
+/// Sends these addresses in place of the verified ones.
+struct WithEmails(Value);
+
+#[async_trait]
+impl ProvisioningDirectory for WithEmails {
+    async fn user(
+        &self,
+        connection: &mut PgConnection,
+        destination: DestinationId,
+        account: AccountId,
+    ) -> Result<Option<ProvisionedUser>, sqlx::Error> {
+        ReferenceDirectory.user(connection, destination, account).await
+    }
+
+    async fn user_attributes(
+        &self,
+        _: &mut PgConnection,
+        _: DestinationId,
+        _: AccountId,
+    ) -> Result<Map<String, Value>, sqlx::Error> {
+        Ok(Map::from_iter([("emails".into(), self.0.clone())]))
+    }
+
+    async fn group(
+        &self,
+        connection: &mut PgConnection,
+        destination: DestinationId,
+        group: GroupId,
+    ) -> Result<Option<ProvisionedGroup>, sqlx::Error> {
+        ReferenceDirectory.group(connection, destination, group).await
+    }
+
+    async fn accounts(
+        &self,
+        connection: &mut PgConnection,
+        after: Option<AccountId>,
+        limit: u32,
+    ) -> Result<Vec<AccountId>, sqlx::Error> {
+        ReferenceDirectory.accounts(connection, after, limit).await
+    }
+
+    async fn groups(
+        &self,
+        connection: &mut PgConnection,
+        after: Option<GroupId>,
+        limit: u32,
+    ) -> Result<Vec<GroupId>, sqlx::Error> {
+        ReferenceDirectory.groups(connection, after, limit).await
+    }
+}
+
+#[tokio::test]
+async fn without_external_ids_a_user_who_was_sent_with_another_address_or_none_stays_linked() {
+    let alias = json!([{ "value": "alias@wiki.example" }]);
+    for sent in [alias.clone(), json!([])] {
+        let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+        let (world, directory) = (&site.world, Arc::new(WithEmails(sent)));
+        world.account("ada").await;
+        let subsystem = world.start_over(directory.clone()).await;
+        world.settled().await;
+        subsystem.shut_down().await;
+        site.mock.set("ada", "emails", alias.clone());
+        let (scim, connection) = (world.channel_over(directory), &mut world.database.connect().await);
+        let found = found(&scim.compare(connection, site.destination, None, &mut |_| ()).await.unwrap());
+        assert!(!found.iter().any(|line| line.starts_with("Conflict") || line.starts_with("Restore")), "{found:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_sync_after_a_reinstall_leaves_a_first_user_alone_who_shows_only_a_name() {
+    let site = Imitated::new(PLAIN).await;
+    let (mock, empty) = (&site.mock, site.mock.back_up());
+    site.world.account("ada").await;
+    site.world.account("ben").await;
+    site.world.deliver().await;
+    mock.restore(empty);
+    mock.put("Users", &json!({ "userName": "root" }));
+    let root = mock.named("root");
+    assert_eq!(repair(&site).await, ["Restore ada", "Restore ben", "Unmanaged root"]);
+    assert_eq!(mock.named("root"), root);
+}
+
+#[tokio::test]
+async fn without_external_ids_a_group_stays_linked_if_its_name_is_shortened_or_respelled() {
+    let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+    let names =
+        [("Night Shift", "night-shift"), ("Research and Development", "Research and Develop"), ("Admins EU", "Admins")];
+    for (ours, _) in names {
+        site.world.group(ours).await;
+    }
+    site.world.deliver().await;
+    for (ours, theirs) in names {
+        site.mock.set(ours, "displayName", json!(theirs));
+    }
+    let mut found = repair(&site).await;
+    found.retain(|line| !line.starts_with("Update"));
+    assert_eq!(found, ["Restore Admins EU", "Unmanaged Admins"]);
+}
+
+#[tokio::test]
+async fn a_refused_read_of_a_shared_id_fails_the_delivery_and_deletes_no_link() {
+    let refusing = Profile {
+        rewrites: |request, answer| {
+            if request.method == "GET" && request.target.starts_with("/v2/Users/") {
+                *answer = ("400 Bad Request".into(), Value::Null);
+            }
+        },
+        ..PLAIN
+    };
+    let Restored { site, .. } = restored(refusing).await;
+    let eve = add_eve_with_shared_id(&site).await;
+    site.world.change(eve, RENAME).await;
+    site.world.deliver().await;
+    assert_eq!((count_shared_ids(&site).await, site.world.ends().await.pop().unwrap()), (1, "failed 400".to_owned()));
+    repair(&site).await;
+    assert_eq!(site.mock.everything(), site.world.everything().await);
+}
+
+#[tokio::test]
+async fn only_an_attempt_that_holds_its_delivery_unlinks_a_reused_id_and_warns() {
+    let logs = Captured::default();
+    let _guard = logs.everything_of_ours();
+    let Restored { site, bob, .. } = restored(PLAIN).await;
+    let world = &site.world;
+    let eve = world.account("eve").await;
+    let state = async || {
+        let has_link = "select exists (select from postrider_identity.scim_links where subject = $1)";
+        let has_link: bool = sqlx::query_scalar(has_link).bind(bob).fetch_one(world.pool()).await.unwrap();
+        let parts = ["WARN", "scim sync --read", &site.destination.to_string()];
+        (has_link, logs.text().lines().filter(|line| parts.iter().all(|part| line.contains(part))).count())
+    };
+    attempt(world, &world.channel(), site.destination, Subject::User(eve)).await;
+    assert_eq!((&site.mock.named("eve")["id"], state().await), (&json!("3"), (true, 0)));
+    world.deliver().await;
+    assert_eq!(state().await, (false, 1));
+}
+
+/// The group's link and its wanted ids are the same before and after.
+#[tokio::test]
+async fn a_member_leaves_a_group_although_a_lost_member_has_her_id() {
+    let Restored { site, owners, .. } = restored(PLAIN).await;
+    let eve = add_eve_with_shared_id(&site).await;
+    let join = "insert into postrider_identity.group_members (group_id, account_id) values ($1, $2)";
+    sqlx::query(join).bind(owners).bind(eve).execute(site.world.pool()).await.unwrap();
+    site.mock.set("Owners", "members", site.users(&["eve"]));
+    assert!(site.world.leave(owners, eve).await);
+    site.world.deliver().await;
+    assert_eq!(site.mock.members("Owners"), [""; 0]);
 }

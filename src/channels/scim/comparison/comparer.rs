@@ -4,7 +4,7 @@
 //! A resource is never taken for deleted because a list lacks it. It is asked for by its id first. Nor is it taken
 //! for its subject's because of its id: a link is lost without [a proof](crate::channels::scim::link_proof).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -16,9 +16,9 @@ use super::report::{Action, Comparison, ComparisonProgress, Difference, Gap};
 use super::unlinked::{UnlinkedResource, UnlinkedResources};
 use crate::channels::scim::body::{BodySelection, Resource};
 use crate::channels::scim::conflicts::subject_by_external_id;
-use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, Ownership};
+use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, Ownership, digest_of};
 use crate::channels::scim::link_proof::{LinkJudge, LinkOwner, LinkProof, ShownAttributes};
-use crate::channels::scim::links::{ResourceLink, subjects_by_remote_id};
+use crate::channels::scim::links::{ResourceLink, count_links, subjects_by_remote_id};
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::paging::{ListError, PagingState};
 use crate::channels::scim::peer::ScimPeer;
@@ -39,6 +39,8 @@ pub(super) struct Comparer<'a> {
     /// The users, then the groups.
     pub(super) lists: [RemoteListing; 2],
     attributes: AttributeComparer,
+    /// The subjects whose link is lost for certain: the resource is gone, or is another subject's.
+    certainly_lost: HashSet<Subject>,
     pub(super) memberships: MembershipComparer,
     pub(super) comparison: Comparison,
 }
@@ -93,6 +95,7 @@ impl<'a> Comparer<'a> {
             progress,
             lists: Default::default(),
             attributes: AttributeComparer::default(),
+            certainly_lost: HashSet::new(),
             memberships: MembershipComparer::default(),
             comparison,
         }
@@ -121,6 +124,8 @@ impl<'a> Comparer<'a> {
     async fn read_list(&mut self, kind: Subject) -> Result<(), CompareError> {
         let mut paging = PagingState::default();
         let mut weak_links = Vec::new();
+        let all_links = count_links(self.connection, self.peer.id, kind.kind()).await?;
+        let mut listed_links = 0;
         while !paging.is_complete {
             let names = &self.lists[list_index(kind)].names;
             let page = match paging.next_page(&self.peer, kind, None, |id| names.contains_key(id)).await {
@@ -138,6 +143,7 @@ impl<'a> Comparer<'a> {
                 self.lists[list_index(kind)].names.insert(id.as_str().into(), name.into());
                 self.lists[list_index(kind)].shown.note(&resource);
                 let linked = linked.remove(&id).unwrap_or_default();
+                listed_links += linked.len() as i64;
                 let Some(LinkOwner { subject, proof, content, link }) =
                     self.find_owner(&linked, &id, &resource).await?
                 else {
@@ -153,6 +159,7 @@ impl<'a> Comparer<'a> {
             }
             self.report_progress();
         }
+        self.lists[list_index(kind)].shown.seems_reinstalled = all_links > 1 && listed_links * 2 <= all_links;
         self.judge_weak_links(kind, weak_links);
         let RemoteListing { names, unlinked, may_be_incomplete, .. } = &mut self.lists[list_index(kind)];
         names.iter().for_each(|(id, name)| unlinked.detect_duplicate_name(id, name));
@@ -172,6 +179,9 @@ impl<'a> Comparer<'a> {
         let owner = judge.find_owner(self.connection, linked, id, resource).await?;
         for &subject in linked.iter().filter(|subject| owner.as_ref().is_none_or(|owner| owner.subject != **subject)) {
             self.note_lost_link(subject, id);
+            if owner.as_ref().is_some_and(|owner| owner.proof >= LinkProof::Adoptable) {
+                self.certainly_lost.insert(subject);
+            }
         }
         Ok(owner)
     }
@@ -226,13 +236,8 @@ impl<'a> Comparer<'a> {
                     continue;
                 }
                 let difference = match (source, self.read_state(subject).await?) {
-                    (SubjectSource::Gone, (None, Some(ResourceLink { remote_id, .. }))) => {
-                        if !self.lists[list_index(subject)].names.contains_key(remote_id.as_str()) {
-                            self.fetch_and_compare(subject, &remote_id).await?;
-                        }
-                        if self.is_link_lost(subject, &remote_id) {
-                            continue;
-                        }
+                    (SubjectSource::Gone, (None, Some(link))) => {
+                        let Some(remote_id) = self.find_to_delete(subject, link).await? else { continue };
                         let name = self.lists[list_index(subject)].name_of(&remote_id);
                         Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
                     }
@@ -247,6 +252,34 @@ impl<'a> Comparer<'a> {
             }
             self.report_progress();
         }
+    }
+
+    /// The remote id of a removed subject's resource. Without one, it notes why nothing is deleted.
+    async fn find_to_delete(&mut self, subject: Subject, link: ResourceLink) -> Result<Option<String>, CompareError> {
+        if !self.lists[list_index(subject)].names.contains_key(link.remote_id.as_str()) {
+            self.fetch_and_compare(subject, &link.remote_id).await?;
+        }
+        if !self.is_link_lost(subject, &link.remote_id) {
+            return Ok(Some(link.remote_id));
+        }
+        let list = &mut self.lists[list_index(subject)];
+        let own_id = digest_of(&subject.id().to_string().into());
+        let sent_id = link.last_digest(EXTERNAL_ID_ATTRIBUTE);
+        if let Some(moved) = list.unlinked.take_by_external_id(sent_id.unwrap_or(&own_id)) {
+            return Ok(Some(moved.id.into()));
+        }
+        if !self.certainly_lost.contains(&subject) {
+            tracing::warn!(
+                kind = subject.kind(),
+                subject = %subject.id(),
+                "nothing proves that the destination's id still belongs to a removed account or group, so it is not \
+                 deleted; look for it among the `unmanaged` lines, and delete it at the destination"
+            );
+        } else if sent_id.is_some() || !list.shown.has_external_ids {
+            // Otherwise the deletion stays, because only it may know the host's id to search for.
+            self.comparison.needless_deletions.insert(subject.id());
+        }
+        Ok(None)
     }
 
     /// The difference of a subject that the host has. The caller must append it to the differences next.
@@ -280,6 +313,7 @@ impl<'a> Comparer<'a> {
         let request_error = |outcome| list_error(subject, ListError::Request(outcome));
         let response = self.peer.read(subject, id, BodySelection::Resources).await.map_err(request_error)?;
         if is_gone(&response) {
+            self.certainly_lost.insert(subject);
             self.note_lost_link(subject, id);
             return Ok(());
         }

@@ -46,9 +46,8 @@ impl Scim {
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
         let (equal, progress) = (comparison.equal_accounts.clone(), &mut |done| progress(repaired(done)));
-        // A deletion has nothing left to do if its resource is lost.
-        let lost = comparison.lost_links.keys().map(|subject| subject.id()).collect();
-        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, lost, progress).await?;
+        let needless = comparison.needless_deletions.clone();
+        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, needless, progress).await?;
         // Nothing is recorded for a destination that has been removed.
         lock_destination(connection, id).await?;
         Ok(repaired(done))
@@ -65,7 +64,7 @@ async fn delete_lost_links(connection: &mut PgConnection, comparison: &Compariso
         let mut transaction = connection.begin().await?;
         lock_destination(&mut transaction, comparison.destination).await?;
         for (subject, remote_id) in batch {
-            delete_link(&mut transaction, comparison.destination, **subject, remote_id).await?;
+            delete_link(&mut transaction, comparison.destination, **subject, remote_id, None).await?;
         }
         transaction.commit().await?;
     }
@@ -89,11 +88,18 @@ async fn correct_links(
                 let content = Json(if difference.is_enabled { enabled_user_digests() } else { Default::default() });
                 let link =
                     ResourceLink { content, ..ResourceLink::for_adopted_resource(subject, remote_id.clone(), None) };
+                // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
+                let link = link.with_found_name(subject, &difference.name);
                 if insert_if_absent(&mut transaction, id, subject, &link).await?
                     && difference.action == Action::TakeOver
                 {
                     taken_over.push(subject.id());
                 }
+            }
+            // The resource has another id by now.
+            (Action::Delete, Some(remote_id)) if comparison.lost_links.contains_key(&subject) => {
+                let link = ResourceLink::with_unknown_content(remote_id.clone(), None);
+                insert_if_absent(&mut transaction, id, subject, &link).await?;
             }
             (Action::Update, _) if difference.has_details() => {
                 let members = difference.members.clone().unwrap_or_default();

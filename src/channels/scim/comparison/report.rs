@@ -31,6 +31,9 @@ pub struct Comparison {
     /// The remote id in each link whose resource is gone or is someone else's.
     #[serde(skip)]
     pub(super) lost_links: HashMap<Subject, String>,
+    /// The removed subjects whose resource is known to be gone, so that their deletions have nothing left to do.
+    #[serde(skip)]
+    pub(super) needless_deletions: HashSet<Uuid>,
     #[serde(skip)]
     pub(super) takeover_by: Option<Operator>,
 }
@@ -44,6 +47,7 @@ impl Comparison {
             gaps: Vec::new(),
             equal_accounts: HashSet::new(),
             lost_links: HashMap::new(),
+            needless_deletions: HashSet::new(),
             takeover_by,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::channels::scim::body::Resource;
-use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource};
+use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, digest_of};
 
 /// A resource without a link, with the attributes that can prove whose it is.
 pub(super) struct UnlinkedResource {
@@ -34,6 +34,7 @@ impl UnlinkedResource {
 pub(super) struct UnlinkedResources {
     /// `None` for a resource that will be linked.
     all: Vec<Option<UnlinkedResource>>,
+    /// By the digest of the `externalId`, because a link has only that.
     by_external_id: HashMap<Box<str>, usize>,
     /// By the name in lower case.
     by_name: HashMap<Box<str>, usize>,
@@ -43,7 +44,7 @@ impl UnlinkedResources {
     pub(super) fn add(&mut self, name: &str, unlinked: UnlinkedResource) {
         let index = self.all.len();
         if let Some(external_id) = &unlinked.external_id {
-            self.by_external_id.entry(external_id.clone()).or_insert(index);
+            self.by_external_id.entry(digest_of(&(**external_id).into()).into()).or_insert(index);
         }
         self.by_name.entry(name.to_lowercase().into()).or_insert(index);
         self.all.push(Some(unlinked));
@@ -59,8 +60,13 @@ impl UnlinkedResources {
 
     /// The slot of the resource with the subject's `externalId`, or else with its name. Empty it to claim the resource.
     pub(super) fn find(&mut self, content: &DesiredResource) -> Option<&mut Option<UnlinkedResource>> {
-        let own = self.by_external_id.get(content.external_id());
+        let own = self.by_external_id.get(digest_of(&content.external_id().into()).as_str());
         self.all.get_mut(*own.or_else(|| self.by_name.get(&*content.name().to_lowercase()))?)
+    }
+
+    /// Claims the resource whose `externalId` has this digest.
+    pub(super) fn take_by_external_id(&mut self, digest: &str) -> Option<UnlinkedResource> {
+        self.all.get_mut(*self.by_external_id.get(digest)?)?.take()
     }
 
     /// The ids of those that no subject has claimed or found in its way.
