@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use postrider::channels::mail::links::LinkKey;
 use support::program::run;
 
 #[tokio::test]
@@ -101,6 +102,23 @@ fn every_link_of_the_documentation_leads_somewhere_and_every_page_is_in_the_book
         for link in text.split("](").skip(1).map(|rest| rest.split([')', '#']).next().unwrap()) {
             let outside = link.is_empty() || link.contains("://");
             assert!(outside || page.parent().unwrap().join(link).exists(), "{}: {link}", page.display());
+        }
+    }
+}
+
+/// Readers paste commands as they stand.
+#[test]
+fn no_placeholder_is_a_usable_password_or_key() {
+    let files = std::fs::read_dir(support::repository("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let pages = files.filter(|path| path.extension().is_some_and(|end| end == "md"));
+    for page in pages.chain([support::repository("README.md")]) {
+        for line in std::fs::read_to_string(&page).unwrap().lines() {
+            let has_typed_password = line.contains("keys hash-password")
+                && (line.contains("echo ") || line.contains("printf ") || line.contains("<<<"))
+                && !line.contains("\"$");
+            let value = line.split_once("_KEY=").and_then(|(_, rest)| rest.split([' ', '`']).next());
+            let has_key = value.is_some_and(|value| LinkKey::from_text(value.trim_matches(['\'', '"'])).is_ok());
+            assert!(!has_typed_password && !has_key, "{}: {line}", page.display());
         }
     }
 }
