@@ -21,7 +21,11 @@ use support::{SeededRng, TempDirExt, TestDatabase, sized, temp_dir};
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;
+/// Six minutes, less the time between two verdicts.
+const LAST_VERDICT_IN_SIX_MINUTES: u64 = 330;
 const LOGOUT: &str = "backchannel_logout";
+/// Leaves the replicas as a crash does, or a database that refuses their heartbeats.
+const SILENCE_REPLICAS: &str = "update postrider.replicas set seen_at = now() - interval '30 s'";
 
 /// A message and its fate. Times are seconds before now.
 #[derive(Debug, Clone)]

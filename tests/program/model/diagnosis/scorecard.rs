@@ -8,13 +8,16 @@ use std::ops::Range;
 use postrider::internal::diagnosis::Severity;
 
 use super::replaced::ask_repeatedly;
-use super::{LOGOUT, MINUTE, Message, Stage, alert_test, run_alert_tests};
+use super::{
+    LAST_VERDICT_IN_SIX_MINUTES, LOGOUT, MINUTE, Message, SILENCE_REPLICAS, Stage, alert_test, run_alert_tests,
+};
 use support::SeededRng;
 use support::scorecard::check_table;
 
 const SEEDS: Range<u64> = 0..5;
 
 // Periods, in minutes before now.
+const WHOLE_DAY: Range<u64> = 30..1_440;
 const DAY: Range<u64> = 240..720;
 const HOURS_AGO: Range<u64> = 120..180;
 const LAST_HOUR: Range<u64> = 10..60;
@@ -95,6 +98,23 @@ impl TrafficScenario {
         self.statement = Some("update postrider.deliveries set owner = 'provider' where channel = 'sms'");
     }
 
+    /// Makes this a site that has delivered four mails in the last day.
+    fn four_mails(&mut self) {
+        self.channels.remove("email");
+        self.add("email", PEOPLE, 4..5, WHOLE_DAY, Fate::Delivered);
+    }
+
+    /// Like [`four_mails`](Self::four_mails). The fifth mail was recorded `age` seconds ago, and has met `error`.
+    fn fifth_mail(&mut self, age: u64, status: &'static str, error: &'static str) {
+        self.four_mails();
+        self.channels.entry("email").or_default().push(Message::new("ada", age, status, error));
+    }
+
+    /// The fifth mail still waits at the last verdict of its first six minutes.
+    fn fifth_mail_waits(&mut self, error: &'static str) {
+        self.fifth_mail(LAST_VERDICT_IN_SIX_MINUTES, "pending", error);
+    }
+
     fn lately(&mut self, channel: &'static str, owners: &[&str], count: Range<u64>, fate: Fate) {
         self.add(channel, owners, count, LAST_HOUR, fate);
     }
@@ -173,6 +193,13 @@ const HEALTHY: &[Kind] = &[
                 where id = 'email'"#,
         );
     }),
+    Kind::new("five mails a day: a mistyped address bounces", |site| site.fifth_mail(10 * MINUTE, "failed", "550")),
+    Kind::new("five mails a day: a mistyped domain is deferred", |site| site.fifth_mail(20 * MINUTE, "pending", "450")),
+    Kind::new("five mails a day: greylisting", |site| site.fifth_mail_waits("451")),
+    Kind::new("five mails a day: a minute of 503 is over", |site| {
+        site.fifth_mail(10 * MINUTE, "succeeded", "api_unavailable")
+    }),
+    Kind::new("five mails a day: the spare has taken the mail", |site| site.fifth_mail(10 * MINUTE, "succeeded", "")),
 ];
 
 const ALL_CODES_BOUNCE: Kind =
@@ -203,6 +230,17 @@ const TROUBLED: &[Kind] = &[
     ALL_CODES_BOUNCE,
     Kind::new("two people's mails were all refused, hours ago", |site| {
         site.add("email", &["ada", "ben"], 3..7, HOURS_AGO, Fate::Failed("554 smtp_content"));
+    }),
+    Kind::new("a provider blocks one person's number", |site| site.codes(&["ada"], 3..6, Fate::Failed("403"))),
+    Kind::new("five mails a day: one mail is refused", |site| {
+        site.fifth_mail(10 * MINUTE, "failed", "554 smtp_content")
+    }),
+    Kind::new("five mails a day: one mail is too large", |site| site.fifth_mail(10 * MINUTE, "failed", "too_large")),
+    Kind::new("five mails a day: 503 for a minute so far", |site| {
+        site.fifth_mail(MINUTE, "pending", "api_unavailable")
+    }),
+    Kind::new("five mails a day: a mail waits at the operator's rate", |site| {
+        site.fifth_mail_waits("relay_busy smtp_rate")
     }),
 ];
 
@@ -241,6 +279,20 @@ const OUTAGES: &[Kind] = &[
                 where id = 'email'"#,
         );
     }),
+    Kind::new("five mails a day: the SMTP port drops packets", |site| site.fifth_mail_waits("timeout smtp_connect")),
+    Kind::new("five mails a day: the API's port drops packets", |site| site.fifth_mail_waits("timeout")),
+    Kind::new("five mails a day: the token issuer is down", |site| site.fifth_mail_waits("token_unavailable")),
+    Kind::new("five mails a day: the provider answers 503", |site| site.fifth_mail_waits("api_unavailable")),
+    Kind::new("five mails a day: the quota is used up", |site| site.fifth_mail_waits("sending_limit")),
+    Kind::new("five mails a day: the database refuses writes", |site| {
+        site.four_mails();
+        site.statement = Some(SILENCE_REPLICAS);
+    }),
+    Kind::new("five mails a day: a login is refused too late to be heard", |site| {
+        site.fifth_mail_waits("timeout smtp_slow_login")
+    }),
+    Kind::new("five mails a day: the mailbox permission is missing", |site| site.fifth_mail_waits("sender_refused")),
+    Kind::new("five mails a day: the replica stays overloaded", |site| site.fifth_mail_waits("overloaded")),
 ];
 
 async fn verdict(stage: &Stage) -> Level {
