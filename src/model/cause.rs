@@ -24,10 +24,22 @@ pub(crate) enum ErrorCause {
     ConnectTimeout,
     ConfiguredRateLimit,
     FreshTokenRefused,
+    SlowLogin,
+}
+
+/// How far a mail's fault reaches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FaultScope {
+    /// The relay has refused the connection, the key or the login. One mail shows an outage at once.
+    Session,
+    /// Any other mail would have met it too, but it may pass soon. One mail shows an outage if the fault lasts.
+    AnyMessage,
+    /// It may concern only this mail or its recipient.
+    OneMessage,
 }
 
 /// Each cause in the order of its declaration, with the code that is stored, and with the next step.
-const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 20] = [
+const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 21] = [
     (ErrorCause::CertificateExpired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         ErrorCause::CertificateNotYetValid,
@@ -73,8 +85,7 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 20] = [
     (
         ErrorCause::SlowReply,
         "smtp_slow_answer",
-        "the relay greeted, but was too slow with authentication or a later command; raise --send-timeout \
-         (POSTRIDER_SEND_TIMEOUT)",
+        "the relay greeted, but was too slow with a later command; raise --send-timeout (POSTRIDER_SEND_TIMEOUT)",
     ),
     (
         ErrorCause::SessionRefused,
@@ -145,6 +156,13 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 20] = [
          send for this mailbox, that SMTP AUTH is on for the mailbox, and the user and the scope in --smtp-url \
          (POSTRIDER_SMTP_URLS)",
     ),
+    (
+        ErrorCause::SlowLogin,
+        "smtp_slow_login",
+        "the relay did not answer the login in time; Microsoft 365 and others delay a refusal, so check the \
+         credentials in --smtp-url (POSTRIDER_SMTP_URLS) and the permission to send for this mailbox. If both are \
+         right, raise --send-timeout (POSTRIDER_SEND_TIMEOUT)",
+    ),
 ];
 
 impl ErrorCause {
@@ -177,12 +195,30 @@ impl ErrorCause {
         }
     }
 
-    /// Whether the relay knew something of the message when it failed.
-    pub(crate) fn may_be_message_specific(self) -> bool {
-        matches!(
-            self,
-            Self::SlowReply | Self::MailRefused | Self::RefusesAll | Self::NoReplyAfterData | Self::ContentRefused
-        )
+    pub(crate) const fn scope(self) -> FaultScope {
+        match self {
+            Self::CertificateExpired
+            | Self::CertificateNotYetValid
+            | Self::CertificateUntrusted
+            | Self::CertificateNameMismatch
+            | Self::NoCommonCipher
+            | Self::NoTls
+            | Self::NoStartTls
+            | Self::SlowGreeting
+            | Self::SessionRefused
+            | Self::AuthNotOffered
+            | Self::LoginRefused
+            | Self::TokenRequired
+            | Self::FreshTokenRefused => FaultScope::Session,
+            // One timeout can come from a few lost packets. At MAIL, the relay knows neither recipient nor content.
+            Self::ConnectTimeout | Self::SlowLogin | Self::MailRefused => FaultScope::AnyMessage,
+            // Three dead addresses can look like a refusal of all mail. At the stated rate, the relay was not asked.
+            Self::SlowReply
+            | Self::RefusesAll
+            | Self::NoReplyAfterData
+            | Self::ContentRefused
+            | Self::ConfiguredRateLimit => FaultScope::OneMessage,
+        }
     }
 
     pub(crate) fn is_tls(self) -> bool {

@@ -74,7 +74,10 @@ impl ProblemWatch {
         self.log_changes(&found, now);
         let for_logins = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| snapshot.verdicts.get(*channel));
         let worst = for_logins.map(|verdict| verdict.health.severity_for_logins()).min();
-        self.verdict.send_replace(Some(worst.unwrap_or(Severity::Notice)));
+        // This process is a replica. So an empty list means that the database has refused even its first heartbeat.
+        let is_stopped = snapshot.context.why_stopped().is_some() || !snapshot.context.has_replicas();
+        let severity = if is_stopped { Severity::Critical } else { worst.unwrap_or(Severity::Notice) };
+        self.verdict.send_replace(Some(severity));
         Ok(())
     }
 

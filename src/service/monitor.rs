@@ -57,7 +57,7 @@ impl Monitor {
 fn log_verdict(is_critical: bool) {
     if is_critical {
         let next = "`postrider deliveries summary` shows the cause";
-        tracing::warn!(next, "the monitor gets no pings, because resets or logouts are not being delivered");
+        tracing::warn!(next, "the monitor gets no pings, because resets or logouts cannot be delivered");
     } else {
         tracing::info!("the monitor gets pings again");
     }

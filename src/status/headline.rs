@@ -55,7 +55,9 @@ impl Headline {
                 clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
             }
         }
-        if !scene.has_replicas() {
+        if let Some(why) = scene.why_stopped() {
+            clauses.push((Severity::Critical, why));
+        } else if !scene.has_replicas() {
             clauses.extend(scene.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why.message)));
         } else if clauses.is_empty() {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));

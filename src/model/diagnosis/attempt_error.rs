@@ -5,7 +5,7 @@
 use postrider_actors::Reason;
 
 use super::Party;
-use crate::model::cause::ErrorCause;
+use crate::model::cause::{ErrorCause, FaultScope};
 use crate::model::error_kinds::{AtFault, KindRow, KindTrait, RELAY_BUSY, TOKEN_REFUSED, reason_meaning};
 use crate::model::names;
 
@@ -116,6 +116,20 @@ impl AttemptError {
 
     pub(crate) fn is_receiver_paused(&self) -> bool {
         self.error.parse() == Ok(Reason::ReceiverPaused)
+    }
+
+    /// The scope of this error of a mail. A cause says more than its error.
+    pub(super) fn scope(&self) -> FaultScope {
+        if let Some(cause) = self.cause.as_deref().and_then(ErrorCause::from_code) {
+            cause.scope()
+        } else if KindTrait::BeforeMessage.applies_to(&self.error) || matches!(self.error.parse(), Ok(530 | 534 | 535))
+        {
+            FaultScope::Session
+        } else if KindTrait::AnyMessage.applies_to(&self.error) {
+            FaultScope::AnyMessage
+        } else {
+            FaultScope::OneMessage
+        }
     }
 
     pub(super) fn is_connection_wait(&self, channel: &str) -> bool {

@@ -5,7 +5,8 @@
 //! channel: its deliveries should have been delivered after the channel's last success. Witnesses can show an outage in two ways,
 //! by a [common fault](has_common_fault) or by a [stall](stalled_since). [`ChannelOutcomes::health`] calls the channel down for a
 //! common fault once the last success is 20 s old, and for a stall after five minutes. A channel whose senders have stopped needs
-//! no witness.
+//! no witness. A small site may have only one witness for hours, so one mail is enough unless its fault may be its own
+//! ([`FaultScope`]).
 //!
 //! # Examples
 //!
@@ -15,6 +16,9 @@
 //! | channel | owners | minutes ago | status | error | down | because |
 //! | --- | --- | --- | --- | --- | --- | --- |
 //! | email | ada | 1 | pending | 535 smtp_login | yes | the relay refused before it knew the message |
+//! | email | ada | 1 | pending | api_unavailable | no | the fault may pass soon |
+//! | email | ada | 6 | pending | api_unavailable | yes | the fault has lasted, and is not this mail's own |
+//! | email | ada | 30 | pending | 450 | no | the address may be mistyped |
 //! | email | ada | 30 | failed | 554 smtp_content | no | one message may be spam |
 //! | email | ada ben eve | 1 | failed | 554 smtp_content | yes | the relay refused three people's messages |
 //! | email | ada ben eve | 30 | failed | 550 | no | bounces say nothing about the relay |
@@ -35,8 +39,8 @@ use super::health::{
     ChannelOutcomes, DeliveryHealth, MIN_AFFECTED_DELIVERIES, MIN_AFFECTED_RECIPIENTS, RecentSuccesses,
 };
 use super::rule::{DeliveryState, Finding};
-use super::{AttemptError, DelayCause, DeliverySituation, Party, Severity};
-use crate::model::cause::ErrorCause;
+use super::{DelayCause, DeliverySituation, Party, Severity};
+use crate::model::cause::FaultScope;
 use crate::model::error_kinds::KindTrait;
 use crate::model::names;
 
@@ -183,17 +187,18 @@ fn has_common_fault(witnesses: &[OutageWitness<'_>], successes: &RecentSuccesses
     let relay_witnesses: Vec<_> =
         witnesses.iter().copied().filter(|witness| witness.finding.responsible_party() == Party::Relay).collect();
     has_enough_witnesses(&relay_witnesses, successes)
-        || witnesses.iter().any(|witness| witness.finding.is_smtp_session_error())
+        || witnesses.iter().any(|witness| witness.finding.mail_fault_scope() == Some(FaultScope::Session))
 }
 
-/// The time since which the first witness has been due, if there are enough witnesses. Faults of people's own mailboxes count only
-/// if many people get no mail.
+/// The time since which the first witness has been due, if there are enough witnesses, or if that one is enough.
+/// Faults of people's own mailboxes count only if many people get no mail.
 fn stalled_since(witnesses: &[OutageWitness<'_>], successes: &RecentSuccesses) -> Option<DateTime<Utc>> {
     let not_personal: Vec<_> =
         witnesses.iter().copied().filter(|witness| witness.finding.responsible_party() != Party::Person).collect();
     let is_stalled =
         has_enough_witnesses(&not_personal, successes) || count_independent_mails(witnesses) >= MIN_AFFECTED_RECIPIENTS;
-    if is_stalled { witnesses.iter().map(|witness| witness.due_since).min() } else { None }
+    let counted = witnesses.iter().filter(|witness| is_stalled || witness.finding.shows_stall_alone());
+    counted.map(|witness| witness.due_since).min()
 }
 
 fn describe_ended_link_error(witnesses: &[OutageWitness<'_>]) -> Option<String> {
@@ -216,8 +221,9 @@ fn has_enough_witnesses(witnesses: &[OutageWitness<'_>], successes: &RecentSucce
 
 /// Whether the problem of a simple channel is more than that of one or two people, who may have asked for a code several times.
 fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
+    // A provider also answers 403 for one number that it has blocked.
     let is_provider_wide = |error: &str| {
-        KindTrait::Unreached.applies_to(error) || matches!(error.parse(), Ok(401..=403 | 500 | 502..=504))
+        KindTrait::Unreached.applies_to(error) || matches!(error.parse(), Ok(401 | 402 | 500 | 502..=504))
     };
     count_distinct(witnesses, |finding| finding.group.account.as_ref()) >= MIN_AFFECTED_DELIVERIES
         || all_errors_match(witnesses, is_provider_wide)
@@ -351,6 +357,7 @@ impl Finding {
             return;
         }
         let is_deferred = severity == Severity::Notice && self.group.has_fault;
+        let missing_before = outcomes.missing;
         if self.is_bounce() {
             outcomes.bounced += counts.lately;
             outcomes.bounced_people += counts.lately.min(1);
@@ -365,6 +372,9 @@ impl Finding {
             outcomes.missing += self.current_delivery_count().min(1);
         } else {
             outcomes.missing += self.current_delivery_count();
+        }
+        if outcomes.missing > missing_before {
+            outcomes.missing_accounts.extend(self.group.account.clone());
         }
         outcomes.has_warning |= severity == Severity::Warning && self.is_still_relevant(now);
         outcomes.is_stopped |= severity == Severity::Critical;
@@ -385,18 +395,24 @@ impl Finding {
         is_recent || is_latest_outcome
     }
 
-    /// Whether the relay failed before it knew the message.
-    fn is_smtp_session_error(&self) -> bool {
-        if self.group.channel != names::EMAIL {
+    /// `None` outside the channel `email`.
+    fn mail_fault_scope(&self) -> Option<FaultScope> {
+        (self.group.channel == names::EMAIL).then(|| self.group.root_cause().scope())
+    }
+
+    /// Whether these mails have waited for a fault that any other mail would have met too.
+    fn shows_stall_alone(&self) -> bool {
+        if self.mail_fault_scope() != Some(FaultScope::AnyMessage) {
             return false;
         }
-        let AttemptError { error, cause, .. } = self.group.root_cause();
-        match cause.as_deref().and_then(ErrorCause::from_code) {
-            // One timeout can come from a few lost packets, and at the stated rate the relay was not asked.
-            Some(ErrorCause::ConnectTimeout | ErrorCause::ConfiguredRateLimit) => false,
-            Some(cause) => !cause.may_be_message_specific(),
-            None => KindTrait::BeforeMessage.applies_to(&error) || matches!(error.parse(), Ok(530 | 534 | 535)),
-        }
+        let group = &self.group;
+        // A mistyped domain is retried for a day. If a retry meets a short fault, the next may be an hour away.
+        let began_as_personal =
+            group.first_fault().is_some_and(|first| first.explain(&group.channel).party == Party::Person);
+        // A code that lived for a minute does not show that the fault lasted any longer.
+        let has_ended_early = group.status != DeliveryState::Pending
+            && group.counts.latest - group.counts.recorded < MIN_PERSISTENT_FAULT_AGE;
+        !began_as_personal && !has_ended_early
     }
 
     /// Whether this finding is a cause of an outage whose witnesses have these `errors`.

@@ -1,6 +1,6 @@
 //! Judges a channel by the outcomes of its deliveries. The headline, `summary`, the API and the gauges all read this verdict.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -11,7 +11,7 @@ use crate::model::names;
 pub(crate) const LOGIN_CRITICAL_CHANNELS: [(&str, &str, &str); 2] =
     [(names::EMAIL, "e-mail", "resets and other e-mails"), (names::BACKCHANNEL_LOGOUT, "logout", "logouts")];
 
-/// A channel is down if several deliveries have been due for this long, and nothing has been delivered.
+/// A channel is down if enough deliveries have been due for this long, and nothing has been delivered.
 const STALL_TIMEOUT: TimeDelta = TimeDelta::minutes(5);
 /// A success within this time outweighs a fault that seems to concern all deliveries.
 const RECENT_SUCCESS_WINDOW: TimeDelta = TimeDelta::seconds(20);
@@ -32,7 +32,7 @@ pub(crate) enum DeliveryHealth {
     Held,
     /// No replica sends in it, but that is on purpose or nothing is late yet.
     Idle,
-    /// Nothing is delivered: the channel's actors do not run, a fault concerns all deliveries, or several have stalled.
+    /// Nothing is delivered: the channel's actors do not run, a fault concerns all deliveries, or they have stalled.
     Down,
 }
 
@@ -70,6 +70,8 @@ pub(crate) struct ChannelOutcomes {
     pub(crate) delivered: RecentSuccesses,
     /// Deliveries that have failed, have expired or are stuck, whoever is to blame. Bounces are counted apart.
     pub(crate) missing: i64,
+    /// The people whose messages are missing. Only a simple channel knows them.
+    pub(crate) missing_accounts: HashSet<String>,
     /// Also the people whose mail was deferred over an hour ago, if other mail has been delivered since.
     pub(crate) bounced: i64,
     /// The people whose mail has bounced in the period that is counted.
@@ -86,7 +88,7 @@ pub(crate) struct ChannelOutcomes {
     pub(crate) has_common_fault: bool,
     /// The fault that a reset link has met since the last success, if the link has ended. No list of problems has that delivery.
     pub(crate) ended_link_error: Option<String>,
-    /// Several deliveries have been due since this time, and nothing has been delivered.
+    /// Deliveries that speak for the whole channel have been due since this time, and nothing has been delivered.
     pub(crate) stalled_since: Option<DateTime<Utc>>,
 }
 
@@ -128,6 +130,10 @@ impl ChannelOutcomes {
     }
 
     pub(crate) fn has_many_undelivered(&self) -> bool {
+        // One person may ask for a code again and again.
+        if (1..MIN_AFFECTED_DELIVERIES).contains(&(self.missing_accounts.len() as i64)) {
+            return false;
+        }
         self.missing >= MIN_AFFECTED_DELIVERIES && self.missing * 10 > self.delivered.count + self.missing
     }
 

@@ -42,6 +42,8 @@ pub(crate) struct DeliveryGroup {
     earlier_fault: Option<Vec<String>>,
     /// The meaning that the channel has declared for that error.
     earlier_meaning: Option<String>,
+    /// The error and the cause of the first attempt of one of them, if it has had another since.
+    first_fault: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,
     /// They wait behind no other delivery of their ordering key.
@@ -85,10 +87,22 @@ impl DeliveryGroup {
 
     /// The fault that kept them from being delivered. An expiry is only its result.
     pub(super) fn root_cause(&self) -> AttemptError {
-        let Some([error, cause @ ..]) = self.earlier_fault.as_deref() else { return self.fault.clone() };
-        let cause = cause.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
-        AttemptError { error: error.clone(), cause, meaning: self.earlier_meaning.clone() }
+        match parse_attempt_error(self.earlier_fault.as_deref()) {
+            Some(earlier) => AttemptError { meaning: self.earlier_meaning.clone(), ..earlier },
+            None => self.fault.clone(),
+        }
     }
+
+    pub(super) fn first_fault(&self) -> Option<AttemptError> {
+        parse_attempt_error(self.first_fault.as_deref())
+    }
+}
+
+/// Reads the error and the detail of an attempt in the history. The detail may end with a code.
+fn parse_attempt_error(fields: Option<&[String]>) -> Option<AttemptError> {
+    let (error, detail) = fields?.split_first()?;
+    let cause = detail.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
+    Some(AttemptError { cause, ..AttemptError::new(error) })
 }
 
 /// The number of the deliveries in a [`DeliveryGroup`], and their times.

@@ -72,6 +72,8 @@ pub(crate) enum KindTrait {
     Unreached,
     /// A relay has failed before it knew the message, so one mail shows an outage.
     BeforeMessage,
+    /// The fault is not one mail's own, but may pass soon. So one mail shows an outage after five minutes.
+    AnyMessage,
     /// The delivery has succeeded without a send. No other success has a `last_error`.
     NotSent,
     /// The delivery waits for a replica that reads other tables.

@@ -21,7 +21,7 @@ engine_kinds! {
         for_mail: "the relay could not be reached, or closed the connection without an answer; check that the relay \
          runs, and its URL in --smtp-url (POSTRIDER_SMTP_URLS). If both are right and it is an SMTP relay, your \
          hosting platform may block SMTP: try another port, or the provider's HTTP API";
-    Timeout = "timeout": Peer [Routine, Unreached],
+    Timeout = "timeout": Peer [Routine, Unreached, AnyMessage],
         "the receiver did not answer in time";
     Tls = "tls": Peer [Unreached, BeforeMessage],
         "no secure connection: the receiver's certificate is not valid, or the TLS handshake failed";
@@ -62,7 +62,7 @@ engine_kinds! {
         "the receiver uses another version of SCIM";
     Sensitive = "sensitive": Peer [Refusal],
         "the receiver does not accept personal data in a URL";
-    Database = "database": Service [],
+    Database = "database": Service [AnyMessage],
         "the attempt could not read its data from the database; the log says why";
     UnreadablePayload = "unreadable_payload": Service [Unreadable],
         "this release cannot read the payload; finish the upgrade if a newer release wrote it, or else cancel it and \
@@ -79,7 +79,7 @@ engine_kinds! {
         meaning_from_engine(Reason::SENDER_DIED);
     EFFECT_FAILED = "effect_failed": Service [AlwaysAFault],
         meaning_from_engine(Reason::EFFECT_FAILED);
-    Secret = "secret": Service [],
+    Secret = "secret": Service [AnyMessage],
         "the secret for this receiver is missing or unusable; the log names its file or variable",
         for_mail: "the file with the relay's password, key or token is missing or unusable; check password-file or \
          token-file in --smtp-url (POSTRIDER_SMTP_URLS), and that the file is mounted. The log names it";
@@ -111,10 +111,11 @@ channel_kinds! {
     // Mail relays.
     MAILBOX_FULL = "mailbox_full" in [Mail]: Person [Refusal],
         "the recipient's mailbox is full, or gets too much mail at the moment";
-    SENDER_REFUSED = "sender_refused" in [Mail]: Peer [Refusal],
+    SENDER_REFUSED = "sender_refused" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay does not let this SMTP user, address or machine send",
-        advice: "check that your account at the mail relay may send mail, and may use this From address";
-    RELAYING_DENIED = "relaying_denied" in [Mail]: Peer [Refusal],
+        advice: "check that your account at the mail relay may send mail, and may use this From address. At \
+         Microsoft 365, an application needs the permission FullAccess for its mailbox, and SendAs for another sender";
+    RELAYING_DENIED = "relaying_denied" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay takes mail only for its own domains; add SMTP credentials to --smtp-url \
          (POSTRIDER_SMTP_URLS), or have it relay for this machine";
     TOO_LARGE = "too_large" in [Mail]: Service [],
@@ -131,11 +132,11 @@ channel_kinds! {
         "the mail relay limits its rate or its connections, so mail waits for its turn",
         advice: "no action is needed unless password resets wait too; then ask the relay's provider for a higher \
          limit";
-    TOO_MANY_LOGINS = "too_many_logins" in [Mail]: Peer [Refusal],
+    TOO_MANY_LOGINS = "too_many_logins" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay has had too many authentication attempts, so new ones wait",
         advice: "no action is needed unless password resets wait too; then ask the relay's provider for a higher \
          limit";
-    SENDING_LIMIT = "sending_limit" in [Mail]: Peer [Refusal],
+    SENDING_LIMIT = "sending_limit" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay's limit for this sender is reached",
         advice: "have the limit of your account at the mail relay raised, or add a second --smtp-url \
          (POSTRIDER_SMTP_URLS)";
@@ -147,28 +148,28 @@ channel_kinds! {
     API_KEY_REFUSED = "api_key_refused" in [Mail]: Peer [Refusal, BeforeMessage],
         "the mail provider refuses the API key; correct the key in --smtp-url (POSTRIDER_SMTP_URLS). Amazon SES \
          needs an IAM access key there, not SMTP credentials. At Mailgun, check that the host is in the key's region";
-    API_PERMISSION_MISSING = "api_permission_missing" in [Mail]: Peer [Refusal],
+    API_PERMISSION_MISSING = "api_permission_missing" in [Mail]: Peer [Refusal, AnyMessage],
         "the API key may not send this mail; allow it ses:SendEmail and ses:SendRawEmail for the sender's identity, \
          and for its configuration set if it has one";
-    SENDER_UNVERIFIED = "sender_unverified" in [Mail]: Peer [Refusal],
+    SENDER_UNVERIFIED = "sender_unverified" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail provider has not verified the sender; check the From address, verify its domain there, and check \
          that the key is for that domain. Amazon SES verifies per region, so check the region in the \
          relay's URL. SES must also verify the --bounce-address (POSTRIDER_BOUNCE_ADDRESSES), and in its sandbox the \
          recipient";
-    ACCOUNT_IN_SANDBOX = "account_in_sandbox" in [Mail]: Peer [Refusal],
+    ACCOUNT_IN_SANDBOX = "account_in_sandbox" in [Mail]: Peer [Refusal, AnyMessage],
         "the account at the mail provider may only send test mail; verify your own domain there, and have the \
          account approved";
-    ACCOUNT_SUSPENDED = "account_suspended" in [Mail]: Peer [Refusal],
+    ACCOUNT_SUSPENDED = "account_suspended" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail provider has stopped the account or its key; its dashboard says why";
-    ACCOUNT_WITHOUT_CREDIT = "account_without_credit" in [Mail]: Peer [Refusal],
+    ACCOUNT_WITHOUT_CREDIT = "account_without_credit" in [Mail]: Peer [Refusal, AnyMessage],
         "the account at the mail provider has no credit left; buy more there";
     API_STREAM_UNKNOWN = "api_stream_unknown" in [Mail]: Peer [Refusal],
         "the server at Postmark cannot send through this message stream; create a broadcast stream there, and name \
          it with ?bulk-stream=NAME in --smtp-url (POSTRIDER_SMTP_URLS)";
-    API_REQUEST_REFUSED = "api_request_refused" in [Mail]: Peer [Refusal],
+    API_REQUEST_REFUSED = "api_request_refused" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail provider refuses the request; the cause is not known, so check the settings of your account there, \
          and the host in --smtp-url (POSTRIDER_SMTP_URLS). For Mailgun, check the domain too";
-    API_UNAVAILABLE = "api_unavailable" in [Mail]: Peer [Refusal],
+    API_UNAVAILABLE = "api_unavailable" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail provider's API has a fault, or did not confirm the mail; check its status page, and the host in \
          --smtp-url (POSTRIDER_SMTP_URLS)";
     API_RECIPIENT_REFUSED = "api_recipient_refused" in [Mail]: Person [Refusal, HardBounce],
@@ -189,15 +190,15 @@ channel_kinds! {
         "the token issuer refuses the client secret, the client id or the scope; check them and token-url, and \
          whether the secret has expired. They are in --smtp-url (POSTRIDER_SMTP_URLS), or for SCIM in the secret \
          oauth:NAME. The client must allow the method client_secret_post";
-    TOKEN_UNAVAILABLE = "token_unavailable" in [Mail, Scim]: Peer [],
+    TOKEN_UNAVAILABLE = "token_unavailable" in [Mail, Scim]: Peer [AnyMessage],
         "the token issuer cannot be reached, or gives no access token; check token-url and the issuer's status page. \
          The log has the cause";
 
     // Mail that cannot be built.
-    MISSING_SEAL_KEY = "missing_seal_key" in [Mail]: Service [Unreadable],
+    MISSING_SEAL_KEY = "missing_seal_key" in [Mail]: Service [Unreadable, AnyMessage],
         "the replica lacks the key that the mail is sealed with (--seal-key or POSTRIDER_SEAL_KEYS); the log has the \
          key's id";
-    MISSING_LINK_KEY = "missing_link_key" in [Mail]: Service [],
+    MISSING_LINK_KEY = "missing_link_key" in [Mail]: Service [AnyMessage],
         "the mail needs a link, and the replica has no link key (--link-key or POSTRIDER_LINK_KEYS)",
         advice: "give every replica this setting";
     MISSING_MAIL_DOMAIN = "missing_mail_domain" in [Mail]: Service [],
@@ -225,7 +226,7 @@ channel_kinds! {
         "the sealed content of the mail was erased";
 
     // All built-in channels.
-    OVERLOADED = "overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [],
+    OVERLOADED = "overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [AnyMessage],
         "the replica or its database was too busy to begin the attempt; if this lasts, give the busy one more CPU";
 
     // Logouts, security events and webhooks.
@@ -258,7 +259,7 @@ channel_kinds! {
          delete it";
 
     // Simple channels. Two kinds are those of mail, in other words.
-    SIMPLE_MISSING_SEAL_KEY = "missing_seal_key" in [Simple]: Service [Unreadable],
+    SIMPLE_MISSING_SEAL_KEY = "missing_seal_key" in [Simple]: Service [Unreadable, AnyMessage],
         "the replica lacks the key that the message is sealed with (Settings.seal_keys); the log has the key's id";
     SIMPLE_BROKEN_SEAL = "broken_seal" in [Simple]: Service [],
         "the message was changed or moved to another channel after it was sealed";

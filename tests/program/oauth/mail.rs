@@ -25,7 +25,8 @@ async fn test_directly(tenant: &Tenant, url: &str, name_server: &str) -> Program
 #[tokio::test]
 async fn mail_shares_one_token_and_a_revoked_one_costs_no_attempt() {
     let tenant = Tenant::start().await;
-    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &[]).await;
+    // The refusal leaves the second login enough time, also on a busy machine.
+    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &["--send-timeout=15s"]).await;
     eventually(TIMEOUT, "the check at the start", async || tenant.state().logins == 1).await;
     // With several kept connections, the rules for relays would hide the refused login.
     service.record("early", 1, false).await;
@@ -38,6 +39,58 @@ async fn mail_shares_one_token_and_a_revoked_one_costs_no_attempt() {
     service.wait_for("12 succeeded").await;
     assert_eq!((tenant.fetches(), max_attempt(&service).await), (3, 1));
     assert_no_leak(&service).await;
+}
+
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn a_slowly_refused_login_is_an_outage_that_names_the_permission() {
+    let tenant = Tenant::start().await;
+    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &[]).await;
+    service.record("early", 1, false).await;
+    service.wait_for("1 succeeded").await;
+    tenant.state().lacks_permission = true;
+    service.record("late", 1, false).await;
+    let summary = service.wait_for_outage().await;
+    assert!(summary.contains("permission to send for this mailbox") && !summary.contains("send-timeout"), "{summary}");
+}
+
+#[tokio::test]
+async fn a_token_whose_login_gets_no_answer_in_time_is_not_offered_again() {
+    let tenant = Tenant::start().await;
+    tenant.state().lacks_permission = true;
+    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &["--send-timeout=4s"]).await;
+    service.record("reset", 1, false).await;
+    eventually(TIMEOUT, "the advice", async || {
+        let summary = service.deliveries(&["summary"]).await;
+        summary.contains("did not answer the login") && summary.contains("permission")
+    })
+    .await;
+    // A token keeps the roles that it was issued with.
+    tenant.state().valid_tokens.clear();
+    tenant.state().lacks_permission = false;
+    eventually(TIMEOUT, "the mail is sent", async || {
+        service.deliveries(&["make-due", "--channel", "email"]).await;
+        service.states().await == "1 succeeded"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_missing_mailbox_permission_is_named_or_leaves_the_mail_to_the_spare() {
+    let tenant = Tenant::start().await;
+    tenant.state().lacks_mailbox_permission = true;
+    let url = tenant.start_relay().await;
+    let service = Service::trusting(&tenant.ca, &url, &[]).await;
+    service.record("reset", 1, false).await;
+    service.wait_for("1 pending sender_refused").await;
+    let summary = service.deliveries(&["summary"]).await;
+    assert!(summary.contains("permission FullAccess") && !summary.contains("No action"), "{summary}");
+
+    let spare = Mailbox::start(None).await.unwrap();
+    let service = Service::trusting(&tenant.ca, &format!("{url},smtp+plain://{}", spare.address()), &[]).await;
+    service.record("reset", 1, false).await;
+    service.wait_for("1 succeeded").await;
+    assert_eq!((spare.received().len(), max_attempt(&service).await), (1, 1));
 }
 
 #[tokio::test]

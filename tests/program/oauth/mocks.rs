@@ -1,8 +1,9 @@
-//! A token issuer, and a relay that takes only its tokens. Both follow Microsoft's documentation.
+//! A token issuer, and a relay that takes only its tokens. Both follow Microsoft's documentation, and its users' logs.
 
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -18,12 +19,18 @@ use crate::channels::mail::relays::api::service::Service;
 pub const SECRET: &str = "Zq71~a+b/c&d";
 pub const ENCODED_SECRET: &str = "Zq71~a+b%2Fc%26d";
 
+/// Exchange Online refuses a login after 5 to 7 s. Two such delays outlast the default time for a login.
+const LOGIN_REFUSAL_DELAY: Duration = Duration::from_secs(5);
+const MAILBOX_REFUSAL: &str = "430 4.2.0 STOREDRV; mailbox logon failure; STOREDRV.Submission.Exception\r\n";
+
 #[derive(Default)]
 pub struct TenantState {
     /// The issuer gives this status to every request.
     pub status: Option<StatusCode>,
     pub is_silent: bool,
     pub lacks_permission: bool,
+    /// The relay accepts the login, and refuses each message.
+    pub lacks_mailbox_permission: bool,
     /// A destination answers 403 to this token.
     pub narrow_token: Option<String>,
     /// A destination answers its next request with 403 and `Retry-After`.
@@ -108,16 +115,21 @@ async fn run_session(mut stream: TcpStream, state: Arc<Mutex<TenantState>>) -> i
                 let login = BASE64_STANDARD.decode(line.trim_start_matches("AUTH XOAUTH2 ")).unwrap_or_default();
                 let login = String::from_utf8(login).unwrap();
                 let header = login.trim_start_matches("user=post@mill.example\x01auth=").trim_end_matches('\x01');
-                let mut state = state.lock().unwrap();
-                state.logins += 1;
-                is_logged_in = state.accepts(header);
-                if is_logged_in { "235 2.7.0 ok\r\n" } else { "535 5.7.3 Authentication unsuccessful\r\n" }
+                state.lock().unwrap().logins += 1;
+                is_logged_in = state.lock().unwrap().accepts(header);
+                if is_logged_in {
+                    "235 2.7.0 ok\r\n"
+                } else {
+                    tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
+                    "535 5.7.3 Authentication unsuccessful\r\n"
+                }
             }
             _ if !is_logged_in => "530 5.7.57 not authenticated\r\n",
             "DATA" => {
                 writer.write_all(b"354 go on\r\n").await?;
                 while lines.next_line().await?.is_some_and(|line| line != ".") {}
-                return writer.write_all(b"250 ok\r\n").await;
+                let is_refused = state.lock().unwrap().lacks_mailbox_permission;
+                return writer.write_all(if is_refused { MAILBOX_REFUSAL } else { "250 ok\r\n" }.as_bytes()).await;
             }
             _ => "250 ok\r\n",
         };

@@ -83,6 +83,36 @@ async fn pings_resume_after_an_outage_and_repeated_refusals_are_logged_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn pings_stop_while_the_database_refuses_writes_although_no_message_waits() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let receiving = Receiving::content(&scratch).await;
+    let (monitor, url) = (&receiving.receiver, database.url());
+    let serve = receiving.serve(&scratch, &["--database-url", &url, "--monitor-url", &monitor_url(monitor)]).await;
+    eventually(TIMEOUT, "the first ping", async || !monitor.seen().is_empty()).await;
+    let fill_disk =
+        "create function public.refuse() returns trigger language plpgsql as $$ begin raise disk_full; end $$";
+    database.execute(fill_disk).await;
+    for table in ["replicas", "deliveries"] {
+        let trigger = format!("create trigger refuse before insert or update on postrider.{table}");
+        database.execute(&format!("{trigger} execute function public.refuse()")).await;
+    }
+    let has_stopped = async || serve.stderr().contains("the monitor gets no pings");
+    eventually(2 * TIMEOUT, "the verdict is critical", has_stopped).await;
+    let summary = run(&["deliveries", "summary", "--database-url", &url]).await.ok();
+    assert!(summary.contains("the database refuses their writes"), "{summary}");
+
+    let pings = monitor.seen().len();
+    database
+        .execute(
+            "create or replace function public.refuse() returns trigger language plpgsql as 'begin return null; end'",
+        )
+        .await;
+    eventually(2 * TIMEOUT, "the pings resume", async || monitor.seen().len() > pings).await;
+    serve.terminate().await;
+}
+
+#[tokio::test]
 async fn an_unusable_monitor_url_is_refused_and_not_printed() {
     for (start, advice) in [("http://127.0.0.1", "https"), ("https://127.0.0.2", "--private-network")] {
         let url = format!("{start}/{TOKEN}");

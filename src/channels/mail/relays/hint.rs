@@ -45,6 +45,9 @@ const HINT_PHRASES: &[(&str, RefusalHint)] = &[
     ("sending paused", RefusalHint::SenderRefused),
     ("sender verify failed", RefusalHint::SenderRefused),
     ("sender address rejected", RefusalHint::SenderRefused),
+    // Microsoft 365 accepts the login of an application without rights to the mailbox, and refuses each message.
+    ("mailbox logon failure", RefusalHint::SenderRefused),
+    ("sendasdenied", RefusalHint::SenderRefused),
     ("unrouteable address", RefusalHint::NoMailbox),
 ];
 

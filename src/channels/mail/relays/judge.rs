@@ -98,9 +98,8 @@ impl RelaySendError {
             (SmtpStep::EndOfData, _) => Some(ErrorCause::NoReplyAfterData),
             (SmtpStep::Connect, Reason::Timeout) => Some(ErrorCause::ConnectTimeout),
             (SmtpStep::Greeting, Reason::Timeout) => Some(ErrorCause::SlowGreeting),
-            (SmtpStep::Login | SmtpStep::Mail | SmtpStep::Rcpt | SmtpStep::Data, Reason::Timeout) => {
-                Some(ErrorCause::SlowReply)
-            }
+            (SmtpStep::Login, Reason::Timeout) => Some(ErrorCause::SlowLogin),
+            (SmtpStep::Mail | SmtpStep::Rcpt | SmtpStep::Data, Reason::Timeout) => Some(ErrorCause::SlowReply),
             _ => None,
         };
         Self {

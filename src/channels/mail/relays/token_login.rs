@@ -42,12 +42,16 @@ impl TokenLogin {
 
     /// Gets a token, and then opens a session with it. If the relay refuses a token from before this call, a second
     /// session tries a new one. So a revoked token costs no attempt, and a reported refusal is about permissions.
+    ///
+    /// Microsoft 365 delays a refusal by 5 to 7 s, so the time may end before it comes. That token is forgotten too,
+    /// and the next attempt has its whole time for one login.
     pub(super) async fn open(
         &self,
         connector: &RelayConnector,
         deadline: Instant,
     ) -> Result<SmtpConnection, RelaySendError> {
         let began = Instant::now();
+        let mut was_refused = false;
         loop {
             // The relay gets the other half of the time.
             let fetch_by = deadline - (deadline - Instant::now()) / 2;
@@ -55,12 +59,18 @@ impl TokenLogin {
             let credentials = Credentials::XOauth2 { username: self.user.clone(), secret: token.text.to_string() };
             let refusal = match connector.open_with(&self.relay, Some(credentials), deadline).await {
                 Err(error) if error.cause == Some(ErrorCause::LoginRefused) => error,
+                // After a refusal, its delay has used up the time, at whichever step that ends.
+                Err(error) if error.reason == Reason::Timeout && (error.step == SmtpStep::Login || was_refused) => {
+                    self.tokens.forget(&token);
+                    return Err(RelaySendError::new(SmtpStep::Login, Reason::Timeout, None));
+                }
                 opened => return opened,
             };
             self.tokens.forget(&token);
             if token.received_at >= began {
                 return Err(RelaySendError { cause: Some(ErrorCause::FreshTokenRefused), ..refusal });
             }
+            was_refused = true;
         }
     }
 

@@ -7,7 +7,8 @@ use sqlx::PgConnection;
 
 use super::restraints::read_restraints;
 use crate::model::diagnosis::{
-    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, RecentSuccesses, UnservedCause, UnservedChannel,
+    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, LOGIN_CRITICAL_CHANNELS, RecentSuccesses, UnservedCause,
+    UnservedChannel,
 };
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::replicas::report::{ChannelActorHealth, ReplicaReport, replica_reports};
@@ -15,6 +16,8 @@ use crate::queue::replicas::{Replicas, replicas};
 
 /// The most successes of a channel that are read.
 const MAX_SAMPLED_SUCCESSES: i64 = 1_000;
+const ALL_SILENT_MESSAGE: &str =
+    "no replica reports any more: all have crashed or lost the database, or the database refuses their writes";
 
 #[derive(Debug)]
 pub(crate) struct DiagnosisContext {
@@ -95,6 +98,16 @@ impl DiagnosisContext {
             });
         }
         self.replicas.unserved(channel)
+    }
+
+    /// Says why nothing can be sent, even if no delivery waits: a database that refuses writes also keeps the host
+    /// from recording. Replicas that were shut down in order do not count.
+    pub(crate) fn why_stopped(&self) -> Option<String> {
+        let unserved = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| self.why_unserved(channel));
+        let mut faults = unserved.filter(|why| why.cause == UnservedCause::DatabaseFault).map(|why| why.message);
+        // A replica cannot report a refused heartbeat, so its row looks like that of a crashed one.
+        let are_all_silent = !self.has_replicas() && !self.reports.is_empty();
+        faults.next().or_else(|| are_all_silent.then(|| ALL_SILENT_MESSAGE.to_owned()))
     }
 
     pub(crate) fn has_replicas(&self) -> bool {

@@ -69,6 +69,8 @@ with alike as (
            pg_catalog.min(d.event_id::text) as event,
            pg_catalog.min(d.subject) as subject,
            pg_catalog.min(d.created_at) as recorded,
+           pg_catalog.min((pg_catalog.string_to_array(d.history[1], ' '))[{position_of_error}:{position_of_detail}])
+               filter (where d.history[2] is not null) as first_fault,
            coalesce(pg_catalog.sum((select {unfinished} - 1 from postrider.delivery_orderings o
                                      where o.channel = d.channel and o.ordering_key = d.ordering_key))
                     filter (where f.is_head and d.ordering_key is not null and d.last_error is not null), 0)::bigint as blocked
@@ -82,7 +84,7 @@ with alike as (
                                      d.status_since) end as since) f
      group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19)
 
-select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault,
+select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.first_fault,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
        a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,

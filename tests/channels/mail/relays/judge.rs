@@ -269,6 +269,8 @@ async fn enhanced_codes_separate_transient_from_permanent_failures() {
             "550 5.2.252 Sender throttled due to continuous send as denied errors.",
             (retried, "sender_refused"),
         ),
+        (Point::DataEnd, "430 4.2.0 STOREDRV; mailbox logon failure", (retried, "sender_refused")),
+        (Point::DataEnd, "554 5.2.0 STOREDRV.Submission.Exception:SendAsDeniedException", (retried, "sender_refused")),
         (Point::Rcpt, "550 5.2.122 Recipient's per hour message receive limit exceeded.", (retried, "mailbox_full")),
         (Point::Mail, "550 5.1.8 Access denied, bad outbound sender", (retried, "sender_refused")),
         (

@@ -2,6 +2,7 @@
 
 mod advice;
 mod obsolete;
+mod pings;
 mod reasons;
 mod replaced;
 mod scorecard;
@@ -9,7 +10,7 @@ mod scorecard;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
-use postrider::internal::diagnosis::{Headline, Severity, read_status};
+use postrider::internal::diagnosis::{Headline, Party, Severity, read_status};
 use postrider::queue::PgQueue;
 use postrider::queue::audit::audit;
 use postrider_actors::{AuditPolicy, FindingKind, Queue, laws};
@@ -509,4 +510,52 @@ async fn one_refused_code_among_many_leaves_the_headline_green() {
     stage.set("sms", false, &[each("a b c d e", 5, "succeeded", ""), each("f", 2, "failed", "400")].concat()).await;
     stage.database.execute("update postrider.deliveries set owner = 'provider'").await;
     assert_eq!(stage.headline().await.severity, Severity::Notice);
+}
+
+#[tokio::test]
+async fn one_mail_shows_an_outage_only_if_that_outage_has_lasted() {
+    let stage = Stage::new().await;
+    let code = |life| Message { ended: HOUR - life, ..Message::new("a", HOUR, "expired", "api_unavailable") };
+    assert!(stage.is_down("email", &[code(5 * MINUTE)]).await, "an expiry repairs nothing");
+    assert!(!stage.is_down("email", &[code(MINUTE)]).await, "the code has seen only a minute");
+
+    let messages = [each("a", 30, "pending", "450"), each("b", 1, "pending", "api_unavailable")].concat();
+    assert!(!stage.is_down("email", &messages).await, "the older mail has a fault of its own");
+
+    for (first_error, severity) in [("450", Severity::Warning), ("451 smtp_mail451", Severity::Critical)] {
+        stage.set("email", false, &each("a", 30, "pending", first_error)).await;
+        let timeout = "update postrider.deliveries
+                          set last_error = 'timeout', history = history || '2 1 5 retried a timeout smtp_connect'::text";
+        stage.database.execute(timeout).await;
+        assert_eq!(stage.headline().await.severity, severity, "a timeout after {first_error}");
+    }
+}
+
+#[tokio::test]
+async fn a_lasting_overload_is_our_own_outage_in_each_channel() {
+    let stage = Stage::new().await;
+    for (channel, owners) in [("email", "a"), (LOGOUT, "a a a"), ("webhook", "a a a"), ("scim", "a a a")] {
+        for (minutes, severity) in [(1, Severity::Warning), (6, Severity::Critical)] {
+            let messages = [each("z", 120, "succeeded", ""), each(owners, minutes, "pending", "overloaded")];
+            stage.set(channel, false, &messages.concat()).await;
+            let defer = "update postrider.deliveries
+                            set attempt = 0, history = array[replace(history[1], 'retried', 'deferred')]
+                          where status = 'pending'";
+            stage.database.execute(defer).await;
+            let status = read_status(&mut stage.database.connect().await, None, None).await.unwrap();
+            let diagnosis = &status.incidents[0].reasons[0].diagnosis;
+            assert_eq!((diagnosis.party, diagnosis.severity), (Party::Service, severity), "{channel}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_codes_of_one_or_two_people_are_no_large_share_of_a_channel() {
+    let stage = Stage::new().await;
+    for (people, is_degraded) in [("a a a", 0), ("a b a b", 0), ("a b c", 1)] {
+        stage.set("sms", false, &[each(people, 9, "failed", "400"), each("z", 5, "succeeded", "")].concat()).await;
+        stage.database.execute("update postrider.deliveries set owner = 'provider'").await;
+        let gauge = format!(r#"postrider_channel_degraded{{channel="sms"}} {is_degraded}"#);
+        assert!(stage.gauges().await.contains(&gauge), "{people}");
+    }
 }
