@@ -56,6 +56,11 @@ impl StatusReport {
     pub fn problems(&self) -> Vec<Problem> {
         self.snapshot.problems()
     }
+
+    /// Whether the replica's only problem is restarts that are over. Views show it below the problems that last.
+    pub fn has_recovered(&self, replica: &ReplicaTrouble) -> bool {
+        self.snapshot.context.reports.iter().any(|report| report.id == replica.id && report.has_recovered())
+    }
 }
 
 /// The problems of one receiver, or one problem that several share.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use postrider_actors::ActorState;
+use postrider_actors::{ActorState, ChildId};
 use serde::Serialize;
 use sqlx::PgConnection;
 use sqlx::types::Json;
@@ -193,6 +193,14 @@ impl ReplicaReport {
         self.state == ReplicaState::InTrouble
             && !self.actors.is_empty()
             && !self.actors.iter().any(ActorReport::is_broken)
+    }
+
+    /// Whether the supervisor has brought back every actor of the replica that died.
+    pub(crate) fn has_recovered(&self) -> bool {
+        // The supervisor does not restart itself.
+        let is_back =
+            |actor: &ActorReport| actor.has_state(ActorState::Running) && actor.name != ChildId::Supervisor.kind();
+        self.has_only_restarts() && self.actors.iter().filter(|actor| actor.in_trouble).all(is_back)
     }
 
     pub(crate) fn problem_summary(&self) -> &'static str {

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use super::context::RequestContext;
 use super::fields::{FormField, build_query};
 use super::receiver::edit_path;
-use super::replicas::has_recovered;
 use super::view::{due_time_view, time_view};
 use crate::model::diagnosis::{Remedy, Severity, to_sentence};
 use crate::queue::ProblemState;
@@ -34,20 +33,21 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
     let (first, further) = wrong.split_at(wrong.len().min(MAX_VISIBLE_INCIDENTS));
     let (ordinary, further_ordinary) = ordinary.split_at(ordinary.len().min(MAX_VISIBLE_INCIDENTS));
     let replicas = if has_replicas { &status.replicas[..] } else { &[] };
-    let reports = &status.snapshot.context.reports;
-    let named = replicas.iter().take(MAX_LISTED_REPLICAS).map(|(short, replica)| {
-        json!({
+    let (mut ailing, mut recovered) = (Vec::new(), Vec::new());
+    for (short, replica) in replicas.iter().take(MAX_LISTED_REPLICAS) {
+        let rows = if status.has_recovered(replica) { &mut recovered } else { &mut ailing };
+        rows.push(json!({
             "sentence": short,
             "replica": replica,
             "step": to_sentence(replica.next_step),
-            "has_recovered": reports.iter().any(|report| report.id == replica.id && has_recovered(report)),
-        })
-    });
+        }));
+    }
     json!({
         "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty()),
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,
         "critical": to_view(critical),
-        "replicas": named.collect::<Value>(),
+        "replicas": ailing,
+        "recovered_replicas": recovered,
         "further_replicas": replicas.len().saturating_sub(MAX_LISTED_REPLICAS),
         "first": to_view(first),
         "further": to_view(further),

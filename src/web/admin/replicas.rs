@@ -77,14 +77,6 @@ pub(super) fn describe_recovery(replicas: &[ReplicaReport], channel: &str, now: 
     Some(format!("Its actors are running. The supervisor restarted one {}.", ago(latest.min(now), now)))
 }
 
-/// Whether the supervisor has brought back every actor of the replica that died.
-pub(super) fn has_recovered(replica: &ReplicaReport) -> bool {
-    // The supervisor does not restart itself.
-    let is_back =
-        |actor: &ActorReport| actor.has_state(ActorState::Running) && actor.name != ChildId::Supervisor.kind();
-    replica.has_only_restarts() && replica.actors.iter().filter(|actor| actor.in_trouble).all(is_back)
-}
-
 fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     let (word, mark) = match replica.state {
         ReplicaState::Starting => ("starting", "pending"),

@@ -285,3 +285,16 @@ async fn metrics_are_named_by_convention_and_no_more_with_more_receivers() {
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
     serve.terminate().await;
 }
+
+/// Over a range, Grafana keeps the last value of a series that has ended. It shows no value in the tile's first colour.
+#[test]
+fn no_tile_of_the_dashboard_stays_green_for_a_dead_service() {
+    let tiles = Vec::from_iter(dashboard_panels().into_iter().filter(|panel| panel["type"] == "stat"));
+    assert!(!tiles.is_empty());
+    for tile in tiles {
+        let query = &tile["targets"][0];
+        assert!(query["instant"] == true && query["range"] == false, "{}", tile["title"]);
+        let mapping = &tile["fieldConfig"]["defaults"]["mappings"][0]["options"];
+        assert!(mapping["match"] == "null" && mapping["result"]["color"] != "green", "{}", tile["title"]);
+    }
+}

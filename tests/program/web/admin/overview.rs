@@ -168,3 +168,20 @@ async fn recent_failures_are_counted_beside_more_old_ones_than_are_read() {
     .await;
     assert_eq!(tables(&page.get("").await), [["shop: 3 failed"], ["shop: 9,998+ failed"]]);
 }
+
+#[tokio::test]
+async fn a_replica_that_has_healed_stands_below_the_problems_that_last() {
+    let page = with_endpoints(1).await;
+    page.trouble("shop-1", 2, "503", None).await;
+    page.sql(
+        r#"insert into postrider.replicas (id, release, channels, started_at, seen_at, actors)
+           values ('healed', '1', '{}', now(), 'infinity',
+                   '[{"name": "cleanup", "restarts": 1, "cause": "killed", "seconds_since_restart": 5}]'),
+                  ('broken', '1', '{}', now(), 'infinity', '[{"name": "cleanup", "state": "down"}]')"#,
+    )
+    .await;
+    for text in [page.get("").await, page.run(&["deliveries", "summary"]).await.ok()] {
+        let places = ["replica broken", "shop-1", "replica healed"].map(|words| text.find(words).expect(words));
+        assert!(places.is_sorted(), "{text}");
+    }
+}

@@ -57,11 +57,11 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     for incident in status.incidents.iter().chain(&status.old) {
         blocks.push(render_incident(connection, incident, &status).await);
     }
-    let after_critical = 1 + status.incidents.partition_point(|incident| incident.severity == Severity::Critical);
-    blocks.splice(
-        after_critical..after_critical,
-        status.replicas.iter().map(|(short, replica)| render_replica(Some(short), replica)),
-    );
+    for (has_recovered, after) in [(true, Severity::Warning), (false, Severity::Critical)] {
+        let place = 1 + status.incidents.partition_point(|incident| incident.severity <= after);
+        let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);
+        blocks.splice(place..place, replicas.map(|(short, replica)| render_replica(Some(short), replica)));
+    }
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
     blocks.extend(
