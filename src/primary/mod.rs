@@ -87,7 +87,12 @@ impl Primary {
             return Ok(Self { tracker: PrimaryTracker::new(url, 0), follower: None, pool_owner: Arc::default() });
         }
         let mut no_primary = NoPrimary::from_url(&url);
-        let searching = search::find_primary(&url, None, |so_far| no_primary = so_far.clone());
+        let searching = search::find_primary(&url, None, |so_far| {
+            if so_far.has_tried_all() && !no_primary.has_tried_all() {
+                tracing::warn!(cause = %so_far, "waiting for a primary of the database, for at most {timeout:?}");
+            }
+            no_primary = so_far.clone();
+        });
         let Ok(host_index) = tokio::time::timeout(timeout, searching).await else { return Err(no_primary) };
         let (tracker, follower) = (PrimaryTracker::new(url, host_index), Arc::<FailoverFollower>::default());
         follower.start(&tracker);

@@ -55,6 +55,10 @@ impl NoPrimary {
         self.hosts.iter().map(|(_, error)| error.as_ref().unwrap_or(&NotPrimaryError::TimedOut))
     }
 
+    pub(super) fn has_tried_all(&self) -> bool {
+        self.hosts.iter().all(|(_, error)| error.is_some())
+    }
+
     /// Whether the host said itself that it takes no writes. Any other failure may concern only one connection.
     pub(super) fn is_read_only(&self, index: usize) -> bool {
         matches!(self.hosts.get(index), Some((_, Some(NotPrimaryError::Standby | NotPrimaryError::Fenced))))

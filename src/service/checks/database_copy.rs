@@ -40,6 +40,8 @@ pub(super) async fn check_changed_settings(
     }
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
-    let next = format!("start a copy with {SEND_OFF_FLAG}; ignore this if you changed the setting on purpose");
+    let next = format!(
+        "start a copy with {SEND_OFF_FLAG}; on the real database, make sure that receivers expect the new value"
+    );
     Ok(vec![CheckResult::warn("copy", found, next)])
 }

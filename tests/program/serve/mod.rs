@@ -13,4 +13,5 @@ mod reload;
 mod running;
 mod surroundings;
 mod tls_faults;
+mod waiting;
 mod without_files;
