@@ -192,8 +192,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ with $labels.database }}{{ . }}: {{ end }}A receiver of channel {{ $labels.channel }} does not accept deliveries: {{ $labels.error }}."
-          description: They have been tried again and again for {{ $value | humanizeDuration }}. `postrider deliveries summary` names the receiver.
+          summary: "{{ with $labels.database }}{{ . }}: {{ end }}Deliveries in channel {{ $labels.channel }} do not get through: {{ $labels.error }}."
+          description: They have been tried again and again for {{ $value | humanizeDuration }}. `postrider deliveries summary` shows the cause.
           runbook_url: docs/runbooks/not-accepted.md
 
       # A refused mailbox, a mistyped phone number and a customer's webhook need no operator. Nor does yesterday's expired code.

@@ -242,6 +242,21 @@ tests:
               description: Audits fail or take too long. Deliveries are still sent, but problems in the queue go unnoticed.
               runbook_url: docs/runbooks/audit-stale.md
 
+  - name: a webhook that waits for our own overload alerts, and no receiver is blamed
+    interval: 1m
+    input_series:
+      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="webhook", state="retrying", error="overloaded"}', values: 1x20 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="webhook", state="retrying", error="overloaded"}', values: 0+60x20 }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: PostriderNotAccepted
+        exp_alerts:
+          - exp_labels: { severity: warning, channel: webhook, error: overloaded }
+            exp_annotations:
+              summary: "Deliveries in channel webhook do not get through: overloaded."
+              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` shows the cause.
+              runbook_url: docs/runbooks/not-accepted.md
+
   # The faults begin after five minutes and are fixed after an hour: a client that refuses connections, a relay that refuses
   # the login, and a stream whose receiver refused a token that others wait behind.
   - name: a night with faults, each of which alerts within 15 minutes, stays until it is fixed, and ends
@@ -260,13 +275,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, channel: backchannel_logout, error: connection }
             exp_annotations:
-              summary: "A receiver of channel backchannel_logout does not accept deliveries: connection."
-              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` names the receiver.
+              summary: "Deliveries in channel backchannel_logout do not get through: connection."
+              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` shows the cause.
               runbook_url: docs/runbooks/not-accepted.md
           - exp_labels: { severity: warning, channel: email, error: "535" }
             exp_annotations:
-              summary: "A receiver of channel email does not accept deliveries: 535."
-              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` names the receiver.
+              summary: "Deliveries in channel email do not get through: 535."
+              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` shows the cause.
               runbook_url: docs/runbooks/not-accepted.md
       - { eval_time: 65m, alertname: PostriderNotAccepted }
       - eval_time: 20m

@@ -323,8 +323,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, database: us, channel: email, error: "450" }
             exp_annotations:
-              summary: "us: A receiver of channel email does not accept deliveries: 450."
-              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` names the receiver.
+              summary: "us: Deliveries in channel email do not get through: 450."
+              description: They have been tried again and again for 15m 0s. `postrider deliveries summary` shows the cause.
               runbook_url: docs/runbooks/not-accepted.md
       - eval_time: 20m
         alertname: PostriderFailed

@@ -56,7 +56,8 @@ impl Monitor {
 
 fn log_verdict(is_critical: bool) {
     if is_critical {
-        let next = "`postrider deliveries summary` shows the cause";
+        let next = "`postrider deliveries summary` shows the cause. If it says that no replica is running, the \
+                    database refuses this replica's writes";
         tracing::warn!(next, "the monitor gets no pings, because resets or logouts cannot be delivered");
     } else {
         tracing::info!("the monitor gets pings again");

@@ -41,11 +41,13 @@ use super::health::{
 use super::rule::{DeliveryState, Finding};
 use super::{DelayCause, DeliverySituation, Party, Severity};
 use crate::model::cause::FaultScope;
-use crate::model::error_kinds::KindTrait;
+use crate::model::error_kinds::{API_UNAVAILABLE, KindTrait};
 use crate::model::names;
 
 /// A fault that has lasted for this long has survived some retries.
 const MIN_PERSISTENT_FAULT_AGE: TimeDelta = TimeDelta::minutes(2);
+/// Just under the five minutes of a stall, so that a code with a life of five minutes counts.
+const MIN_LONE_WITNESS_LIFE: TimeDelta = TimeDelta::seconds(270);
 /// A relay that works and has a limit by the minute accepts the next mail within this time.
 const MAX_RATE_LIMIT_WAIT: TimeDelta = TimeDelta::seconds(90);
 
@@ -406,13 +408,24 @@ impl Finding {
             return false;
         }
         let group = &self.group;
-        // A mistyped domain is retried for a day. If a retry meets a short fault, the next may be an hour away.
-        let began_as_personal =
-            group.first_fault().is_some_and(|first| first.explain(&group.channel).party == Party::Person);
-        // A code that lived for a minute does not show that the fault lasted any longer.
-        let has_ended_early = group.status != DeliveryState::Pending
-            && group.counts.latest - group.counts.recorded < MIN_PERSISTENT_FAULT_AGE;
-        !began_as_personal && !has_ended_early
+        // A mistyped domain is retried for a day. If one retry meets a short fault, the next may be an hour away.
+        let previous = group.previous_faults();
+        let was_personal =
+            !previous.is_empty() && previous.iter().all(|fault| fault.explain(&group.channel).party == Party::Person);
+        // An API may answer 500 because of one mail.
+        let codes = group.fault_codes();
+        let may_be_own = group.root_cause().error == API_UNAVAILABLE.name()
+            && !codes.is_empty()
+            && !codes.iter().any(|code| matches!(code, 502..=504));
+        // A code that lived for three minutes does not show that the fault lasted any longer.
+        let life = group.counts.latest - group.counts.recorded;
+        let has_lasted = match group.status {
+            DeliveryState::Pending => true,
+            // The mail that has replaced it shows whether the fault goes on.
+            DeliveryState::CancelledByPostrider | DeliveryState::CancelPostponed => life >= MIN_PERSISTENT_FAULT_AGE,
+            _ => life >= MIN_LONE_WITNESS_LIFE,
+        };
+        has_lasted && !was_personal && !may_be_own
     }
 
     /// Whether this finding is a cause of an outage whose witnesses have these `errors`.

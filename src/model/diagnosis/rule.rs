@@ -42,8 +42,10 @@ pub(crate) struct DeliveryGroup {
     earlier_fault: Option<Vec<String>>,
     /// The meaning that the channel has declared for that error.
     earlier_meaning: Option<String>,
-    /// The error and the cause of the first attempt of one of them, if it has had another since.
-    first_fault: Option<Vec<String>>,
+    /// For each mail, the detail of the attempt that met the [root cause](Self::root_cause). It may be empty.
+    fault_details: Option<Vec<String>>,
+    /// For each mail that had an attempt before that one: its error and its detail, with a space between them.
+    previous_faults: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,
     /// They wait behind no other delivery of their ordering key.
@@ -93,8 +95,15 @@ impl DeliveryGroup {
         }
     }
 
-    pub(super) fn first_fault(&self) -> Option<AttemptError> {
-        parse_attempt_error(self.first_fault.as_deref())
+    /// The status codes of the root cause, as far as they are known. Only mail has them.
+    pub(super) fn fault_codes(&self) -> Vec<u16> {
+        self.fault_details.iter().flatten().filter_map(|detail| detail.parse().ok()).collect()
+    }
+
+    /// The fault that each mail met in the attempt before that of the root cause, if there was one.
+    pub(super) fn previous_faults(&self) -> Vec<AttemptError> {
+        let parse = |fault: &String| parse_attempt_error(Some(&Vec::from_iter(fault.split(' ').map(str::to_owned))));
+        self.previous_faults.iter().flatten().filter_map(parse).collect()
     }
 }
 
@@ -102,7 +111,7 @@ impl DeliveryGroup {
 fn parse_attempt_error(fields: Option<&[String]>) -> Option<AttemptError> {
     let (error, detail) = fields?.split_first()?;
     let cause = detail.first().map(|cause| cause.trim_end_matches(char::is_numeric).to_owned());
-    Some(AttemptError { cause, ..AttemptError::new(error) })
+    Some(AttemptError { cause: cause.filter(|cause| !cause.is_empty()), ..AttemptError::new(error) })
 }
 
 /// The number of the deliveries in a [`DeliveryGroup`], and their times.

@@ -134,8 +134,8 @@ channel_kinds! {
          limit";
     TOO_MANY_LOGINS = "too_many_logins" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay has had too many authentication attempts, so new ones wait",
-        advice: "no action is needed unless password resets wait too; then ask the relay's provider for a higher \
-         limit";
+        advice: "if this lasts, check which other programs log in with this account, or ask the relay's provider for \
+         a higher limit";
     SENDING_LIMIT = "sending_limit" in [Mail]: Peer [Refusal, AnyMessage],
         "the mail relay's limit for this sender is reached",
         advice: "have the limit of your account at the mail relay raised, or add a second --smtp-url \

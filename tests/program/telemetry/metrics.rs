@@ -294,6 +294,10 @@ fn no_tile_of_the_dashboard_stays_green_for_a_dead_service() {
     for tile in tiles {
         let query = &tile["targets"][0];
         assert!(query["instant"] == true && query["range"] == false, "{}", tile["title"]);
+        // A function over a range has a value until the last sample has left that range.
+        let expression = query["expr"].as_str().unwrap();
+        let needs_replica = expression.contains(" and on () count(postrider_build_info{");
+        assert!(!expression.contains('[') || needs_replica, "{}", tile["title"]);
         let mapping = &tile["fieldConfig"]["defaults"]["mappings"][0]["options"];
         assert!(mapping["match"] == "null" && mapping["result"]["color"] != "green", "{}", tile["title"]);
     }

@@ -17,7 +17,7 @@ use crate::queue::replicas::{Replicas, replicas};
 /// The most successes of a channel that are read.
 const MAX_SAMPLED_SUCCESSES: i64 = 1_000;
 const ALL_SILENT_MESSAGE: &str =
-    "no replica reports any more: all have crashed or lost the database, or the database refuses their writes";
+    "no replica reports any more: they have stopped or lost the database, or the database refuses their writes";
 
 #[derive(Debug)]
 pub(crate) struct DiagnosisContext {
@@ -101,7 +101,7 @@ impl DiagnosisContext {
     }
 
     /// Says why nothing can be sent, even if no delivery waits: a database that refuses writes also keeps the host
-    /// from recording. Replicas that were shut down in order do not count.
+    /// from recording. A replica that was shut down in order leaves no report, but an earlier crash leaves one for a day.
     pub(crate) fn why_stopped(&self) -> Option<String> {
         let unserved = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| self.why_unserved(channel));
         let mut faults = unserved.filter(|why| why.cause == UnservedCause::DatabaseFault).map(|why| why.message);

@@ -69,8 +69,11 @@ with alike as (
            pg_catalog.min(d.event_id::text) as event,
            pg_catalog.min(d.subject) as subject,
            pg_catalog.min(d.created_at) as recorded,
-           pg_catalog.min((pg_catalog.string_to_array(d.history[1], ' '))[{position_of_error}:{position_of_detail}])
-               filter (where d.history[2] is not null) as first_fault,
+           pg_catalog.array_agg(pg_catalog.split_part(d.history[f.fault_index], ' ', {position_of_detail}))
+               filter (where d.channel = 'email' and f.fault_index > 0) as fault_details,
+           pg_catalog.array_agg(pg_catalog.array_to_string(
+               (pg_catalog.string_to_array(d.history[f.fault_index - 1], ' '))[{position_of_error}:{position_of_detail}], ' '))
+               filter (where d.channel = 'email' and f.fault_index > 1) as previous_faults,
            coalesce(pg_catalog.sum((select {unfinished} - 1 from postrider.delivery_orderings o
                                      where o.channel = d.channel and o.ordering_key = d.ordering_key))
                     filter (where f.is_head and d.ordering_key is not null and d.last_error is not null), 0)::bigint as blocked
@@ -78,13 +81,15 @@ with alike as (
      cross join lateral ({sample}) d
      cross join lateral (
            select d.ordering_key is null or d.claimable or d.parked or d.claim_token is not null as is_head,
+                  -- The place in the history of the last attempt that says why.
+                  pg_catalog.cardinality(d.history) - (d.last_error = any ($13))::integer as fault_index,
                   case when d.status <> 'pending' then d.status_since
                        when d.last_error is null then d.due_at
                        else coalesce(pg_catalog.to_timestamp({first_attempt_ended_at_millis}::double precision / 1000),
                                      d.status_since) end as since) f
      group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19)
 
-select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.first_fault,
+select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.fault_details, a.previous_faults,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
        a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,

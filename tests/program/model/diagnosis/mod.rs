@@ -517,18 +517,32 @@ async fn one_mail_shows_an_outage_only_if_that_outage_has_lasted() {
     let stage = Stage::new().await;
     let code = |life| Message { ended: HOUR - life, ..Message::new("a", HOUR, "expired", "api_unavailable") };
     assert!(stage.is_down("email", &[code(5 * MINUTE)]).await, "an expiry repairs nothing");
-    assert!(!stage.is_down("email", &[code(MINUTE)]).await, "the code has seen only a minute");
+    assert!(!stage.is_down("email", &[code(3 * MINUTE)]).await, "the code has seen only three minutes");
+    let own_fault = Message { error: "api_unavailable 500", ..code(5 * MINUTE) };
+    assert!(!stage.is_down("email", &[own_fault]).await, "an expiry keeps the status of the fault");
+
+    let waiting = each("a", 6, "pending", "api_unavailable 503");
+    assert!(stage.is_down("email", &waiting).await, "only a retry can show that the fault has ended");
+    let messages = [waiting, each("b", 1, "succeeded", "")].concat();
+    assert!(!stage.is_down("email", &messages).await, "the relay or its spare has taken a later mail");
 
     let messages = [each("a", 30, "pending", "450"), each("b", 1, "pending", "api_unavailable")].concat();
     assert!(!stage.is_down("email", &messages).await, "the older mail has a fault of its own");
 
+    let timeout = "update postrider.deliveries
+                      set last_error = 'timeout', history = history || '2 1 5 retried a timeout smtp_connect'::text";
     for (first_error, severity) in [("450", Severity::Warning), ("451 smtp_mail451", Severity::Critical)] {
         stage.set("email", false, &each("a", 30, "pending", first_error)).await;
-        let timeout = "update postrider.deliveries
-                          set last_error = 'timeout', history = history || '2 1 5 retried a timeout smtp_connect'::text";
         stage.database.execute(timeout).await;
         assert_eq!(stage.headline().await.severity, severity, "a timeout after {first_error}");
+        stage.database.execute(timeout).await;
+        assert_eq!(stage.headline().await.severity, Severity::Critical, "two timeouts after {first_error}");
     }
+
+    let messages = [each("a", 30, "pending", "450"), each("a", 6, "pending", "timeout smtp_connect")].concat();
+    stage.set("email", false, &messages).await;
+    stage.database.execute(timeout).await;
+    assert_eq!(stage.headline().await.severity, Severity::Critical, "the second mail has met only timeouts");
 }
 
 #[tokio::test]

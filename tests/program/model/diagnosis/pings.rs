@@ -57,7 +57,11 @@ const ROWS: &[StagedRow] = &[
         &["connection", "api_key_refused", "535 smtp_login", "535 smtp_permission", "token_refused"],
     ),
     StagedRow::mail("The relay's port", "pending", &["timeout smtp_connect", "timeout", "timeout smtp_slow_login"]),
-    StagedRow::mail("The provider's API", "pending", &["api_unavailable 503", "token_unavailable"]),
+    StagedRow::mail(
+        "The provider's API",
+        "pending",
+        &["api_unavailable 502", "api_unavailable 503", "token_unavailable"],
+    ),
     StagedRow::mail(
         "The relay refuses your sender",
         "pending",
@@ -66,8 +70,9 @@ const ROWS: &[StagedRow] = &[
     StagedRow::mail("Your replicas lack", "pending", &["missing_seal_key", "secret", "overloaded", "database"]),
     StagedRow::mail("A fault that may be", "failed", &["554 smtp_content", "too_large", "template_fields"]),
     StagedRow::mail("A fault that may be", "pending", &["timeout smtp_slow_answer", "missing_template", "relay_busy"]),
+    StagedRow::mail("A fault that may be", "pending", &["api_unavailable 500", "api_unavailable 200"]),
     StagedRow::mail("A fault that may be", "under_way", &[""]),
-    StagedRow::mail("The relay defers", "pending", &["450"]),
+    StagedRow::mail("The relay defers", "pending", &["450", "451"]),
     StagedRow { channels: &[LOGOUT], ..StagedRow::mail("The only client", "pending", &["502", "connection"]) },
     StagedRow::mail("Mail bounces", "failed", &["550", "api_recipient_refused"]),
     StagedRow::mail("Mail bounces", "pending", &["mailbox_full"]),
