@@ -42,9 +42,9 @@ pub(crate) struct DeliveryGroup {
     earlier_fault: Option<Vec<String>>,
     /// The meaning that the channel has declared for that error.
     earlier_meaning: Option<String>,
-    /// For each mail, the detail of the attempt that met the [root cause](Self::root_cause). It may be empty.
+    /// For each delivery, the detail of the attempt that met the [root cause](Self::root_cause). It may be empty.
     fault_details: Option<Vec<String>>,
-    /// For each mail that had an attempt before that one: its error and its detail, with a space between them.
+    /// The error and the detail of each attempt just before those, with a space between them.
     previous_faults: Option<Vec<String>>,
     /// The last attempt did not succeed, and was no ordinary deferral.
     pub(crate) has_fault: bool,
@@ -95,12 +95,12 @@ impl DeliveryGroup {
         }
     }
 
-    /// The status codes of the root cause, as far as they are known. Only mail has them.
+    /// The status codes of the root cause, as far as they are known.
     pub(super) fn fault_codes(&self) -> Vec<u16> {
         self.fault_details.iter().flatten().filter_map(|detail| detail.parse().ok()).collect()
     }
 
-    /// The fault that each mail met in the attempt before that of the root cause, if there was one.
+    /// The fault that each delivery met in the attempt before that of the root cause, if there was one.
     pub(super) fn previous_faults(&self) -> Vec<AttemptError> {
         let parse = |fault: &String| parse_attempt_error(Some(&Vec::from_iter(fault.split(' ').map(str::to_owned))));
         self.previous_faults.iter().flatten().filter_map(parse).collect()
