@@ -186,7 +186,7 @@ groups:
           last_over_time(postrider_deliveries_in_trouble_age_seconds{channel="announcement", error=~"relay_busy|bulk_limit|too_many_logins"}[2m10s])
             unless on (database, channel, error)
           last_over_time(postrider_deliveries_in_trouble_age_seconds{
-            channel="webhook", error!~"webhook_key|secret|missing_.+|database|overloaded|unreadable_payload|panicked|sender_died|effect_failed"
+            channel="webhook", error!~"webhook_key|secret|missing_.+|database|replica_overloaded|unreadable_payload|panicked|sender_died|effect_failed"
           }[2m10s])
         for: 2m
         labels:

@@ -245,15 +245,15 @@ tests:
   - name: a webhook that waits for our own overload alerts, and no receiver is blamed
     interval: 1m
     input_series:
-      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="webhook", state="retrying", error="overloaded"}', values: 1x20 }
-      - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="webhook", state="retrying", error="overloaded"}', values: 0+60x20 }
+      - { series: 'postrider_deliveries_in_trouble{instance="a", channel="webhook", state="retrying", error="replica_overloaded"}', values: 1x20 }
+      - { series: 'postrider_deliveries_in_trouble_age_seconds{instance="a", channel="webhook", state="retrying", error="replica_overloaded"}', values: 0+60x20 }
     alert_rule_test:
       - eval_time: 15m
         alertname: PostriderNotAccepted
         exp_alerts:
-          - exp_labels: { severity: warning, channel: webhook, error: overloaded }
+          - exp_labels: { severity: warning, channel: webhook, error: replica_overloaded }
             exp_annotations:
-              summary: "Deliveries in channel webhook do not get through: overloaded."
+              summary: "Deliveries in channel webhook do not get through: replica_overloaded."
               description: They have been tried again and again for 15m 0s. `postrider deliveries summary` shows the cause.
               runbook_url: docs/runbooks/not-accepted.md
 

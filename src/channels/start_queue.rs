@@ -12,7 +12,7 @@ use postrider_actors::internal::{LocalWaitError, wait_locally};
 use postrider_actors::{Outcome, Reason};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::model::error_kinds::OVERLOADED;
+use crate::model::error_kinds::REPLICA_OVERLOADED;
 use crate::queue::MAX_READ_CONNECTIONS;
 
 /// This many TLS handshakes fit into the 10 ms for which a tenth of a core runs at a time.
@@ -21,7 +21,7 @@ const OVERLOAD_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The outcome of an attempt that could not begin in time.
 pub(super) fn defer_for_overload(_: LocalWaitError) -> Outcome {
-    Outcome::Deferred { reason: Reason::declared(&OVERLOADED), wait: OVERLOAD_RETRY_DELAY }
+    Outcome::Deferred { reason: Reason::declared(&REPLICA_OVERLOADED), wait: OVERLOAD_RETRY_DELAY }
 }
 
 pub(super) struct StartQueue {

@@ -33,7 +33,7 @@ async fn assert_all_are_deferred(database: &TestDatabase, channels: Channels) {
     let have_ended = "select bool_and(history is not null) from postrider.deliveries where claimable";
     eventually(TIMEOUT, "each has an outcome", async || database.scalar(have_ended).await).await;
     let others = "select array(select h from postrider.deliveries, unnest(history) h
-                                where h !~ ' deferred .* (database|overloaded)')";
+                                where h !~ ' deferred .* (database|replica_overloaded)')";
     assert_eq!(database.scalar::<Vec<String>>(others).await, [""; 0]);
 }
 
@@ -54,7 +54,7 @@ async fn mail_whose_body_cannot_be_read_in_time_is_deferred_and_shown_as_our_fau
     world.database.execute(&intercept_reads("postrider.bodies", "as is_last", HANG)).await;
     assert_all_are_deferred(&world.database, world.channels()).await;
     let problems = queue::problems(&mut *world.pooled().await).await.unwrap();
-    assert!(problems.iter().any(|problem| problem.error.as_deref() == Some("overloaded")), "{problems:?}");
+    assert!(problems.iter().any(|problem| problem.error.as_deref() == Some("replica_overloaded")), "{problems:?}");
 }
 
 #[tokio::test]

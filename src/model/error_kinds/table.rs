@@ -226,7 +226,7 @@ channel_kinds! {
         "the sealed content of the mail was erased";
 
     // All built-in channels.
-    OVERLOADED = "overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [AnyMessage],
+    REPLICA_OVERLOADED = "replica_overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [AnyMessage],
         "the replica or its database was too busy to begin the attempt; if this lasts, give the busy one more CPU";
 
     // Logouts, security events and webhooks.

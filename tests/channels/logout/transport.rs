@@ -170,7 +170,7 @@ fn an_rsa_token_is_not_signed_on_the_thread_that_answers_the_hosts_routes() {
         let (keeps_thread_busy, until_dropped) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || until_dropped.recv());
         world.tell(&["rp"]).await;
-        let is_waiting = async || world.row("rp").await.last_error.as_deref() == Some("overloaded");
+        let is_waiting = async || world.row("rp").await.last_error.as_deref() == Some("replica_overloaded");
         eventually(SOON, "the token waits for a thread", is_waiting).await;
         assert_eq!(receiver.connections(), 0);
 

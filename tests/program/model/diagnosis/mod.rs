@@ -550,7 +550,7 @@ async fn a_lasting_overload_is_our_own_outage_in_each_channel() {
     let stage = Stage::new().await;
     for (channel, owners) in [("email", "a"), (LOGOUT, "a a a"), ("webhook", "a a a"), ("scim", "a a a")] {
         for (minutes, severity) in [(1, Severity::Warning), (6, Severity::Critical)] {
-            let messages = [each("z", 120, "succeeded", ""), each(owners, minutes, "pending", "overloaded")];
+            let messages = [each("z", 120, "succeeded", ""), each(owners, minutes, "pending", "replica_overloaded")];
             stage.set(channel, false, &messages.concat()).await;
             let defer = "update postrider.deliveries
                             set attempt = 0, history = array[replace(history[1], 'retried', 'deferred')]

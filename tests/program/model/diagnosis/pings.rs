@@ -67,7 +67,7 @@ const ROWS: &[StagedRow] = &[
         "pending",
         &["sender_refused 430", "550 smtp_mail", "sender_unverified", "account_suspended", "sending_limit"],
     ),
-    StagedRow::mail("Your replicas lack", "pending", &["missing_seal_key", "secret", "overloaded", "database"]),
+    StagedRow::mail("Your replicas lack", "pending", &["missing_seal_key", "secret", "replica_overloaded", "database"]),
     StagedRow::mail("A fault that may be", "failed", &["554 smtp_content", "too_large", "template_fields"]),
     StagedRow::mail("A fault that may be", "pending", &["timeout smtp_slow_answer", "missing_template", "relay_busy"]),
     StagedRow::mail("A fault that may be", "pending", &["api_unavailable 500", "api_unavailable 200"]),

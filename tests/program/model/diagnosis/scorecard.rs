@@ -292,7 +292,7 @@ const OUTAGES: &[Kind] = &[
         site.fifth_mail_waits("timeout smtp_slow_login")
     }),
     Kind::new("five mails a day: the mailbox permission is missing", |site| site.fifth_mail_waits("sender_refused")),
-    Kind::new("five mails a day: the replica stays overloaded", |site| site.fifth_mail_waits("overloaded")),
+    Kind::new("five mails a day: the replica stays overloaded", |site| site.fifth_mail_waits("replica_overloaded")),
 ];
 
 async fn verdict(stage: &Stage) -> Level {
