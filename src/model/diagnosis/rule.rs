@@ -42,7 +42,7 @@ pub(crate) struct DeliveryGroup {
     earlier_fault: Option<Vec<String>>,
     /// The meaning that the channel has declared for that error.
     earlier_meaning: Option<String>,
-    /// For each delivery, the detail of the attempt that met the [root cause](Self::root_cause). It may be empty.
+    /// For each mail, the detail of the attempt that met the [root cause](Self::root_cause). It may be empty.
     fault_details: Option<Vec<String>>,
     /// The error and the detail of each attempt just before those, with a space between them.
     previous_faults: Option<Vec<String>>,

@@ -11,7 +11,7 @@ use super::context::DiagnosisContext;
 use super::sample::{COLUMNS_SQL, LATE_CUTOFF_SQL, SampleKind};
 use crate::model::diagnosis::{BUILT_IN_CHANNELS, DeliveryGroup, counts_replaced};
 use crate::model::error_kinds::KindTrait;
-use crate::model::policy::SIMPLE_CHANNEL_OWNER;
+use crate::model::policy::{MAIL_CHANNELS, SIMPLE_CHANNEL_OWNER};
 use crate::queue::inspect::bounded_count::MAX_COUNT;
 use crate::queue::sql::{
     attempt_field, attempt_position, count_unfinished, last_attempt, last_attempt_cause, was_cancelled_by_postrider,
@@ -167,6 +167,7 @@ async fn read_sample(
         .bind(KindTrait::TimeRanOut.names()) // $13
         .bind(KindTrait::AlwaysAFault.names()) // $14
         .bind(KindTrait::Unreadable.names()) // $15
+        .bind(MAIL_CHANNELS) // $16
         .persistent(false)
         .fetch_all(connection)
         .await?;

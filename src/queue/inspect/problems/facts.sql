@@ -15,6 +15,7 @@
 -- $13  the errors that only say that the time ran out
 -- $14  the errors that are a fault even without a counted attempt
 -- $15  the errors of a message that cannot be read
+-- $16  the channels in which the verdict needs the last two faults of each delivery
 --
 -- facts.rs fills the braces. The sample is a query from sample.rs. No other piece contains a parameter.
 with alike as (
@@ -70,10 +71,10 @@ with alike as (
            pg_catalog.min(d.subject) as subject,
            pg_catalog.min(d.created_at) as recorded,
            pg_catalog.array_agg(pg_catalog.split_part(d.history[f.fault_index], ' ', {position_of_detail}))
-               filter (where f.fault_index > 0) as fault_details,
+               filter (where d.channel = any ($16) and f.fault_index > 0) as fault_details,
            pg_catalog.array_agg(pg_catalog.array_to_string(
                (pg_catalog.string_to_array(d.history[f.fault_index - 1], ' '))[{position_of_error}:{position_of_detail}], ' '))
-               filter (where f.fault_index > 1) as previous_faults,
+               filter (where d.channel = any ($16) and f.fault_index > 1) as previous_faults,
            coalesce(pg_catalog.sum((select {unfinished} - 1 from postrider.delivery_orderings o
                                      where o.channel = d.channel and o.ordering_key = d.ordering_key))
                     filter (where f.is_head and d.ordering_key is not null and d.last_error is not null), 0)::bigint as blocked
