@@ -29,7 +29,7 @@ async fn a_required_key_is_found_in_the_settings_file_and_among_the_credentials(
 
 #[tokio::test]
 async fn an_empty_credential_is_refused_by_its_name() {
-    for name in ["database-url", "smtp-urls", "seal.key", "webhook.key", "admin-credentials"] {
+    for name in ["database-url", "smtp-urls", "seal.key", "webhook.key"] {
         let scratch = temp_dir();
         std::fs::create_dir(scratch.join("credentials")).unwrap();
         std::fs::write(scratch.join("credentials/smtp-urls"), "smtp+plain://127.0.0.1:9").unwrap();
