@@ -109,7 +109,8 @@ fn every_link_of_the_documentation_leads_somewhere_and_every_page_is_in_the_book
 /// Readers paste commands as they stand.
 #[test]
 fn no_placeholder_is_a_usable_password_or_key() {
-    let files = std::fs::read_dir(support::repository("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let folders = ["docs", "docs/runbooks"].map(|folder| std::fs::read_dir(support::repository(folder)).unwrap());
+    let files = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
     let pages = files.filter(|path| path.extension().is_some_and(|end| end == "md"));
     for page in pages.chain([support::repository("README.md")]) {
         for line in std::fs::read_to_string(&page).unwrap().lines() {
