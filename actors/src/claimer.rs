@@ -416,7 +416,9 @@ impl<Q: Queue> Claimer<Q> {
     }
 
     fn claim(&self, state: &mut ClaimerState<Q::Effect>) {
-        let Some(slots) = NonZeroUsize::new(state.free_slots().min(state.claim_limit.rows())) else { return };
+        // Claims that are larger than writes would pile up outcomes until their leases end, and those are sent again.
+        let max_rows = state.claim_limit.rows().min(state.write_limit.rows());
+        let Some(slots) = NonZeroUsize::new(state.free_slots().min(max_rows)) else { return };
         if state.draining || self.calls.is_in_flight(QueueCallKind::Claim) {
             return;
         }

@@ -125,6 +125,6 @@ async fn a_claim_that_timed_out_is_repeated_smaller() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_timed_out_is_repeated_smaller() {
-    drain_backlog(usize::MAX, 16).await;
+async fn a_write_that_timed_out_is_repeated_smaller_and_claims_shrink_with_it() {
+    assert_eq!(drain_backlog(usize::MAX, 16).await.last(), Some(&16));
 }
