@@ -1,6 +1,7 @@
 //! Reads a database URL as libpq does. The URL may hold a password, so a message repeats nothing of it but the name of a
 //! parameter.
 
+mod defaults;
 mod error;
 mod security;
 mod syntax;
@@ -120,6 +121,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         }
         is_passed_on
     });
+    defaults::add_user_and_database(&mut parameters);
     let [names, addresses, ports] = lists.each_ref().map(|list| list.split(',').collect::<Vec<_>>());
     let count = names.len().max(addresses.len()).max(ports.len());
     let host_options = |index: usize| {
@@ -128,12 +130,18 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         else {
             return Err(malformed_url_error("has lists of hosts and ports that differ in length"));
         };
+        let has_no_host = name.is_empty() && address.is_empty();
+        let name = if has_no_host { defaults::LOCALHOST } else { name };
         let own = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
         // sqlx reads the password file only when it parses a URL.
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
         let options = format!("postgresql:///?{}", query.finish()).parse::<PgConnectOptions>();
-        security.apply(options.map_err(|error| malformed_url_error("cannot be used").with_source(error))?)
+        let mut options = options.map_err(|error| malformed_url_error("cannot be used").with_source(error))?;
+        if has_no_host && let Some(folder) = defaults::find_socket_folder(&options) {
+            options = options.socket(folder);
+        }
+        security.apply(options)
     };
     let hosts = (0..count).map(host_options).collect::<Result<Vec<_>, UrlError>>()?;
     let tls_files = TlsFiles::new(&hosts, security.roots_file(), &parameters, variable);

@@ -1,6 +1,8 @@
 //! Gives psql and the program the same URL and variables, and compares the logins that a mock server gets from them.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use postrider::local::postgres::Binaries;
@@ -12,7 +14,7 @@ use support::program::{TIMEOUT, command};
 use support::{TempDirExt, temp_dir};
 
 /// A URL, and variables behind it. The server listens at `{port}` of 127.0.0.1 and in `{folder}`, but not in `{empty}`.
-const FORMS: [&str; 25] = [
+const FORMS: [&str; 33] = [
     "postgresql://app:rye@127.0.0.1:{port}/idp",
     "postgres://app:rye@/idp?host={folder}&port={port}",
     "postgresql://app:rye@:{port}/idp?host={folder}",
@@ -38,6 +40,14 @@ const FORMS: [&str; 25] = [
     "postgresql:// PGHOST={folder} PGPORT={port} PGUSER=app PGPASSWORD=rye PGDATABASE=idp",
     "postgresql://app:@127.0.0.1/idp PGPORT={port} PGPASSWORD=rye",
     "postgresql://app:rye@127.0.0.1:{port}/idp PGUSER=one PGPASSWORD=two PGDATABASE=three",
+    "postgresql://127.0.0.1:{port}/idp PGPASSWORD=rye",
+    "postgresql://127.0.0.1:{port} PGPASSWORD=rye",
+    "postgresql://:rye@127.0.0.1:{port}/",
+    "postgresql://127.0.0.1:{port}/idp?user=&password=rye",
+    "postgresql://127.0.0.1:{port} PGUSER= PGDATABASE= PGPASSWORD=rye",
+    "postgresql:///idp?host={folder} PGPASSWORD=rye",
+    "postgresql://app@127.0.0.1:{port} PGPASSFILE={passwords}",
+    "postgresql://127.0.0.1:{port}/app?user=app PGPASSFILE={passwords}",
 ];
 
 type Login = BTreeMap<String, String>;
@@ -54,6 +64,27 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
     }
 }
 
+/// Debian's psql looks in another folder, in which a test may not write.
+#[tokio::test]
+async fn a_url_without_a_host_finds_the_socket_of_its_port_and_the_password_for_localhost() {
+    let (scratch, tcp) = (temp_dir(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let port = tcp.local_addr().unwrap().port();
+    let socket = tempfile::TempPath::try_from_path(format!("/tmp/.s.PGSQL.{port}")).unwrap();
+    let unix = UnixListener::bind(&socket).unwrap();
+    let passwords = scratch.arg("passwords");
+    std::fs::write(&passwords, format!("localhost:{port}:idp:*:rye\n")).unwrap();
+    std::fs::set_permissions(&passwords, Permissions::from_mode(0o600)).unwrap();
+    let mut program =
+        command(&["deliveries", "list", "--database-url", &format!("postgresql://:{port}/idp?sslmode=require")]);
+    program.env_remove("PGHOST").env_remove("PGUSER").env("PGPASSFILE", &passwords).kill_on_drop(true);
+    let login = tokio::select! {
+        login = async { read_login(unix.accept().await.unwrap().0, "socket").await } => login.unwrap(),
+        _ = tcp.accept() => panic!("the program used TCP"),
+        ended = program.output() => panic!("{ended:?}"),
+    };
+    assert_eq!((&login["user"], login["password"].as_str()), (&whoami::username().unwrap(), "rye\0"));
+}
+
 /// Runs `client` with the URL as its last argument, until it has sent a password.
 async fn login_of(mut client: Command, form: &str) -> Login {
     let (scratch, tcp) = (temp_dir(), TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -63,6 +94,10 @@ async fn login_of(mut client: Command, form: &str) -> Login {
     let unix = UnixListener::bind(format!("{folder}/.s.PGSQL.{port}")).unwrap();
     let filled = form.replace("{encoded folder}", &folder.replace('/', "%2F").replace(':', "%3A"));
     let filled = filled.replace("{folder}", &folder).replace("{empty}", &empty).replace("{port}", &port.to_string());
+    let passwords = scratch.arg("passwords");
+    std::fs::write(&passwords, format!("127.0.0.1:{port}:app:app:rye\n")).unwrap();
+    std::fs::set_permissions(&passwords, Permissions::from_mode(0o600)).unwrap();
+    let filled = filled.replace("{passwords}", &passwords);
     let mut words = filled.split(' ');
     // A client that misreads the URL must not fall back to a server of this machine.
     client.arg(words.next().unwrap()).env("PGHOST", &empty).env("PGPORT", port.to_string());

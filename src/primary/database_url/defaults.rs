@@ -1,0 +1,43 @@
+//! Fills in the user, the database and the host that a URL leaves out. sqlx's own defaults differ from libpq's.
+
+use std::path::Path;
+
+use sqlx::postgres::PgConnectOptions;
+
+use super::{Parameters, last_value};
+
+/// The folders in which Debian, Homebrew and a build from source put their sockets.
+const SOCKET_FOLDERS: [&str; 3] = ["/var/run/postgresql", "/private/tmp", "/tmp"];
+/// Also the name under which the password file lists a socket in one of these folders.
+pub(super) const LOCALHOST: &str = "localhost";
+
+/// Adds the system's user, and the database of the user's name. An empty value counts as none.
+///
+/// The server would choose that database too, but the password file is searched by its name.
+pub(super) fn add_user_and_database(parameters: &mut Parameters) {
+    let from_variables = PgConnectOptions::new_without_pgpass();
+    let user = match last_value(parameters, "user").unwrap_or(from_variables.get_username()) {
+        "" => whoami::username().unwrap_or_default(),
+        user => user.to_owned(),
+    };
+    let database = match last_value(parameters, "dbname").or(from_variables.get_database()) {
+        None | Some("") => user.clone(),
+        Some(database) => database.to_owned(),
+    };
+    parameters.extend([("user".to_owned(), user), ("dbname".to_owned(), database)]);
+}
+
+/// The folder with the socket of this port. `None` means TCP. sqlx looks only for the socket of the default port.
+pub(super) fn find_socket_folder(options: &PgConnectOptions) -> Option<&'static str> {
+    let folder_of = |port: u16| {
+        SOCKET_FOLDERS.into_iter().find(|folder| Path::new(folder).join(format!(".s.PGSQL.{port}")).exists())
+    };
+    // Earlier releases used TCP unless the default port had a socket. Debian admits only the system's user through a
+    // socket, so another user's login would stop working.
+    let used_tcp_before = folder_of(PgConnectOptions::new_without_pgpass().get_port()).is_none();
+    let is_system_user = whoami::username().is_ok_and(|name| name == options.get_username());
+    if used_tcp_before && !is_system_user {
+        return None;
+    }
+    folder_of(options.get_port())
+}
