@@ -13,6 +13,7 @@ DEMO_PROGRAM = "$$(scripts/target-folder.sh)/debug/postrider"
 demo: prerequisites
 	@$(BUILD_PROGRAM)
 	@$(UNSET_DATABASE); $(DEMO_PROGRAM) demo
+	@printf 'or:\n  make demo-live\n'
 
 ## Start: Watch actors and receivers break and heal, in the terminal and on the admin page, until Ctrl-C.
 ## LISTEN=127.0.0.1:9000 moves the page.

@@ -3,7 +3,7 @@
 use postrider::queue::{Listing, list};
 use sqlx::Executor;
 
-use support::program::{ProgramOutput, Serve, TIMEOUT, command, run};
+use support::program::{ProgramOutput, Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 async fn demo(database: &TestDatabase) -> ProgramOutput {
@@ -37,7 +37,7 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
         assert!(output.contains(text), "{text:?} is not in:\n{output}");
     }
     // Only a terminal gets the link cut and the commands broken.
-    let is_whole = |line: &&str| line.contains("/email/verify/") || line.contains("--data");
+    let is_whole = |line: &&str| line.contains("/email/verify/") || line.contains(&data);
     assert_eq!(output.lines().find(|line| line.chars().count() > 80 && !is_whole(line)), None);
     for page in [include_str!("../../README.md"), include_str!("../../docs/demo.md")] {
         assert_eq!(not_printed(page, &output), [""; 0], "the manual shows these lines, and the demo prints:\n{output}");
@@ -83,6 +83,7 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
         sqlx::query_scalar::<_, i64>(held).fetch_one(&mut connection).await.unwrap() == 0
     })
     .await;
+    assert_no_receiver_is_left(&database).await;
     assert!(demo(&database).await.ok().contains("Deleted the deliveries of an earlier demo"));
 }
 
@@ -99,6 +100,22 @@ async fn an_unexpected_result_is_marked_and_the_exit_code_is_1() {
     let marked: Vec<&str> = done.stdout.lines().filter(|line| line.ends_with("DIFFERS")).collect();
     assert!(matches!(marked[..], [found, expected] if found.starts_with("prompt") && expected.contains("succeeded")));
     assert!(done.stderr.contains("unexpected results"), "{done:?}");
+    assert!(done.stdout.lines().next().unwrap().contains(database.name()), "{done:?}");
+    assert_no_receiver_is_left(&database).await;
+
+    // Under the mark of `dev`, the name would be refused without a look-up.
+    let url = database.url();
+    let add = ["scim", "add", "--name=app", "--url=https://app.example/scim", "--authorization=env:APP"];
+    run(&[&add[..], &["--database-url", &url]].concat()).await.ok();
+    let mut sync = command(&["scim", "sync", "--read", "--dry-run", "--database-url", &url]);
+    sync.args(["--name-server", "127.0.0.1:9"]).env("POSTRIDER_SECRET_APP", "Bearer a");
+    run_command(sync).await.failed(1, &["failed with dns"]);
+}
+
+async fn assert_no_receiver_is_left(database: &TestDatabase) {
+    assert_eq!(database.scalar::<i64>("select postrider.log_out('someone')::bigint").await, 0);
+    let active = "select count(*) from postrider_identity.accounts where state = 'active'";
+    assert_eq!(database.scalar::<i64>(active).await, 0);
 }
 
 #[tokio::test]

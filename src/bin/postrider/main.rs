@@ -140,7 +140,7 @@ async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<Command
             commands::demo::serve_admin_page(global, arguments, signals).await
         }
         Command::Demo(arguments) if arguments.live => commands::demo::run_live(global, arguments, signals).await,
-        Command::Demo(_) => run_until_interrupted(signals, commands::demo::run(global)).await,
+        Command::Demo(_) => commands::demo::run(global, signals).await,
         Command::Migrate(arguments) => run_until_interrupted(signals, migrate::run(global, arguments)).await,
         Command::Deliveries(command) => deliveries::run(global, command, signals).await,
         Command::Clients(command) => run_until_interrupted(signals, receivers::run(global, command)).await,

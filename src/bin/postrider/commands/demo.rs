@@ -42,16 +42,28 @@ async fn open_database(global: &GlobalArguments) -> Result<(CommandDatabase, Dat
     let database = CommandDatabase::open_or_create(&with_demo_folder(global)?).await?;
     let command = GuardedCommand::Demo { is_in_own_folder: is_in_own_folder(global), is_admin_page: false };
     let guard = DatabaseGuard::acquire(&database, command).await?;
+    if !is_in_own_folder(global) {
+        // A variable may have chosen it without the user's knowledge.
+        demo::print(format_args!("The demo writes to the {}.", database.describe()));
+    }
     let migrated = postrider::migrate(&mut connect(&database, ConnectAttempts::Once).await?).await;
     migrated.or_exit(Exit::Failed)?;
     Ok((database, guard))
 }
 
-pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
-    let (database, guard) = open_database(global).await?;
-    let connection = connect(&database, ConnectAttempts::Once).await?;
-    let as_expected = demo::run(&database.primary, connection, guard).await.map_err(to_failure)?;
-    database.close().await?;
+pub(crate) async fn run(global: &GlobalArguments, signals: &mut ShutdownSignals) -> Result<String, Failure> {
+    let (database, guard) = run_until_interrupted(signals, open_database(global)).await?;
+    let connection = run_until_interrupted(signals, connect(&database, ConnectAttempts::Once)).await?;
+    let stop = CancellationToken::new();
+    let ended = tokio::select! {
+        ended = demo::run(&database.primary, connection, guard, &stop) => ended,
+        () = wait_for_second_signal(signals, &stop) => return Err(Failure::interrupted()),
+    };
+    if stop.is_cancelled() {
+        return Err(Failure::interrupted());
+    }
+    let as_expected = ended.map_err(to_failure)?;
+    run_until_interrupted(signals, database.close()).await?;
     if !as_expected {
         return Err(Failure::new(Exit::Failed, "the demo had unexpected results: see the lines marked DIFFERS"));
     }
@@ -65,7 +77,6 @@ pub(crate) async fn run(global: &GlobalArguments) -> Result<String, Failure> {
     ))
 }
 
-/// The first signal after the start ends the demo in order, and a second one ends it at once.
 pub(crate) async fn run_live(
     global: &GlobalArguments,
     arguments: &DemoArguments,
@@ -81,17 +92,19 @@ pub(crate) async fn run_live(
     };
     let demo = run_until_interrupted(signals, Box::pin(start)).await?;
     let stop = CancellationToken::new();
-    let second_signal = async {
-        signals.next().await;
-        stop.cancel();
-        signals.next().await;
-    };
     tokio::select! {
         ended = demo.run(guard, &stop) => ended.map_err(to_failure)?,
-        () = second_signal => return Err(Failure::interrupted()),
+        () = wait_for_second_signal(signals, &stop) => return Err(Failure::interrupted()),
     }
     database.close().await?;
     Ok(String::new())
+}
+
+/// The first signal ends a demo in order, so that it can retire its receivers. A second one ends it at once.
+async fn wait_for_second_signal(signals: &mut ShutdownSignals, stop: &CancellationToken) {
+    signals.next().await;
+    stop.cancel();
+    signals.next().await;
 }
 
 fn check_listen_address(listen: SocketAddr) -> Result<(), Failure> {

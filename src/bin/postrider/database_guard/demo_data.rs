@@ -38,6 +38,13 @@ pub(super) async fn has_demo_run(connection: &mut PgConnection) -> Result<bool, 
     has_row(connection, "postrider_identity.accounts", "where starts_with(handle, $1)").await
 }
 
+/// Whether a demo's clients followed the last start of any process. The mark is then a demo's, and not that of `dev`.
+pub(crate) async fn was_demo_started_last(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    let after_last_start =
+        "c where starts_with(c.id, $1) and c.created_at > (select max(declared_at) from postrider.channels)";
+    has_row(connection, "postrider_identity.oidc_clients", after_last_start).await
+}
+
 /// Up to 0.8.0, the demo did not mark its database, and so looks like a real service. Its data tells them apart.
 pub(super) async fn has_only_unmarked_demos(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let mut clients = "c where starts_with(c.id, $1)".to_owned();

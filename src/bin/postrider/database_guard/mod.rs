@@ -12,7 +12,7 @@ use postrider::queue::replicas;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection};
 
-pub(crate) use self::demo_data::{DEMO_NAME_PREFIX, EARLIER_DEMO_MAIL_SQL, demo_owners};
+pub(crate) use self::demo_data::{DEMO_NAME_PREFIX, EARLIER_DEMO_MAIL_SQL, demo_owners, was_demo_started_last};
 use self::demo_data::{find_foreign_data, has_demo_run, has_only_unmarked_demos};
 use crate::connection::{ConnectAttempts, connect, query_failure};
 use crate::database::CommandDatabase;

@@ -17,16 +17,22 @@ pub(super) fn operator(role: &str) -> Result<Operator> {
     Ok(Operator::new(format!("{DEMO_NAME_PREFIX}{role}")).ok_or("the operator's name is not valid")?)
 }
 
-/// Leaves the next program on this database nothing of the demo's to send, and no hold.
+/// Leaves the next program on this database nothing of the demo's to send, no hold, and no receiver for its own messages.
 pub(super) async fn finish(connection: &mut PgConnection) -> Result<()> {
     cancel_pending(connection).await?;
     release_holds(connection, DEMO_NAME_PREFIX).await?;
-    // The viewer may have added an endpoint for a real customer. Later messages to it would pass for the demo's.
-    sqlx::query("delete from postrider.webhook_endpoints where id::text = any ($2) and not starts_with(owner, $1)")
-        .bind(DEMO_NAME_PREFIX)
-        .bind(demo_owners(connection).await?)
-        .execute(connection)
-        .await?;
+    let owners = demo_owners(connection).await?;
+    for statement in [
+        // The viewer may have added an endpoint for a real customer. Later messages to it would pass for the demo's.
+        "delete from postrider.webhook_endpoints where id::text = any ($2) and not starts_with(owner, $1)",
+        // A logout goes to every client with a URI, and an announcement to every active account. The rows stay, because
+        // they identify the demo's deliveries.
+        "update postrider_identity.oidc_clients set backchannel_logout_uri = null
+          where starts_with(id, $1) or id = any ($2)",
+        "update postrider_identity.accounts set state = 'closed' where starts_with(handle, $1) and id::text = any ($2)",
+    ] {
+        sqlx::query(statement).bind(DEMO_NAME_PREFIX).bind(&owners).execute(&mut *connection).await?;
+    }
     Ok(())
 }
 

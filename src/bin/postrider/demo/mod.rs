@@ -23,6 +23,7 @@ use postrider::service::Builder;
 use postrider::{Postrider, Settings};
 use postrider_actors::{Backoff, ChildId};
 use sqlx::PgConnection;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 pub(crate) use self::live::LiveDemo;
@@ -52,7 +53,12 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Runs the demo in a migrated database, and describes on stdout what happens. Returns whether all results are the
 /// expected ones.
-pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut guard: DatabaseGuard) -> Result<bool> {
+pub(crate) async fn run(
+    primary: &Primary,
+    mut connection: PgConnection,
+    mut guard: DatabaseGuard,
+    stop: &CancellationToken,
+) -> Result<bool> {
     let narrator = Narrator { started_at: Instant::now() };
     print(format_args!(
         "Postrider demo: an identity provider sends logout tokens, e-mail and webhooks.\n\
@@ -76,6 +82,7 @@ pub(crate) async fn run(primary: &Primary, mut connection: PgConnection, mut gua
     let as_expected = tokio::select! {
         as_expected = parts => as_expected,
         failure = guard.wait_for_real_service() => Err(failure.into()),
+        () = stop.cancelled() => Err(Failure::interrupted().into()),
     };
     demo.post.shut_down().await;
     let finished = database::finish(&mut demo.connection).await;
@@ -189,6 +196,6 @@ impl Narrator {
     }
 }
 
-fn print(line: impl Display) {
+pub(crate) fn print(line: impl Display) {
     let _ = writeln!(stdout(), "{line}"); // `head` may have stopped reading
 }

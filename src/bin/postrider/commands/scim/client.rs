@@ -21,6 +21,8 @@ use uuid::Uuid;
 
 use crate::arguments::addresses;
 use crate::arguments::networks::Networks;
+use crate::connection::query_failure;
+use crate::database_guard::was_demo_started_last;
 use crate::dev_mark;
 use crate::failure::{Exit, Failure, exit_code_for};
 
@@ -54,8 +56,15 @@ pub(super) struct ScimClientArguments {
 
 impl ScimClientArguments {
     pub(super) async fn build_channel(&self, connection: &mut PgConnection) -> Result<Scim, Failure> {
+        let mut networks = dev_mark::allowed_networks(connection, &self.networks).await?;
+        // A database of `dev` may be a copy with real destinations. The demo refuses such a database.
+        if networks.is_confined
+            && was_demo_started_last(connection).await.map_err(query_failure("reading the clients"))?
+        {
+            networks.is_confined = false;
+        }
         let config = HttpsConfig {
-            policy: dev_mark::allowed_networks(connection, &self.networks).await?.policy(),
+            policy: networks.policy(),
             extra_roots: self.extra_roots.clone(),
             name_server: self.name_server,
             total_timeout: REQUEST_TIMEOUT,
