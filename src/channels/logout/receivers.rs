@@ -163,14 +163,15 @@ async fn update_client(
     .map(drop)
 }
 
-/// Records a logout of a subject that does not exist, for one registered client.
+/// Records a logout of a subject and a session that do not exist, for one registered client.
+///
+/// The token always has a `sid`, because some clients refuse one without, although they have not registered that need.
 ///
 /// # Errors
 /// [`RowNotFound`](sqlx::Error::RowNotFound) if there is no such client with a logout URI, or the database failed.
 pub async fn send_test(connection: &mut PgConnection, client: &str) -> Result<DeliveryId, sqlx::Error> {
     let id: Uuid = sqlx::query_scalar(
-        "select case when postrider.log_out(subject => $1, client => c.id,
-                                            session => case when c.backchannel_logout_session_required then $1 end) = 1
+        "select case when postrider.log_out(subject => $1, client => c.id, session => $1) = 1
                      then (postrider.last_delivery_ids())[1] end
            from postrider_identity.oidc_clients c
           where c.id = $2 and c.backchannel_logout_uri is not null",

@@ -23,7 +23,9 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
     let test = async |words: &[&str]| run(&[&["test"], words, &["--database-url", &url]].concat()).await;
     let sent = test(&["logout", "--client", &client]).await.ok();
     assert!(sent.contains("the client accepted the message"), "{sent}");
-    assert!(receiving.claims().iter().any(|claims| claims["sub"] == "postrider-test"));
+    assert!(
+        receiving.claims().iter().any(|claims| claims["sub"] == "postrider-test" && claims["sid"] == "postrider-test")
+    );
     test(&["logout", "--client", "nobody"]).await.failed(2, &["there is no client nobody", "postrider clients list"]);
     run(&["clients", "hold", &client, "--database-url", &url]).await.ok();
     test(&["logout", "--client", &client]).await.ok();
