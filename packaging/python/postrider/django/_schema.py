@@ -56,7 +56,7 @@ class UpdateSchema(Operation):
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
-        # Many projects run their tests on SQLite. Outside tests, the check postrider.E001 refuses such a database.
+        # Many projects develop and test on SQLite. The check postrider.E001 refuses that if mail would go there.
         if schema_editor.connection.alias == database() and schema_editor.connection.vendor == "postgresql":
             update_schema(schema_editor)
 

@@ -62,15 +62,16 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
     """Finds at the start what would otherwise fail the first mail."""
     found: list[checks.CheckMessage] = []
     hint = "Change DATABASES, or name another alias in POSTRIDER_DATABASE."
+    sends_mail = _is_a_mailer() or _is_the_backend()
     try:
-        # Tests that only read `mail.outbox` may run on any database.
-        if connections[database()].vendor != "postgresql" and not is_testing():
+        # Development with mail on the console may use any database, and so may tests that only read `mail.outbox`.
+        if connections[database()].vendor != "postgresql" and sends_mail and not is_testing():
             found.append(checks.Error(f"The database {database()!r} is not PostgreSQL.", hint, id="postrider.E001"))
     except ConnectionDoesNotExist as error:
         found.append(checks.Error(str(error), hint, id="postrider.E001"))
     # Only warnings, because commands such as collectstatic run where there are no secrets.
     try:
-        if seal_key() is None and (_is_a_mailer() or _is_the_backend()):
+        if seal_key() is None and sends_mail:
             hint = "Give Django the variable that `postrider serve` has, or name the file of the key in the settings."
             found.append(checks.Warning("Mail needs POSTRIDER_SEAL_KEY.", hint, id="postrider.W001"))
     except SealError as error:

@@ -30,6 +30,8 @@ from stage import REPLICA, ROOT, Postrider, printed, reveals, text_of
 BACKEND = "postrider.django.EmailBackend"
 MAILERS = {"default": {"BACKEND": BACKEND}}
 HAS_MAILERS = django.VERSION >= (6, 1)
+CONSOLE = "django.core.mail.backends.console.EmailBackend"
+CONSOLE_MAIL = {"MAILERS": {"default": {"BACKEND": CONSOLE}}} if HAS_MAILERS else {"EMAIL_BACKEND": CONSOLE}
 with_postrider = override_settings(MAILERS=MAILERS) if HAS_MAILERS else override_settings(EMAIL_BACKEND=BACKEND)
 
 
@@ -184,6 +186,7 @@ class Backend(TestCase):
         for wrong, expected in (
             ({}, []),
             ({"POSTRIDER_DATABASE": "other"}, ["postrider.E001"]),
+            ({"POSTRIDER_DATABASE": "other", **CONSOLE_MAIL}, []),
             ({"POSTRIDER_SEAL_KEY": None}, ["postrider.W001"]),
             ({"POSTRIDER_SEAL_KEY": "missing.key"}, ["postrider.W002"]),
         ):
