@@ -18,6 +18,7 @@ pub(crate) mod outage;
 #[doc(hidden)]
 pub mod policy;
 pub(crate) mod query_options;
+pub(crate) mod quotes;
 pub(crate) mod receipt;
 pub(crate) mod receiver_signal;
 #[cfg(test)]

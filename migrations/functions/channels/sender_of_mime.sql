@@ -52,7 +52,9 @@ begin
         address := case when octet_length(address) <= 998 then postrider.mail_address(address) end;
         if address is null or position(start in substr(lowered, place + 1)) > 0 then
             raise exception 'postrider: the header % of the MIME message is not one e-mail address', name
-                using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. '
+                             || 'Quote a name that contains @ or parentheses.';
         end if;
         if name = 'Sender' then
             perform postrider.check_mail_offered(address, null, null);

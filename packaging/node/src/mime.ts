@@ -2,8 +2,11 @@
 
 import { isUtf8 } from "node:buffer";
 import { addressIn, isMailbox } from "./addresses.js";
-import { ONE_ADDRESS, refuse } from "./errors.js";
+import { refuse } from "./errors.js";
 
+const ONE_SENDER =
+  "Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. " +
+  "Quote a name that contains @ or parentheses.";
 const FIELD = /^[0-9A-Za-z][!-9;-~]*:/;
 
 /** Returns the headers From and Sender with nothing but their domains, which only the database can check. */
@@ -32,7 +35,7 @@ export function checkedOrigin(mime: Buffer): Record<string, string> {
     }
     const value = Buffer.from(field.slice(name.length + 1), "latin1");
     if (second !== undefined || !isUtf8(value) || !isMailbox(value.toString())) {
-      refuse(`the header ${name} of the MIME message is not one e-mail address`, ONE_ADDRESS);
+      refuse(`the header ${name} of the MIME message is not one e-mail address`, ONE_SENDER);
     }
     return [[name, `a@${addressIn(value.toString())?.split("@").at(-1)}`]];
   });

@@ -3,8 +3,12 @@
 import re
 
 from ._addresses import address_in, is_mailbox
-from ._errors import ONE_ADDRESS, invalid
+from ._errors import invalid
 
+_ONE_SENDER = (
+    "Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. "
+    "Quote a name that contains @ or parentheses."
+)
 _FIELD = re.compile(b"[0-9A-Za-z][!-9;-~]*:")
 
 
@@ -30,6 +34,6 @@ def checked_origin(mime: bytes) -> dict[str, str]:
             # A byte that is no UTF-8 becomes a NUL, which no address has.
             value = re.sub("[\udc80-\udcff]", "\0", values[0].decode(errors="surrogateescape"))
             if len(values) > 1 or not is_mailbox(value):
-                raise invalid(f"the header {name} of the MIME message is not one e-mail address", ONE_ADDRESS)
+                raise invalid(f"the header {name} of the MIME message is not one e-mail address", _ONE_SENDER)
             origin[name] = f"a@{str(address_in(value)).rpartition('@')[2]}"
     return origin

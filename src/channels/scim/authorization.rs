@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::keys::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use crate::model::mutex::IgnorePoison;
 use crate::model::query_options::{OptionError, QueryOptions};
+use crate::model::quotes::unquote;
 use crate::outbound::header::HeaderValue;
 use crate::outbound::oauth::{self, AccessToken, ClientOptions, IssuedToken, TokenError, TokenSource};
 use crate::outbound::{Destination, HttpsClient, MAX_BODY_BYTES, Method};
@@ -99,7 +100,7 @@ impl Authorization {
 
 impl OAuthClient {
     fn parse(line: &SecretText) -> Result<Self, OptionError> {
-        let mut options = QueryOptions::new(Some(&line.to_text()));
+        let mut options = QueryOptions::new(Some(unquote(&line.to_text())));
         let client = ClientOptions::take_from(&mut options)?.ok_or(OptionError::Missing("token-url"))?;
         let secret = options.take("client-secret")?.ok_or(OptionError::Missing("client-secret"))?;
         if options.into_rest().is_some() {

@@ -6,6 +6,8 @@ use std::ffi::{OsStr, OsString};
 use clap::builder::Resettable;
 use clap::{Arg, Command};
 
+pub use crate::model::quotes::unquote;
+
 /// Arguments that must match a stored text exactly.
 const VERBATIM_ARGUMENTS: [&str; 4] = ["owner", "subject", "key", "after"];
 
@@ -66,12 +68,6 @@ fn trim_values(argument: &Arg, text: &str) -> String {
 
 pub fn trim_whitespace_and_bom(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
-}
-
-/// Takes off a pair of quotes, which `docker run --env-file` keeps.
-pub fn unquote(text: &str) -> &str {
-    let inner = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner: &&str| !inner.contains(quote));
-    inner('"').or_else(|| inner('\'')).unwrap_or(text)
 }
 
 /// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.

@@ -36,6 +36,14 @@ pub async fn refused(connection: &mut PgConnection, calls: &[(&str, &str)]) {
 }
 
 #[tokio::test]
+async fn the_refusal_of_a_sender_as_ruby_writes_it_names_the_comment() {
+    let database = database().await;
+    let call =
+        r"send_mail('{ada@example.com}', mime => convert_to(E'From: Shop <a@example.com> (Staging)\n\nHi', 'UTF8'))";
+    refused(&mut database.connect().await, &[(call, "without a comment")]).await;
+}
+
+#[tokio::test]
 async fn a_subject_is_logged_out_at_each_client_in_the_way_that_it_needs() {
     let database = database().await;
     let mut connection = database.connect().await;

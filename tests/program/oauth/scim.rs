@@ -188,7 +188,9 @@ async fn a_comparison_fetches_its_token_with_a_client_from_a_variable() {
     let compare = async || {
         let mut sync = command(&["scim", "sync", "--read", THIS_MACHINE, "--name-server", name_server()]);
         sync.arg("--extra-roots").arg(scim.tenant.ca.path());
-        sync.env("DATABASE_URL", scim.service.database.url()).env("POSTRIDER_SECRET_APP", &scim.line);
+        sync.env("DATABASE_URL", scim.service.database.url());
+        // `docker run --env-file` keeps the quotes.
+        sync.env("POSTRIDER_SECRET_APP", format!("'{}'", scim.line));
         run_command(sync).await
     };
     compare().await.ok();

@@ -37,7 +37,8 @@ async fn accounts_and_roots_need_no_file() {
     let receiving = Receiving::content(&scratch).await;
     let roots = std::fs::read_to_string(receiving.roots()).unwrap().replace('\n', "\\n");
     let ada = account("ada");
-    let accounts = format!("'{ada}\\n{}\r\n{}'", ada.replacen("ada", "bob", 1), ada.replacen("ada", "eve", 1));
+    let accounts =
+        format!("{ACCOUNTS}='{ada}\\n{}\r\n{}'", ada.replacen("ada", "bob", 1), ada.replacen("ada", "eve", 1));
     let variables = [(ACCOUNTS, &*accounts), ("POSTRIDER_EXTRA_ROOTS", &roots)];
     let mut program = with_variables("serve", &database.url(), &variables);
     program.args(["--signing-key", &key(&scratch).await]);

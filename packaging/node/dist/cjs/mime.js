@@ -5,6 +5,8 @@ exports.checkedOrigin = checkedOrigin;
 const node_buffer_1 = require("node:buffer");
 const addresses_js_1 = require("./addresses.js");
 const errors_js_1 = require("./errors.js");
+const ONE_SENDER = "Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. " +
+    "Quote a name that contains @ or parentheses.";
 const FIELD = /^[0-9A-Za-z][!-9;-~]*:/;
 /** Returns the headers From and Sender with nothing but their domains, which only the database can check. */
 function checkedOrigin(mime) {
@@ -29,7 +31,7 @@ function checkedOrigin(mime) {
         }
         const value = Buffer.from(field.slice(name.length + 1), "latin1");
         if (second !== undefined || !(0, node_buffer_1.isUtf8)(value) || !(0, addresses_js_1.isMailbox)(value.toString())) {
-            (0, errors_js_1.refuse)(`the header ${name} of the MIME message is not one e-mail address`, errors_js_1.ONE_ADDRESS);
+            (0, errors_js_1.refuse)(`the header ${name} of the MIME message is not one e-mail address`, ONE_SENDER);
         }
         return [[name, `a@${(0, addresses_js_1.addressIn)(value.toString())?.split("@").at(-1)}`]];
     });

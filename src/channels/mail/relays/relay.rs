@@ -325,6 +325,8 @@ mod tests {
             ("smtp://me@relay.example:25/?token-file=token", "token in token"),
             ("ses://me@api.example?region=eu-west-1&password-file=/run/a%20b+c", "password in /run/a b+c"),
             ("postmark://me@api.example?password-file=key&bulk-stream=news", "password in key"),
+            ("postmark://me@api.example?password-file=key?bulk-stream=news;per-second=2", "password in key"),
+            ("smtps://me@relay.example?password-file=a?b=c;d", "password in a?b=c;d"),
         ] {
             assert_eq!(parse_login(text), Some(("me".into(), login_in.into())));
             assert!(!format!("{:?}", Relay::parse(text).unwrap()).contains("me@"));
@@ -367,6 +369,7 @@ mod tests {
             ("smtps://relay.example/path", Trailing),
             ("smtps://relay.example?a=b", Trailing),
             ("smtps://relay.example?bulk=only", Trailing),
+            ("smtps://me@relay.example?password-file=key?bulk=only", Trailing),
             ("smtps://me@relay.example?password-file", Trailing),
             ("smtps://me@relay.example?token-file=a&token-file=b", Trailing),
             ("smtps://me@relay.example?token-file=", Credentials),
