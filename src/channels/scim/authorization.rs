@@ -12,7 +12,9 @@ use crate::model::mutex::IgnorePoison;
 use crate::model::query_options::{OptionError, QueryOptions};
 use crate::model::quotes::unquote;
 use crate::outbound::header::HeaderValue;
-use crate::outbound::oauth::{self, AccessToken, ClientOptions, IssuedToken, TokenError, TokenSource};
+use crate::outbound::oauth::{
+    self, AccessToken, ClientAuthentication, ClientOptions, IssuedToken, TokenError, TokenSource,
+};
 use crate::outbound::{Destination, HttpsClient, MAX_BODY_BYTES, Method};
 
 const EXAMPLE_LINE: &str = "token-url=https://ISSUER/PATH&client-id=ID&scope=SCOPE&client-secret=SECRET";
@@ -75,7 +77,7 @@ impl Authorization {
         };
         // This is half of an attempt's time. The destination gets the other half.
         let deadline = Instant::now() + https.total_timeout() * 4 / 10;
-        let token = client.tokens.get(deadline, Box::pin(client.fetch(https))).await?;
+        let token = client.tokens.get(deadline, |authentication| Box::pin(client.fetch(https, authentication))).await?;
         let mut header =
             HeaderValue::try_from(format!("Bearer {}", token.text)).map_err(|_| TokenError::Unavailable)?;
         header.set_sensitive(true);
@@ -110,11 +112,11 @@ impl OAuthClient {
     }
 
     /// The destination's owner names the issuer, so its address is checked as the destination's is.
-    async fn fetch(&self, https: &HttpsClient) -> Result<IssuedToken, Reason> {
+    async fn fetch(&self, https: &HttpsClient, authentication: ClientAuthentication) -> Result<IssuedToken, Reason> {
         let issuer = Destination::parse_with(self.tokens.options.token_url.as_str(), https.policy())?;
-        let (headers, form) = oauth::build_request(&self.tokens.options, &self.secret);
+        let (headers, form) = oauth::build_request(&self.tokens.options, &self.secret, authentication)?;
         let reply = https.send_without_log(Method::POST, &issuer, headers, form, https.total_timeout()).await?;
         let status = reply.status.get();
-        oauth::read_response(status, reply.body(MAX_BODY_BYTES).await.bytes(), &self.secret)
+        oauth::read_response(status, reply.body(MAX_BODY_BYTES).await.bytes(), &self.tokens.options, &self.secret)
     }
 }

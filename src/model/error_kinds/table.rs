@@ -189,7 +189,7 @@ channel_kinds! {
     TOKEN_REFUSED = "token_refused" in [Mail, Scim]: Peer [Refusal, BeforeMessage],
         "the token issuer refuses the client secret, the client id or the scope; check them and token-url, and \
          whether the secret has expired. They are in --smtp-url (POSTRIDER_SMTP_URLS), or for SCIM in the secret \
-         oauth:NAME. The client must allow the method client_secret_post";
+         oauth:NAME. The client must allow client_secret_post or client_secret_basic";
     TOKEN_UNAVAILABLE = "token_unavailable" in [Mail, Scim]: Peer [AnyMessage],
         "the token issuer cannot be reached, or gives no access token; check token-url and the issuer's status page. \
          The log has the cause";

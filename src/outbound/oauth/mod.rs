@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) use self::cache::{AccessToken, FETCH_RETRY_DELAY};
 use self::cache::{CacheDecision, TokenCache};
 pub(crate) use self::options::ClientOptions;
-pub(crate) use self::protocol::{IssuedToken, TokenError, build_request, read_response};
+pub(crate) use self::protocol::{ClientAuthentication, IssuedToken, TokenError, build_request, read_response};
 use super::track_last_request;
 use crate::model::cause::ErrorCause;
 use crate::model::mutex::IgnorePoison;
@@ -30,22 +30,23 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct TokenSource {
     pub(crate) options: ClientOptions,
     cache: Mutex<TokenCache>,
-    /// Held during a fetch. An attempt that is dropped releases it, and the next one fetches instead.
-    fetch_lock: tokio::sync::Mutex<()>,
+    /// Held during a fetch. An attempt that is dropped releases it, and the next one fetches instead. It guards the
+    /// method that got the last token.
+    fetch_lock: tokio::sync::Mutex<ClientAuthentication>,
 }
 
 impl TokenSource {
     pub(crate) fn new(options: ClientOptions) -> Self {
-        Self { options, cache: Mutex::default(), fetch_lock: tokio::sync::Mutex::default() }
+        Self { options, cache: Mutex::default(), fetch_lock: tokio::sync::Mutex::new(ClientAuthentication::Form) }
     }
 
-    /// Returns a token by `deadline`. `fetch` is polled only if this caller has to ask the issuer.
-    pub(crate) async fn get(
+    /// Returns a token by `deadline`. `fetch` makes one request, and is called only if this caller has to ask the issuer.
+    pub(crate) async fn get<F: Future<Output = Result<IssuedToken, Reason>>>(
         &self,
         deadline: Instant,
-        fetch: impl Future<Output = Result<IssuedToken, Reason>>,
+        fetch: impl Fn(ClientAuthentication) -> F,
     ) -> Result<AccessToken, TokenError> {
-        let _fetching = match self.decide() {
+        let mut authentication = match self.decide() {
             CacheDecision::Ready(result) => return result,
             CacheDecision::Renew(old) => match self.fetch_lock.try_lock() {
                 Ok(guard) => guard,
@@ -63,8 +64,8 @@ impl TokenSource {
             CacheDecision::Fetch => deadline,
         };
         // The history of an attempt must not show the issuer's status or certificate as the receiver's.
-        let (fetched, request) = track_last_request(timeout_at(deadline, fetch)).await;
-        match fetched.unwrap_or(Err(Reason::Timeout)) {
+        let (fetched, request) = track_last_request(fetch_by_either_method(&mut authentication, deadline, fetch)).await;
+        match fetched {
             Ok(issued) => Ok(self.cache.locked().store_token(issued, began, Instant::now())),
             Err(reason) => {
                 let issuer = self.options.token_url.host_str();
@@ -88,4 +89,22 @@ impl TokenSource {
     fn decide(&self) -> CacheDecision {
         self.cache.locked().decide(Instant::now())
     }
+}
+
+/// Repeats a refused request once with the other method, and keeps that method if it gets a token.
+///
+/// An issuer answers a wrong method as it answers a wrong secret. If the repeat fails, for whatever reason, the first
+/// refusal counts.
+async fn fetch_by_either_method<F: Future<Output = Result<IssuedToken, Reason>>>(
+    authentication: &mut ClientAuthentication,
+    deadline: Instant,
+    fetch: impl Fn(ClientAuthentication) -> F,
+) -> Result<IssuedToken, Reason> {
+    let refusal = match timeout_at(deadline, fetch(*authentication)).await.unwrap_or(Err(Reason::Timeout)) {
+        Err(Reason::Code(status)) if matches!(status.get(), 400 | 401) => Reason::Code(status),
+        other => return other,
+    };
+    let Ok(Ok(issued)) = timeout_at(deadline, fetch(authentication.other())).await else { return Err(refusal) };
+    *authentication = authentication.other();
+    Ok(issued)
 }

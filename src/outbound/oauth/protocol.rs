@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::HeaderMap;
 use hyper::body::Bytes;
-use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use postrider_actors::{Reason, ReplyCode};
 use serde_json::Value;
 use url::form_urlencoded;
@@ -55,28 +57,75 @@ impl TokenError {
     }
 }
 
-/// The headers and the body of the POST. The secret is in the form, as in Microsoft's documentation.
-pub(crate) fn build_request(options: &ClientOptions, secret: &str) -> (HeaderMap, Bytes) {
-    let headers = HeaderMap::from_iter([
+/// The place of the client's id and secret in a request (RFC 6749 2.3.1). An issuer refuses a request that has both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClientAuthentication {
+    /// `client_secret_post`, as in Microsoft's documentation. Its encoding is the same at every issuer.
+    Form,
+    /// `client_secret_basic`, the one method that every issuer must take.
+    Basic,
+}
+
+impl ClientAuthentication {
+    pub(super) const fn other(self) -> Self {
+        match self {
+            Self::Form => Self::Basic,
+            Self::Basic => Self::Form,
+        }
+    }
+}
+
+/// The headers and the body of the POST.
+pub(crate) fn build_request(
+    options: &ClientOptions,
+    secret: &str,
+    authentication: ClientAuthentication,
+) -> Result<(HeaderMap, Bytes), Reason> {
+    let mut headers = HeaderMap::from_iter([
         (CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded")),
         (ACCEPT, HeaderValue::from_static("application/json")),
     ]);
     let mut form = form_urlencoded::Serializer::new(String::new());
     form.append_pair("grant_type", "client_credentials");
-    form.append_pair("client_id", &options.client_id);
-    form.append_pair("client_secret", secret);
+    match authentication {
+        ClientAuthentication::Form => {
+            form.append_pair("client_id", &options.client_id);
+            form.append_pair("client_secret", secret);
+        }
+        ClientAuthentication::Basic => {
+            let header = format!("Basic {}", basic_credentials(options, secret));
+            let mut header = HeaderValue::try_from(header).map_err(|_| Reason::Secret)?;
+            header.set_sensitive(true);
+            headers.insert(AUTHORIZATION, header);
+        }
+    }
     if let Some(scope) = &options.scope {
         form.append_pair("scope", scope);
     }
-    (headers, form.finish().into())
+    Ok((headers, form.finish().into()))
+}
+
+fn basic_credentials(options: &ClientOptions, secret: &str) -> String {
+    BASE64_STANDARD.encode(format!("{}:{}", encode_for_basic(&options.client_id), encode_for_basic(secret)))
+}
+
+/// Some issuers decode only `%`, so a space is `%20`. Some decode nothing, so the unreserved characters stay.
+fn encode_for_basic(text: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 /// The body of a success is never logged, because even an unusable one may hold a token.
-pub(crate) fn read_response(status: u16, body: &[u8], secret: &str) -> Result<IssuedToken, Reason> {
+pub(crate) fn read_response(
+    status: u16,
+    body: &[u8],
+    options: &ClientOptions,
+    secret: &str,
+) -> Result<IssuedToken, Reason> {
     if (200..300).contains(&status) {
         return parse_token(body).ok_or(Reason::Protocol);
     }
-    let text = hide_secret(&String::from_utf8_lossy(body), secret);
+    let text = hide_secret(&String::from_utf8_lossy(body), options, secret);
     refusal_log::write("token issuer", format!("{status} {text}").as_bytes());
     Err(ReplyCode::new(status).map_or(Reason::Protocol, Reason::Code))
 }
@@ -99,9 +148,18 @@ fn parse_lifetime(expires_in: &Value) -> Option<Duration> {
 }
 
 /// An issuer may repeat the secret as it was sent, decoded, or in a string of JSON.
-fn hide_secret(text: &str, secret: &str) -> String {
+fn hide_secret(text: &str, options: &ClientOptions, secret: &str) -> String {
     let as_sent: String = form_urlencoded::byte_serialize(secret.as_bytes()).collect();
     let in_json = secret.replace('\\', r"\\").replace('"', r#"\""#);
-    let spellings = [as_sent, in_json.replace('/', r"\/"), in_json, secret.to_owned()];
+    let basic = basic_credentials(options, secret);
+    let spellings = [
+        basic.replace('/', r"\/"),
+        basic,
+        encode_for_basic(secret),
+        as_sent,
+        in_json.replace('/', r"\/"),
+        in_json,
+        secret.to_owned(),
+    ];
     spellings.iter().fold(text.to_owned(), |text, spelling| text.replace(spelling, "[hidden]"))
 }

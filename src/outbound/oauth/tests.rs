@@ -23,11 +23,21 @@ impl Client {
 
     /// The issuer answers after a second, or never if there is no status. Tokens last 100 s, and are numbered.
     async fn token(&self, status: Option<u16>) -> Result<AccessToken, TokenError> {
-        let fetch = async {
+        self.token_by_method(status, status).await
+    }
+
+    async fn token_by_method(&self, form: Option<u16>, basic: Option<u16>) -> Result<AccessToken, TokenError> {
+        let fetch = |authentication| async move {
             let number = self.fetches.fetch_add(1, Ordering::Relaxed) + 1;
+            let status = if authentication == ClientAuthentication::Form { form } else { basic };
             let Some(status) = status else { return pending().await };
             sleep(SECOND).await;
-            read_response(status, format!(r#"{{"access_token":"{number}","expires_in":100}}"#).as_bytes(), "secret")
+            read_response(
+                status,
+                format!(r#"{{"access_token":"{number}","expires_in":100}}"#).as_bytes(),
+                &self.tokens.options,
+                "secret",
+            )
         };
         self.tokens.get(Instant::now() + 4 * SECOND, fetch).await
     }
@@ -39,7 +49,7 @@ impl Client {
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_shares_one_fetch_and_its_failure() {
-    for (status, expected) in [(200, Ok(1)), (401, Err(TokenError::Refused)), (404, Err(TokenError::Unavailable))] {
+    for (status, expected) in [(200, Ok(1)), (403, Err(TokenError::Refused)), (404, Err(TokenError::Unavailable))] {
         let client = Client::new();
         let get = || client.number(Some(status));
         assert_eq!(tokio::join!(get(), get(), get()), (expected, expected, expected));
@@ -67,7 +77,7 @@ async fn a_token_outlasts_an_outage_of_the_issuer_until_just_before_its_end() {
     assert_eq!(began.elapsed(), RENEWAL_TIMEOUT);
     assert_eq!(client.number(Some(200)).await, Ok(1), "the issuer is left alone");
     advance(26 * SECOND).await;
-    assert_eq!(client.number(Some(401)).await, Ok(1));
+    assert_eq!(client.number(Some(403)).await, Ok(1));
     advance(SECOND).await;
     assert_eq!(client.number(Some(503)).await, Err(TokenError::Unavailable));
     advance(4 * SECOND).await;
@@ -105,9 +115,37 @@ async fn a_token_in_doubt_is_renewed_early_and_kept_while_the_issuer_is_down() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_method_that_got_a_token_is_tried_first_from_then_on() {
+    let client = Client::new();
+    for (form, basic, requests) in [(401, 200, 2), (401, 200, 1), (200, 400, 2), (200, 400, 1)] {
+        let token = client.token_by_method(Some(form), Some(basic)).await.unwrap();
+        client.tokens.forget(&token);
+        assert_eq!(client.fetches.swap(0, Ordering::Relaxed), requests, "{form} {basic}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_secret_costs_two_requests_and_is_refused_whatever_the_second_gets() {
+    for basic in [Some(401), Some(500), None] {
+        let client = Client::new();
+        assert_eq!(client.token_by_method(Some(400), basic).await.err(), Some(TokenError::Refused));
+        assert_eq!(client.fetches.into_inner(), 2);
+    }
+}
+
+#[test]
+fn basic_encodes_the_id_and_the_secret_and_keeps_them_out_of_the_form() {
+    let (headers, form) = build_request(&Client::new().tokens.options, "e:f ~-", ClientAuthentication::Basic).unwrap();
+    // a%2Bb:e%3Af%20~-
+    assert_eq!(headers["authorization"], "Basic YSUyQmI6ZSUzQWYlMjB+LQ==");
+    assert_eq!(form, "grant_type=client_credentials&scope=c+d");
+}
+
 #[test]
 fn the_form_encodes_each_value() {
-    let (_, form) = build_request(&Client::new().tokens.options, "e&f=/");
+    let (headers, form) = build_request(&Client::new().tokens.options, "e&f=/", ClientAuthentication::Form).unwrap();
+    assert!(!headers.contains_key("authorization"));
     assert_eq!(form, "grant_type=client_credentials&client_id=a%2Bb&client_secret=e%26f%3D%2F&scope=c+d");
 }
 
@@ -126,7 +164,8 @@ fn a_response_gives_a_bearer_token_with_a_lifetime_or_nothing() {
         ("[]", None),
         ("<html>", None),
     ] {
-        let lifetime = read_response(200, body.as_bytes(), "secret").map(|issued| issued.lifetime.as_secs());
+        let lifetime = read_response(200, body.as_bytes(), &Client::new().tokens.options, "secret")
+            .map(|issued| issued.lifetime.as_secs());
         assert_eq!(lifetime, seconds.ok_or(Reason::Protocol), "{body}");
     }
 }

@@ -171,6 +171,7 @@ async fn doctor_and_a_direct_test_tell_the_issuers_refusal_from_the_relays() {
         ("POSTRIDER_EXTRA_ROOTS", tenant.ca.path().to_str().unwrap()),
     ];
     tenant.state().lacks_permission = true;
+    tenant.state().takes_only_basic = true;
     for (status, cause, reply) in [
         (Some(StatusCode::UNAUTHORIZED), "refuses the client secret", "token issuer: \"401"),
         (Some(StatusCode::FOUND), "gives no access token", "token issuer: \"302"),

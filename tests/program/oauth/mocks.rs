@@ -28,6 +28,7 @@ pub struct TenantState {
     /// The issuer gives this status to every request.
     pub status: Option<StatusCode>,
     pub is_silent: bool,
+    pub takes_only_basic: bool,
     pub lacks_permission: bool,
     /// The relay accepts the login, and refuses each message.
     pub lacks_mailbox_permission: bool,
@@ -47,12 +48,20 @@ impl TenantState {
 
     fn issue(&mut self, request: &Request, number: usize) -> Answer {
         let form: HashMap<_, _> = url::form_urlencoded::parse(&request.body).collect();
-        let is_known = form["client_id"] == "mill" && form["client_secret"] == SECRET;
+        let header = request.header("authorization").unwrap_or_default();
+        let basic = String::from_utf8(BASE64_STANDARD.decode(header.trim_start_matches("Basic ")).unwrap()).unwrap();
+        let secret = form.get("client_secret").map_or("", |secret| secret);
+        let is_known = if self.takes_only_basic {
+            percent_encoding::percent_decode_str(&basic).decode_utf8_lossy() == format!("mill:{SECRET}")
+                && secret.is_empty()
+        } else {
+            secret == SECRET && form["client_id"] == "mill"
+        };
         if self.is_silent {
             return Answer::Silence;
         }
         if let Some(status) = self.status.or((!is_known).then_some(StatusCode::UNAUTHORIZED)) {
-            let echo = format!("{} in {}", form["client_secret"], String::from_utf8_lossy(&request.body));
+            let echo = format!("{secret} {header} {basic} in {}", String::from_utf8_lossy(&request.body));
             return Answer::with((status, json!({ "error": "invalid_client", "error_description": echo }).to_string()));
         }
         let token = format!("Zq71-{number}-{}", "t".repeat(2000));
@@ -145,7 +154,8 @@ pub async fn assert_no_leak(service: &Service) {
     let stored: String = service.database.scalar(read).await;
     assert!(stored.contains("token issuer") && !stored.contains("Zq71") && !stored.contains("invalid_client"));
     let log = service.serve.stderr();
-    assert!(!log.contains("Zq71"), "{log}");
+    // The second is the start of the Basic credentials.
+    assert!(!log.contains("Zq71") && !log.contains("bWlsbDpacTcx"), "{log}");
     assert!(log.lines().all(|line| !line.contains("invalid_client") || line.contains("DEBUG")), "{log}");
 }
 

@@ -83,6 +83,18 @@ async fn changes_share_one_token_until_it_is_revoked_or_its_line_changes() {
     assert_no_leak(&scim.service).await;
 }
 
+#[tokio::test]
+async fn an_issuer_that_takes_only_basic_costs_one_refusal_and_no_attempt() {
+    let scim = Provisioning::start("oauth:APP").await;
+    scim.tenant.state().takes_only_basic = true;
+    for count in 1..=2 {
+        scim.tenant.state().valid_tokens.clear();
+        scim.put_accounts(count, count).await;
+        scim.service.wait_for(&format!("{count} succeeded")).await;
+    }
+    assert_eq!((scim.tenant.fetches(), max_attempt(&scim.service).await), (3, 1));
+}
+
 /// From the destination, a 400 would fail the deletion, and a 404 would confirm it.
 #[tokio::test]
 async fn the_issuers_status_is_never_taken_for_the_destinations() {
@@ -196,5 +208,5 @@ async fn a_comparison_fetches_its_token_with_a_client_from_a_variable() {
     compare().await.ok();
     scim.tenant.state().status = Some(StatusCode::BAD_REQUEST);
     compare().await.failed(1, &["token_refused", "client secret"]);
-    assert_eq!(scim.tenant.fetches(), 2);
+    assert_eq!(scim.tenant.fetches(), 3);
 }

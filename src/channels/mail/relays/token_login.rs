@@ -16,7 +16,7 @@ use super::relay::Relay;
 use crate::keys::secrets::read_line;
 use crate::model::cause::ErrorCause;
 use crate::outbound::connection::{HttpConnection, RequestError};
-use crate::outbound::oauth::{self, IssuedToken, TokenError, TokenSource};
+use crate::outbound::oauth::{self, ClientAuthentication, IssuedToken, TokenError, TokenSource};
 use crate::outbound::set_last_code;
 
 pub(super) struct TokenLogin {
@@ -55,7 +55,8 @@ impl TokenLogin {
         loop {
             // The relay gets the other half of the time.
             let fetch_by = deadline - (deadline - Instant::now()) / 2;
-            let token = self.tokens.get(fetch_by, self.fetch(connector, fetch_by)).await.map_err(to_login_error)?;
+            let fetch = |authentication| self.fetch(connector, authentication, fetch_by);
+            let token = self.tokens.get(fetch_by, fetch).await.map_err(to_login_error)?;
             let credentials = Credentials::XOauth2 { username: self.user.clone(), secret: token.text.to_string() };
             let refusal = match connector.open_with(&self.relay, Some(credentials), deadline).await {
                 Err(error) if error.cause == Some(ErrorCause::LoginRefused) => error,
@@ -74,10 +75,15 @@ impl TokenLogin {
         }
     }
 
-    async fn fetch(&self, connector: &RelayConnector, deadline: Instant) -> Result<IssuedToken, Reason> {
+    async fn fetch(
+        &self,
+        connector: &RelayConnector,
+        authentication: ClientAuthentication,
+        deadline: Instant,
+    ) -> Result<IssuedToken, Reason> {
         let secret = self.read_secret()?;
         let url = &self.tokens.options.token_url;
-        let (headers, form) = oauth::build_request(&self.tokens.options, &secret);
+        let (headers, form) = oauth::build_request(&self.tokens.options, &secret, authentication)?;
         let mut request = Request::post(&url[Position::BeforePath..])
             .header("host", url.authority())
             .header("user-agent", concat!("postrider/", env!("CARGO_PKG_VERSION")))
@@ -90,7 +96,9 @@ impl TokenLogin {
         let peer = tcp.peer_addr().map_err(|_| Reason::Connection)?;
         let tls = connector.handshake_tls(&self.issuer, tcp, deadline).await.map_err(|error| error.reason)?;
         match HttpConnection::new(tls, peer).await?.send(request).await {
-            Ok(response) => oauth::read_response(response.status().as_u16(), response.body(), &secret),
+            Ok(response) => {
+                oauth::read_response(response.status().as_u16(), response.body(), &self.tokens.options, &secret)
+            }
             Err(RequestError::Unsent) => Err(Reason::Connection),
             Err(RequestError::NoResponse(reason)) => Err(reason),
         }
