@@ -66,6 +66,8 @@
 // With fewer features, items of `internal` are unreachable too.
 #![cfg_attr(feature = "cli", warn(unreachable_pub))]
 #![warn(missing_debug_implementations)]
+// Only the private PostgreSQL needs unsafe code, to prepare its process.
+#![cfg_attr(not(feature = "cli"), forbid(unsafe_code))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod channels;

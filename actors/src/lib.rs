@@ -33,6 +33,7 @@
 //! It does not promise that nothing is sent twice. The process holds nothing that must not be lost. If it dies, its
 //! leases run out, and another worker sends the deliveries again under the same ids.
 
+#![forbid(unsafe_code)]
 #![warn(unreachable_pub, missing_debug_implementations)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

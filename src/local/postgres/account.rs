@@ -8,6 +8,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use rustix::process::Signal;
+
 use super::binaries::Binaries;
 use super::error::Error;
 
@@ -42,7 +44,7 @@ impl SystemAccount {
         let mut command = Command::new(binaries.program_path("postgres"));
         command.arg("--version").current_dir(folder);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        self.configure_command(&mut command, libc::SIGKILL);
+        self.configure_command(&mut command, Signal::KILL);
         command.status().is_ok_and(|status| status.success())
     }
 
@@ -51,7 +53,7 @@ impl SystemAccount {
     /// The command gets a process group of its own, so that Ctrl-C in a terminal reaches only the owner, which stops
     /// the server when it no longer needs it. The kernel sends the command `death_signal` when the thread that spawned
     /// it ends.
-    pub(super) fn configure_command(self, command: &mut Command, death_signal: i32) {
+    pub(super) fn configure_command(self, command: &mut Command, death_signal: Signal) {
         // Postrider's variables may hold keys, which the database must not see.
         let is_withheld = |name: &[u8]| name.starts_with(b"PG") || name.starts_with(b"POSTRIDER_");
         for (name, _) in env::vars_os().filter(|(name, _)| is_withheld(name.as_encoded_bytes())) {
@@ -122,8 +124,7 @@ fn chown_contents(folder: &Path, uid: u32, gid: u32) -> io::Result<()> {
 
 /// Returns whether the caller is root.
 pub(super) fn is_root() -> bool {
-    // SAFETY: geteuid has no preconditions and cannot fail.
-    unsafe { libc::geteuid() == 0 }
+    rustix::process::geteuid().is_root()
 }
 
 /// Returns the XDG base directory that `variable` names, or `fallback` below the home folder.
@@ -157,36 +158,26 @@ fn enter_user_namespace(_: &[u8], _: &[u8]) -> io::Result<()> {
 
 #[cfg(target_os = "linux")]
 fn write_all(path: &std::ffi::CStr, content: &[u8]) -> io::Result<()> {
-    // SAFETY: the path is a C string, the buffer outlives the call, and the descriptor is this function's own.
-    unsafe {
-        let file = libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CLOEXEC);
-        if file < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        let written = libc::write(file, content.as_ptr().cast(), content.len());
-        let result = if written < 0 { Err(io::Error::last_os_error()) } else { Ok(()) };
-        libc::close(file);
-        result
-    }
+    use rustix::fs::{Mode, OFlags};
+
+    // This runs between fork and exec, so it must not allocate. rustix passes a C string to the kernel as it is.
+    let file = rustix::fs::open(path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+    rustix::io::write(file, content)?;
+    Ok(())
 }
 
 /// Asks the kernel to send `signal` when the spawning thread dies. Fails if the parent is already dead. Call this after
 /// every change of user, because such a change clears the request.
 #[cfg(target_os = "linux")]
-fn die_with_parent(parent: u32, signal: i32) -> io::Result<()> {
-    // SAFETY: prctl with PR_SET_PDEATHSIG takes a signal number only; getppid has no preconditions.
-    unsafe {
-        if libc::prctl(libc::PR_SET_PDEATHSIG, signal as libc::c_ulong) != 0 {
-            return Err(io::Error::last_os_error());
-        }
-        if u32::try_from(libc::getppid()) != Ok(parent) {
-            return Err(io::Error::from_raw_os_error(libc::ESRCH));
-        }
+fn die_with_parent(parent: u32, signal: Signal) -> io::Result<()> {
+    rustix::process::set_parent_process_death_signal(Some(signal))?;
+    if u32::try_from(rustix::process::Pid::as_raw(rustix::process::getppid())) != Ok(parent) {
+        return Err(rustix::io::Errno::SRCH.into());
     }
     Ok(())
 }
 
 #[cfg(not(target_os = "linux"))]
-fn die_with_parent(_: u32, _: i32) -> io::Result<()> {
+fn die_with_parent(_: u32, _: Signal) -> io::Result<()> {
     Ok(())
 }

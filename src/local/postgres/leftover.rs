@@ -80,7 +80,7 @@ pub(super) fn is_alive(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
     match stat {
         Ok(stat) => !stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),
-        Err(_) => !Path::new("/proc/self").exists() && super::server::send_signal(pid, 0),
+        Err(_) => !Path::new("/proc/self").exists() && super::server::can_signal(pid),
     }
 }
 

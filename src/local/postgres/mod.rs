@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection};
 
@@ -252,7 +253,7 @@ fn run_initdb(options: &Options, folder: &LockedDataFolder, account: SystemAccou
     if options.throw_away {
         command.arg("--no-sync");
     }
-    prepare_command(&mut command, folder, account, libc::SIGTERM)?;
+    prepare_command(&mut command, folder, account, Signal::TERM)?;
     let status = command.status().map_err(Error::io("run", &program))?;
     if !status.success() {
         let log = folder.log_path();
@@ -276,7 +277,7 @@ fn spawn_server(
     }
     // These come last, because PostgreSQL uses the last value of a setting.
     command.args(["-c", "listen_addresses=", "-c", &format!("port={}", folder::PORT), "-k"]).arg(run_folder);
-    prepare_command(&mut command, folder, account, libc::SIGINT)?;
+    prepare_command(&mut command, folder, account, Signal::INT)?;
     ServerProcess::spawn(command).map_err(Error::io("run", &program))
 }
 
@@ -285,7 +286,7 @@ fn prepare_command(
     command: &mut Command,
     folder: &LockedDataFolder,
     account: SystemAccount,
-    death_signal: i32,
+    death_signal: Signal,
 ) -> Result<(), Error> {
     let log = folder.open_log()?;
     let again = log.try_clone().map_err(Error::io("open", &folder.log_path()))?;

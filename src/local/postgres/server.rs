@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, test_kill_process, waitid};
 use tokio::sync::watch;
 
 use crate::model::mutex::IgnorePoison;
@@ -18,10 +19,10 @@ const FAST_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// kills its remaining child processes after 5 s.
 const IMMEDIATE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(7);
 /// The signals that stop a server, each with the time to wait for its effect.
-pub(super) const SHUTDOWN_STEPS: [(i32, Duration); 3] = [
-    (libc::SIGINT, FAST_SHUTDOWN_TIMEOUT),
-    (libc::SIGQUIT, IMMEDIATE_SHUTDOWN_TIMEOUT),
-    (libc::SIGKILL, Duration::from_secs(2)),
+pub(super) const SHUTDOWN_STEPS: [(Signal, Duration); 3] = [
+    (Signal::INT, FAST_SHUTDOWN_TIMEOUT),
+    (Signal::QUIT, IMMEDIATE_SHUTDOWN_TIMEOUT),
+    (Signal::KILL, Duration::from_secs(2)),
 ];
 
 /// A child process and the thread that spawned it and waits for it.
@@ -98,14 +99,9 @@ impl ServerProcess {
 
 /// Waits for the child's end and reaps it under the lock, so that no signal goes to a pid that was reused.
 fn reap(mut child: Child, exit: &ExitState) {
-    let pid = child.id();
-    // SAFETY: waitid writes to `info`, which lives on this stack. WNOWAIT leaves the child to be reaped below.
-    unsafe {
-        let mut info = std::mem::zeroed::<libc::siginfo_t>();
-        while libc::waitid(libc::P_PID, pid, &raw mut info, libc::WEXITED | libc::WNOWAIT) != 0
-            && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
-        {}
-    }
+    let pid = Pid::from_child(&child);
+    // NOWAIT leaves the child to be reaped below.
+    _ = rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT));
     let mut status = exit.status.locked();
     let ended = child.wait().unwrap_or_else(|_| ExitStatus::from_raw(libc::SIGKILL));
     *status = Some(ended);
@@ -114,9 +110,19 @@ fn reap(mut child: Child, exit: &ExitState) {
     exit.status_sender.send_replace(Some(ended));
 }
 
-/// Sends a signal. Returns false if the process does not exist or may not be signalled.
-pub(super) fn send_signal(pid: u32, signal: i32) -> bool {
-    let Ok(pid) = libc::pid_t::try_from(pid) else { return false };
-    // SAFETY: kill has no effect on memory. `pid` is positive, so it names one process and never a group.
-    pid > 0 && unsafe { libc::kill(pid, signal) == 0 }
+/// Sends a signal, unless the process does not exist or may not be signalled.
+pub(super) fn send_signal(pid: u32, signal: Signal) {
+    if let Some(pid) = to_pid(pid) {
+        _ = kill_process(pid, signal);
+    }
+}
+
+/// Returns whether the process exists and may be signalled.
+pub(super) fn can_signal(pid: u32) -> bool {
+    to_pid(pid).is_some_and(|pid| test_kill_process(pid).is_ok())
+}
+
+/// Accepts only a positive id, which names one process and never a group.
+fn to_pid(pid: u32) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(pid).ok()?)
 }
