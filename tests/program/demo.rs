@@ -39,7 +39,7 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     // Only a terminal gets the link cut and the commands broken.
     let is_whole = |line: &&str| line.contains("/email/verify/") || line.contains(&data);
     assert_eq!(output.lines().find(|line| line.chars().count() > 80 && !is_whole(line)), None);
-    for page in [include_str!("../../README.md"), include_str!("../../docs/demo.md")] {
+    for page in [support::manual_page("README.md"), support::manual_page("docs/demo.md")] {
         assert_eq!(not_printed(page, &output), [""; 0], "the manual shows these lines, and the demo prints:\n{output}");
     }
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();

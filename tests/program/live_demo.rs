@@ -201,7 +201,7 @@ async fn each_fault_shows_on_the_page_and_heals_and_ctrl_c_leaves_no_process() {
     assert!(test_kill_process(server).is_err(), "PostgreSQL still runs");
     assert_eq!(total(&output, "recorded"), total(&output, "arrived") + total(&output, "waiting"), "{output}");
     assert!(total(&output, "repeated") >= 2, "{output}");
-    let manual = include_str!("../../docs/demo.md").split("```txt\n").nth(1).unwrap().split("```").next().unwrap();
+    let manual = support::manual_page("docs/demo.md").split("```txt\n").nth(1).unwrap().split("```").next().unwrap();
     // Numbers and ids differ from run to run.
     let words = |line: &str| line.chars().take(68).filter(char::is_ascii_alphabetic).collect::<String>();
     let printed: Vec<String> = output.lines().map(words).collect();

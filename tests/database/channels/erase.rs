@@ -271,7 +271,7 @@ async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names
 async fn the_example_of_the_manual_has_the_output_that_it_shows() {
     let database = support::database().await;
     execute(&mut database.connect().await, RECEIVERS).await;
-    let section = include_str!("../../../docs/sql.md").split_once("## Erase a person").unwrap().1;
+    let section = support::manual_page("docs/sql.md").split_once("## Erase a person").unwrap().1;
     let blocks: Vec<&str> =
         section.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap().1).collect();
     let mut psql = Command::new(Binaries::find(None).unwrap().folder().join("psql"));

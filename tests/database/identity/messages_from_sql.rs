@@ -334,7 +334,7 @@ async fn each_stream_gets_an_event_in_its_own_format() {
 #[tokio::test]
 async fn the_calls_of_the_manual_work() {
     let database = database().await;
-    let manual = include_str!("../../../docs/sql.md");
+    let manual = support::manual_page("docs/sql.md");
     let calls = manual.split("```sql").find(|block| block.contains("log_out(")).unwrap().split("```").next().unwrap();
     sqlx::raw_sql(calls).execute(database.pool()).await.unwrap();
     let rows = recorded(&mut database.connect().await).await;

@@ -13,8 +13,6 @@ use support::program::{Serve, TIMEOUT};
 
 type Anything<T> = Result<T, Box<dyn std::error::Error>>;
 
-const GUIDE: &str = include_str!("../../../docs/chaos.md");
-
 async fn host() -> Anything<(TestDatabase, PgPool, Postrider, Mailbox)> {
     let (database, mut settings) = (support::database().await, Settings::default());
     let pool = database.pool().clone();
@@ -45,7 +43,7 @@ async fn check_that_the_readme_shows_the_actors(post: &Postrider) {
     let actors = report["actors"].as_array().unwrap().iter().filter(|actor| actor["channel"] == "email");
     let line = |one: &Value| json!([one["name"], one["state"], one["restarts"], one["last_restart"]]).to_string();
     let lines = Vec::from_iter(actors.map(line));
-    assert!(lines.len() == 3 && include_str!("../../../README.md").contains(&lines.join("\n")), "{lines:#?}");
+    assert!(lines.len() == 3 && support::manual_page("README.md").contains(&lines.join("\n")), "{lines:#?}");
     assert_eq!(get(post, "/health/ready").await.0, 200);
 }
 
@@ -74,7 +72,7 @@ async fn a_mail_survives_its_sender_and_health_answers_as_the_guide_shows() -> A
             break answer;
         }
     };
-    assert!(status == 503 && GUIDE.contains(&body), "{status} {body}");
+    assert!(status == 503 && support::manual_page("docs/chaos.md").contains(&body), "{status} {body}");
     assert_eq!(get(&post, "/health/live").await.0, 200);
     post.shut_down().await;
     Ok(())

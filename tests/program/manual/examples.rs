@@ -38,7 +38,7 @@ async fn the_witness_of_the_example_has_each_committed_checkpoint_once_and_in_or
 
 #[tokio::test]
 async fn the_service_of_the_example_delivers_as_the_guide_shows() {
-    let guide = include_str!("../../../docs/auth-service.md");
+    let guide = support::manual_page("docs/auth-service.md");
     let (_, shown) = guide.split_once("$ cargo run --quiet --example auth_service\n").unwrap();
     let mut command = Command::new(built("auth_service").await);
     command.env_remove("DATABASE_URL").kill_on_drop(true);

@@ -57,6 +57,13 @@ pub fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().join(path)
 }
 
+/// Reads a page of the manual, by its path in the repository. With `include_str!`, each edit of the page would rebuild the tests.
+///
+/// The text is never freed, because sqlx takes only static text as a statement.
+pub fn manual_page(path: &str) -> &'static str {
+    std::fs::read_to_string(repository(path)).unwrap_or_else(|error| panic!("cannot read {path}: {error}")).leak()
+}
+
 /// Polls `condition` until it holds, and panics with `description` if it does not within `deadline`. Tests wait in this
 /// way for everything that gives them no signal.
 pub async fn eventually(deadline: Duration, description: &str, mut condition: impl AsyncFnMut() -> bool) {

@@ -6,7 +6,7 @@ pub const NAME: &str = "postrider_test_app";
 
 /// The statements under "Privileges" in the manual, for `role`.
 pub fn grants_of_the_manual(role: &str) -> String {
-    let (_, rights) = include_str!("../../../docs/install.md").split_once("## Privileges").unwrap();
+    let (_, rights) = crate::manual_page("docs/install.md").split_once("## Privileges").unwrap();
     let grants = rights.split("```sql").nth(1).unwrap().split("```").next().unwrap();
     grants.replace(" to app;", &format!(" to {role};"))
 }

@@ -360,7 +360,7 @@ async fn a_trigger_sends_what_a_service_changes() {
     let invoices = "create table invoices (id int primary key, customer text, paid_at timestamptz);
                     insert into invoices values (7, 'acme')";
     sqlx::raw_sql(invoices).execute(&mut connection).await.unwrap();
-    let manual = include_str!("../../../../docs/webhooks.md");
+    let manual = support::manual_page("docs/webhooks.md");
     let trigger = manual.split("```").find(|block| block.contains("create trigger")).unwrap();
     sqlx::raw_sql(trigger.strip_prefix("sql").unwrap()).execute(&mut connection).await.unwrap();
     // Paid once, and then no more.

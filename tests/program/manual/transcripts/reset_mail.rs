@@ -13,7 +13,7 @@ use support::http::Request;
 use support::program::{Serve, TIMEOUT, run_command, secret};
 use support::{TempDirExt, eventually, temp_dir};
 
-const GUIDE: &str = include_str!("../../../../docs/embedding.md");
+const GUIDE: &str = "docs/embedding.md";
 const EXAMPLE: &str = include_str!("../../../../examples/reset_mail.rs");
 
 fn first_block<'a>(page: &'a str, language: &str) -> &'a str {
@@ -22,7 +22,7 @@ fn first_block<'a>(page: &'a str, language: &str) -> &'a str {
 
 /// The guide's variables, apart from its database and its ports.
 fn exports() -> String {
-    let lines = first_block(GUIDE, "sh").split_inclusive('\n');
+    let lines = first_block(support::manual_page(GUIDE), "sh").split_inclusive('\n');
     let exports = lines.filter(|line| line.starts_with("export ") && !line.contains("DATABASE_URL"));
     String::from_iter(exports).replace(":8642", ":0").replace(":3000", ":0")
 }
@@ -47,8 +47,8 @@ async fn ask_for_a_reset(service: &Serve, address: &str) {
 
 #[test]
 fn the_guide_prints_the_whole_example_and_the_readme_takes_its_lines_from_it() {
-    assert_eq!(first_block(GUIDE, "rust"), EXAMPLE.split_once("\n\n").unwrap().1);
-    let excerpt = first_block(include_str!("../../../../README.md"), "rust,no_run");
+    assert_eq!(first_block(support::manual_page(GUIDE), "rust"), EXAMPLE.split_once("\n\n").unwrap().1);
+    let excerpt = first_block(support::manual_page("README.md"), "rust,no_run");
     for line in excerpt.lines().filter(|line| line.starts_with(' ')).map(str::trim) {
         assert!(line.starts_with("//") || line == "Ok(post)" || EXAMPLE.contains(line), "{line}");
     }
@@ -135,7 +135,7 @@ async fn two_hundred_concurrent_requests_send_one_reset_whose_link_works() {
     }
     service.terminate().await;
 
-    let (_, section) = include_str!("../../../../docs/mail.md").split_once("## Limit resets for one person").unwrap();
+    let (_, section) = support::manual_page("docs/mail.md").split_once("## Limit resets for one person").unwrap();
     for changed in [1, 0] {
         let update = sqlx::query(first_block(section, "sql")).bind(b"hash").bind("ada@example.com");
         assert_eq!(update.execute(pool).await.unwrap().rows_affected(), changed);

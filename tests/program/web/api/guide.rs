@@ -26,7 +26,7 @@ struct Shell {
 
 impl Shell {
     fn new() -> Self {
-        let manual = include_str!("../../../../docs/api.md");
+        let manual = support::manual_page("docs/api.md");
         let blocks: Vec<&str> = manual.split("```").skip(1).step_by(2).collect();
         let answer = |nth: usize| Some(blocks.get(nth)?.strip_prefix("json\n")?.parse().unwrap());
         let step = |(nth, block): (usize, &&'static str)| {

@@ -88,7 +88,7 @@ fn blocks(page: &str) -> Vec<(&str, &str)> {
 
 #[tokio::test]
 async fn the_example_of_the_manual_has_the_output_that_it_shows() {
-    let (guide, _) = include_str!("../../../../../docs/templates.md").split_once("## What a template can use").unwrap();
+    let (guide, _) = support::manual_page("docs/templates.md").split_once("## What a template can use").unwrap();
     let (scratch, blocks) = (temp_dir(), blocks(guide));
     let [.., (_, call), (_, arrives), (wrong_field, error)] = blocks[..] else { panic!("too few blocks") };
     let named = |folder: &str| -> Vec<(&str, &str)> {
