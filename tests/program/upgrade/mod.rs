@@ -10,7 +10,8 @@
 //! * `VERSION.hosts.sql`, its grants, its manual's calls and a host's objects, for `tests/database/schema/released.rs`,
 //! * `VERSION.api.gz`, the public interface of both crates, without hidden items, which `make api` compares. A later list may spell
 //!   the same promise differently, so delete an older list only if a later one has all its lines,
-//! * `VERSION.values.yaml`, the defaults of its Helm chart, if it has one, for `tests/chart/released.py`.
+//! * `VERSION.values.yaml`, the defaults of its Helm chart, for `tests/chart/released.py`. A release whose defaults equal those
+//!   of the release before it has no such file.
 //!
 //! All releases share these lists:
 //!
