@@ -589,7 +589,7 @@ CREATE TABLE postrider.webhook_endpoints (
     -- private network.
     customer_url      text,
     -- The rotations before rotated_at. Each one within the last day keeps one more generation of the secret in use.
-    earlier_rotations timestamptz[] NOT NULL DEFAULT '{}'[],
+    earlier_rotations timestamptz[] NOT NULL DEFAULT '{}'::timestamp with time zone[],
     -- The names of the endpoint's own headers, for lists.
     header_names      text[] NOT NULL DEFAULT '{}'::text[],
     -- Headers by origin and secrets by generation, encrypted under the webhook key. Each opens only for this endpoint

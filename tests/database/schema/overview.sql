@@ -38,6 +38,6 @@ with relations as (
                           ' (FOR EACH|EXECUTE) ', E'\n    \\1 ', 'g') || ';'
       from pg_trigger t where not t.tgisinternal
 )
-select l.name, coalesce(l.comment, ''), regexp_replace(l.text, '''::(text(?![[])|timestamp with time zone)', '''', 'g')
+select l.name, coalesce(l.comment, ''), regexp_replace(l.text, '''::(text|timestamp with time zone)(?![[])', '''', 'g')
   from lines l join relations r on r.oid = l.oid
  order by r.relname, l.place, l.name collate "C"
