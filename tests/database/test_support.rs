@@ -37,3 +37,23 @@ async fn the_url_leads_to_the_same_database() {
 async fn waiting_for_what_does_not_happen_ends_at_the_deadline() {
     support::eventually(Duration::from_millis(50), "the moon is full", async || false).await;
 }
+
+#[tokio::test]
+async fn a_secret_is_found_in_each_form_that_postgresql_prints() {
+    let database = support::database().await;
+    let token = "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+    for (stored, is_revealed) in [
+        ("token", true),
+        ("token::bytea", true),
+        ("decode(token, 'base64')", true),
+        ("encode(token::bytea, 'base64')", true),
+        ("encode((repeat('.', 40) || token)::bytea, 'base64')", true),
+        ("sha256(token::bytea)", false),
+    ] {
+        let query = format!("select row({stored})::text from (values ('{token}')) as given (token)");
+        let row: String = database.scalar(&query).await;
+        for secret in [token, &token[5..]] {
+            assert_eq!(support::reveals(&row, secret), is_revealed, "{secret} in {row}");
+        }
+    }
+}

@@ -217,7 +217,7 @@ async fn never_secret_no_row_holds_a_token_and_no_destination_an_address() {
             let rows = format!("select coalesce(string_agg(t::text, ' '), '') from {table} t");
             let rows: String =
                 sqlx::query_scalar(sqlx::AssertSqlSafe(rows)).fetch_one(idp.database.pool()).await.unwrap();
-            assert!(!secrets.iter().any(|secret| rows.contains(secret)), "{table}");
+            assert!(!secrets.iter().any(|secret| support::reveals(&rows, secret)), "{table}");
             if table == "postrider.events" {
                 assert!(!rows.contains("rcpt.example"), "{rows}");
             }

@@ -101,7 +101,7 @@ async fn never_secret_no_authorization_and_no_peers_text_in_rows_and_logs() {
     let found = destinations(&mut played.world.database.connect().await).await.unwrap();
     assert!(logs.text().contains(MARKER) && !logs.text().contains(TOKEN));
     for text in [rows, without_refusals(&logs.text()), format!("{found:?}")] {
-        assert!(!text.is_empty() && !text.contains(MARKER) && !text.contains(TOKEN), "{text}");
+        assert!(!text.is_empty() && !text.contains(MARKER) && !support::reveals(&text, TOKEN), "{text}");
     }
 }
 

@@ -169,7 +169,7 @@ async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
     let id = statement.read(&result.fetch_one(world.database.pool()).await.unwrap()).unwrap()[0];
 
     let dump = world.dump().await;
-    assert!(dump.contains(&id.to_string()) && !dump.contains(PHONE) && !dump.contains(CODE));
+    assert!(dump.contains(&id.to_string()) && !support::reveals(&dump, PHONE) && !support::reveals(&dump, CODE));
     assert_eq!(world.database.scalar::<i64>("select count(*) from postrider.events").await, 0);
 
     world.reload(|settings| settings.send = true).await;

@@ -45,7 +45,7 @@ async fn a_request_is_one_event_and_its_row_holds_the_digest_and_no_token() {
             .await
             .unwrap();
     assert_eq!(row.0, world.keys.verification_token(address).digest().0);
-    assert!(!row.1.contains(&world.token(address)));
+    assert!(row.1.contains("alice@a.example") && !support::reveals(&row.1, &world.token(address)));
 }
 
 #[tokio::test]

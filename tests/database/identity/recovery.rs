@@ -63,7 +63,8 @@ async fn a_recovery_goes_to_the_primary_address_and_works_for_an_hour() {
         .fetch_one(&mut connection)
         .await
         .unwrap();
-    assert!(!row.contains(&world.recovery_token(recovery)), "the token is stored nowhere");
+    assert!(row.contains(&recovery.0.to_string()), "{row}");
+    assert!(!support::reveals(&row, &world.recovery_token(recovery)), "the token is stored nowhere");
 }
 
 #[tokio::test]

@@ -59,7 +59,7 @@ async fn a_sealed_mail_a_webhook_and_a_logout_arrive_beside_a_refused_mail() {
     post.send(&mut transaction, mail().to("ada@rcpt.example")).await.unwrap();
     let stored = sqlx::query_scalar("select payload::text from postrider.deliveries");
     let stored: String = stored.fetch_one(&mut *transaction).await.unwrap();
-    assert!(stored.contains("sealed") && !stored.contains("493 817"), "{stored}");
+    assert!(stored.contains("sealed") && !support::reveals(&stored, "493 817"), "{stored}");
     post.send(&mut transaction, WebhookEvent::new("acme", "user.created", &json!({}))).await.unwrap();
     post.send(&mut transaction, Logout::client("shop", receiver.url("/logout")).subject(7_i64)).await.unwrap();
     transaction.commit().await.unwrap();

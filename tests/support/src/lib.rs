@@ -35,6 +35,7 @@ pub mod rewriting;
 mod rng;
 pub mod role;
 pub mod scorecard;
+mod secrets;
 mod size;
 pub mod sql;
 mod temp;
@@ -49,6 +50,7 @@ pub use database::{
 };
 pub use orphans::end_with_parent;
 pub use rng::SeededRng;
+pub use secrets::reveals;
 pub use size::{is_full, sized};
 pub use temp::{TempDirExt, temp_dir};
 

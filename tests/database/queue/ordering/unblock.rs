@@ -80,15 +80,15 @@ async fn work(queue: PgQueue, pool: sqlx::PgPool, receipts: Arc<Receipts>) {
             if dies {
                 let_pass(&pool, LEASE).await;
             } else {
-                let mut settled = record(&queue, &lease, Verdict::Succeeded).await;
-                if settled == Settled::Unrecorded {
+                match record(&queue, &lease, Verdict::Succeeded).await {
                     // `let_pass` had locked the row. The queue records the outcome as soon as the lock ends.
-                    while queue.keeps(lease.token) {
-                        tokio::task::yield_now().await;
+                    Settled::Unrecorded => {
+                        while queue.keeps(lease.token) {
+                            tokio::task::yield_now().await;
+                        }
                     }
-                    settled = Settled::Recorded(Status::Succeeded);
+                    settled => assert_eq!(settled, Settled::Recorded(Status::Succeeded)),
                 }
-                assert_eq!(settled, Settled::Recorded(Status::Succeeded));
                 receipts.done.fetch_add(1, Ordering::SeqCst);
             }
         }
@@ -121,6 +121,8 @@ async fn c40_twelve_workers_send_one_key_one_at_a_time_in_commit_order_whoever_d
     for task in tasks {
         tokio::time::timeout(SOON, task).await.expect("in time").unwrap();
     }
+    let are_stored = "select bool_and(status = 'succeeded') from postrider.deliveries";
+    eventually(SOON, "each success is stored", async || postgres.database.scalar::<bool>(are_stored).await).await;
     let log = receipts.log.lock().unwrap().clone();
     assert_eq!(receipts.most_under_way.load(Ordering::SeqCst), 1);
     let committed: Vec<uuid::Uuid> = sqlx::query_scalar("select id from postrider.deliveries order by ordinal")

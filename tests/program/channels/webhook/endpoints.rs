@@ -95,7 +95,7 @@ async fn an_endpoint_gets_its_own_headers_and_the_secret_that_it_brought_and_not
     let rows: String = sqlx::query_scalar(rows).fetch_one(site.database.pool()).await.unwrap();
     let everything = format!("{listed} {table} {rows} {}", serve.terminate().await);
     for secret in ["-of-acme", "QWxhZGRpbj", &BROUGHT[6..]] {
-        assert!(!everything.contains(secret), "{secret} in {everything}");
+        assert!(!support::reveals(&everything, secret), "{secret} in {everything}");
     }
 }
 

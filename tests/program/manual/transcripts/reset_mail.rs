@@ -92,7 +92,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
                       from public.recorded";
     let rows: Vec<(String, i32)> = sqlx::query_as(recorded).fetch_all(&mut connection).await.unwrap();
     let [(row, minutes)] = &rows[..] else { panic!("only Ada gets a mail: {rows:?}") };
-    assert!(row.contains("sealed") && !row.contains(token), "{row}");
+    assert!(row.contains("sealed") && !support::reveals(row, token), "{row}");
     assert_eq!(*minutes, 30);
 
     sqlx::query("delete from postrider.replicas").execute(&mut connection).await.unwrap();

@@ -47,7 +47,10 @@ async fn two_replicas_agree_on_tokens_and_on_repeated_requests_and_store_no_secr
     let (stored, rotated) = (site.sql(stored).await, rotated["secret"].as_str().unwrap());
     assert!(stored.contains("token backend"), "{stored}");
     for secret in [&token[10..], "open-sesame", &imported[6..], &rotated[6..]] {
-        assert!(!stored.contains(secret) && !added.to_string().contains(secret), "{secret} in {stored} or {added}");
+        assert!(
+            !support::reveals(&stored, secret) && !added.to_string().contains(secret),
+            "{secret} in {stored} or {added}"
+        );
     }
 
     site.token(&["other"]).await;

@@ -31,7 +31,8 @@ async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_th
     assert_eq!(site.sql(author).await, format!("token {}", first["name"].as_str().unwrap()));
     let stored = site
         .sql("select concat((select jsonb_agg(t) from postrider.api_tokens t), jsonb_agg(e)) from postrider.events e");
-    assert!(!stored.await.contains(&ada.token[20..]));
+    let stored = stored.await;
+    assert!(stored.contains("digest") && !support::reveals(&stored, &ada.token[20..]), "{stored}");
     assert_ne!(ada.token.len(), site.token(&["lasting"]).await.len(), "a replica of 0.2.0 must refuse it");
 
     api.ask(&format!("DELETE /tokens/{}", ids[1])).await.is(204);

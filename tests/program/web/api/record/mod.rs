@@ -101,7 +101,7 @@ async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
     let stored = "select concat((select jsonb_agg(d) from postrider.deliveries d), (select jsonb_agg(e) from postrider.events e),
                                 (select jsonb_agg(r) from postrider.api_requests r))";
     let stored = site.sql(stored).await;
-    assert!(stored.contains("sign-in") && !stored.contains("hush"), "{stored}");
+    assert!(stored.contains("sign-in") && !support::reveals(&stored, "hush"), "{stored}");
     site.sql("update postrider.channels set held_since = null, held_by = null").await;
     let statuses = "select string_agg(status, ' ' order by id) from postrider.deliveries";
     eventually(TIMEOUT, "the newest code arrives", async || site.sql(statuses).await == "cancelled succeeded").await;

@@ -54,7 +54,11 @@ async fn each_recipient_gets_one_copy_of_each_kind_of_mail(provider: Provider) {
         assert_eq!([&urgent, &bulk].map(|body| body.pointer(field)?.as_str()), [if_urgent, if_bulk], "{field}");
     }
     let stored = service.database.scalar::<String>("select schema_to_xml('postrider', true, false, '')::text").await;
-    assert!(stored.contains("file@rcpt.example") && !stored.contains(KEY) && !service.serve.stderr().contains(KEY));
+    assert!(
+        stored.contains("file@rcpt.example")
+            && !support::reveals(&stored, KEY)
+            && !service.serve.stderr().contains(KEY)
+    );
 }
 
 for_each_provider!(a_verification_link_arrives_whole);
