@@ -149,6 +149,14 @@ mod tests {
     }
 
     #[test]
+    fn a_fault_needs_a_restart_only_if_it_is_marked() {
+        let fault = DatabaseFault::refusal("disk full").with_sqlstate("53100");
+        let marked = fault.clone().needing_restart();
+        assert!(marked.needs_restart() && !fault.needs_restart());
+        assert_eq!(marked.to_string(), fault.to_string());
+    }
+
+    #[test]
     fn the_text_of_an_unknown_source_is_never_shown() {
         let source = || "password=hunter2".into();
         for error in [

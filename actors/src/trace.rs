@@ -76,6 +76,12 @@ mod tests {
     const SAMPLE_TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
     #[test]
+    fn the_trace_id_is_the_second_field_of_a_traceparent() {
+        let id = SAMPLE_TRACEPARENT.parse::<TraceParent>().map(|parent| parent.trace_id());
+        assert_eq!(id, Ok(0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c));
+    }
+
+    #[test]
     fn a_traceparent_is_parsed_and_formatted_as_the_standard_says() {
         let read = |text: &str| text.parse::<TraceParent>().map(|parent| parent.to_string());
         assert_eq!(read(SAMPLE_TRACEPARENT).as_deref(), Ok(SAMPLE_TRACEPARENT));

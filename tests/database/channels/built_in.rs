@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use postrider::channels::{built_in, how_to_serve, receivers_of};
+use postrider::channels::{built_in, how_to_send, how_to_serve, receivers_of};
 
 #[tokio::test]
 async fn sql_has_the_channels_and_maximum_ages_of_rust() {
@@ -19,5 +19,26 @@ fn each_built_in_channel_has_receivers_and_names_the_flags_that_serve_it() {
     for channel in built_in() {
         let name = channel.name.as_str();
         assert!(receivers_of(name).is_some() && how_to_serve(name).contains("--"), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_advice_for_an_unserved_channel_fits_the_reason() {
+    let database = support::database().await;
+    let mut connection = database.connect().await;
+    for (state, advice) in [
+        (r#"{"lacks": "a relay"}"#, "start `postrider serve` with --smtp-url"),
+        (r#"{"is_off": true}"#, "restart without --send off"),
+        (r#"{"fault": "disk full"}"#, "fix this fault of the database"),
+    ] {
+        let replica = format!(
+            "delete from postrider.replicas;
+             insert into postrider.replicas (id, release, channels, started_at, seen_at)
+             values ('0badc0de', '0.1.0', jsonb_build_object('email', '{state}'::jsonb), now(), now() + interval '1 hour')"
+        );
+        database.execute(&replica).await;
+        let why = postrider::queue::replicas(&mut connection).await.unwrap().why_unserved("email").unwrap();
+        let given = how_to_send("email", &why);
+        assert!(given.contains(advice), "{why}: {given}");
     }
 }

@@ -3,4 +3,5 @@
 mod built_in;
 mod erase;
 mod mail;
+mod replay;
 mod simple;

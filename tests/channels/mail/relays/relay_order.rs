@@ -220,3 +220,19 @@ fn settings_that_cannot_be_used_are_refused_by_name() {
     let missing = SmtpConfig { extra_roots: Some("/nonexistent/roots.pem".into()), ..good };
     assert_eq!(said(missing), "extra_roots");
 }
+
+#[tokio::test]
+async fn trying_out_logs_in_at_each_relay_and_sends_no_mail() {
+    let working = Server::like(Script::clear()).await;
+    let refusing = Server::like(Script::clear().on(Point::Auth, say("535 no"))).await;
+    let without_tls = Server::like(Script::clear()).await;
+    let with_login = "smtp+plain://mailer:secret@127.0.0.1";
+    let relays =
+        vec![working.relay_by(with_login), refusing.relay_by(with_login), without_tls.relay_by("smtp://127.0.0.1")];
+    let results = Smtp::new(config(relays)).unwrap().try_out().await;
+    let reasons = Vec::from_iter(results.iter().map(|(_, usable)| usable.as_ref().err().map(ToString::to_string)));
+    assert_eq!(reasons, [None, Some(code(535).to_string()), Some("no_starttls".to_owned())]);
+    assert_eq!(results[0].0, format!("smtp+plain://127.0.0.1:{}", working.relay().port()));
+    let verbs = working.log().only().verbs();
+    assert!(verbs.iter().any(|verb| verb == "AUTH") && verbs.iter().all(|verb| verb != "MAIL"), "{verbs:?}");
+}

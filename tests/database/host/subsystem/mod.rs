@@ -118,6 +118,33 @@ async fn without_wake_ups_polling_alone_delivers() {
     here.shut_down().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn cleanup_deletes_old_events_only_if_the_subsystem_has_a_retention_for_them() {
+    let postgres = postgres().await;
+    let database = &postgres.database;
+    // Cleanup also reads the age from the id, so these ids are years old.
+    let events = "insert into postrider.events (id, kind, payload, recorded_at)
+                  select ('0190' || substr(gen_random_uuid()::text, 5))::uuid, 'happened', to_jsonb(days), now() - days * interval '1 day'
+                    from unnest(array[29, 31]) as days";
+    database.execute(events).await;
+    for (keep_events, expected) in [(None, "29 31"), (Some(Duration::from_secs(30 * 86_400)), "29")] {
+        // Cleanup deletes an idle lane last.
+        let lane =
+            "insert into postrider.delivery_lanes (channel, owner, turn_at) values ('gone', 'idle', '2020-01-01')";
+        database.execute(lane).await;
+        let engine = EngineConfig { cleanup_interval: Duration::from_millis(200), ..EngineConfig::default() };
+        let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+        let starting =
+            Subsystem::spawn_with_event_retention(database.options(), channels(&["laws"]), config, keep_events);
+        let here = starting.await.unwrap();
+        let is_done = "select not exists (select from postrider.delivery_lanes)";
+        eventually(SOON, "cleanup is done", async || database.scalar::<bool>(is_done).await).await;
+        let left = "select string_agg(payload::text, ' ' order by recorded_at desc) from postrider.events where kind = 'happened'";
+        assert_eq!(database.scalar::<String>(left).await, expected);
+        here.shut_down().await;
+    }
+}
+
 /// A host's own supervisor.
 struct Parent(Arc<Mutex<Vec<&'static str>>>);
 

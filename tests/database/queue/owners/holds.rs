@@ -70,6 +70,23 @@ async fn each_kind_of_hold_is_told_apart() {
 }
 
 #[tokio::test]
+#[allow(deprecated)]
+async fn held_owners_are_listed_by_channel_up_to_the_limit() {
+    let postgres = postgres().await;
+    let connection = &mut postgres.connect().await;
+    let holds = "insert into postrider.delivery_holds (channel, owner, held_by, kind, is_probed)
+                 values ('laws', 'b', 'ada', 'operator', false), ('laws', 'a', 'kim', 'operator', false),
+                        ('other', 'c', 'ada', 'operator', false)";
+    postgres.database.execute(holds).await;
+    let laws = channel().name;
+    for (only, limit, expected) in [(None, 10, "a b c"), (Some(&laws), 10, "a b"), (None, 1, "a")] {
+        let held = queue::held_owners(connection, only, limit).await.unwrap();
+        assert_eq!(Vec::from_iter(held.iter().map(|one| one.owner.as_str())).join(" "), expected);
+        assert_eq!(held[0].held_by.as_deref(), Some("kim"));
+    }
+}
+
+#[tokio::test]
 async fn only_an_operators_hold_defers_cleanup_of_a_customers_backlog() {
     for (values, stands) in [(OF_CUSTOMER, "cancelled"), (OF_OPERATOR, "pending")] {
         let postgres = postgres().await;
