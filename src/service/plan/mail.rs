@@ -185,7 +185,11 @@ impl Settings {
             return Ok(format!("--smtp-url is not set, so e-mail is dropped{unless}"));
         }
         let keys: String = seal_keys.iter().map(|key| format!("; seal key {}", key.id())).collect();
-        let links = if self.sends_links() { "" } else { "; without --link-key, announcements and built-in links wait" };
+        let links = if self.sends_links() {
+            ""
+        } else {
+            "; no --link-key (only announcements and Postrider's own links need one)"
+        };
         Ok(format!("e-mail from {} {}{keys}{links}", from.address, self.parse_relays()?.describe()))
     }
 
