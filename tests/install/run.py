@@ -1,18 +1,24 @@
 """Installs Postrider as a stranger would, outside the checkout: from its packages, and from a git URL.
 
-Each time, the installed program and a new crate with the README's example must deliver a logout token.
+Each time, the installed program and a new crate must deliver a logout token, and the README's example an e-mail.
 `make test-install` runs this. It builds without optimization, and keeps the dependencies in target/install.
+
+With `--readme`, it tries only the README's example, on the working tree. CARGO_TARGET_DIR can then name another folder.
 """
 
+import argparse
 import base64
 import contextlib
 import http.server
+import itertools
 import json
 import os
 import queue
 import re
 import shutil
+import signal
 import socket
+import socketserver
 import ssl
 import subprocess
 import tarfile
@@ -21,6 +27,7 @@ import threading
 import time
 import tomllib
 import urllib.parse
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -69,15 +76,41 @@ class Receiver:
         print(f"ok: {sender} delivered the logout token {claims['jti']}", flush=True)
 
 
+@contextlib.contextmanager
+def relay(mails: queue.Queue[bytes]) -> Iterator[str]:
+    """Yields the URL of an SMTP relay that accepts every mail."""
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            self.wfile.write(b"220 relay\r\n")
+            for command in self.rfile:
+                if command == b"DATA\r\n":
+                    self.wfile.write(b"354 go on\r\n")
+                    mails.put(b"".join(itertools.takewhile(lambda line: line != b".\r\n", self.rfile)))
+                self.wfile.write(b"221 bye\r\n" if command == b"QUIT\r\n" else b"250 ok\r\n")
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"smtp+plain://127.0.0.1:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+
+
 def new_database(name):
     cluster = os.environ["POSTRIDER_TEST_DATABASE_URL"]
     run("psql", cluster, "--quiet", "--command", f"create database {name}")
     return cluster.replace("/postgres?", f"/{name}?")
 
 
+def examples(language: str, page: str) -> list[str]:
+    return re.findall(rf"^```{language}\S*\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S)
+
+
 def example(language, page="docs/embedding.md"):
     """The page's first block of code in this language."""
-    return re.search(rf"^```{language}\S*\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S)[1]
+    return examples(language, page)[0]
 
 
 def try_program(way, folder, receiver, install):
@@ -101,24 +134,67 @@ def delivers(way, folder, receiver, program):
             serve.terminate()
 
 
+def new_crate(crate: Path, page: str, source: str, patch: str) -> Path:
+    """Makes a crate of the page's first program, with no other dependencies than those that the page lists."""
+    run("cargo", "new", "--quiet", "--vcs", "none", crate)
+    manifest = (crate / "Cargo.toml").read_text().replace("[dependencies]\n", "")
+    (crate / "Cargo.toml").write_text(manifest + example("toml", page).replace('git = "…"', source) + patch)
+    (crate / "src" / "main.rs").write_text(example("rust", page))
+    return crate
+
+
 def try_library(way, folder, receiver, source, patch=""):
-    run("cargo", "new", "--quiet", "--vcs", "none", "host", cwd=folder)
-    host = folder / "host"
-    manifest = (host / "Cargo.toml").read_text().replace("[dependencies]\n", "")
-    (host / "Cargo.toml").write_text(manifest + example("toml").replace('git = "…"', source) + patch)
-    excerpt = example("rust", "README.md")
-    (host / "src" / "main.rs").write_text(excerpt + (ROOT / "tests" / "install" / "host.rs").read_text())
-    # The guide's whole program must build with the dependencies that the guide lists.
-    (host / "src" / "bin").mkdir()
-    (host / "src" / "bin" / "shop.rs").write_text(example("rust"))
-    shutil.copy(folder / "signing.pem", host)
-    run("cargo", "build", "--quiet", cwd=host)
+    try_readme(way, folder, source, patch)
+    guide = new_crate(folder / "guide", "docs/embedding.md", source, patch)
+    (guide / "src" / "bin").mkdir()
+    shutil.copy(ROOT / "tests" / "install" / "host.rs", guide / "src" / "bin")
+    run("cargo", "build", "--quiet", cwd=guide)
     variables = os.environ | {"DATABASE_URL": new_database(f"host_{way}"), "LOGOUT_URI": receiver.uri}
     variables |= {"POSTRIDER_ISSUER": ISSUER, "POSTRIDER_SIGNING_KEYS": "signing.pem"}
-    variables |= {"POSTRIDER_SEAL_KEY": os.urandom(32).hex()}
-    with subprocess.Popen([TARGET / "debug" / "host"], cwd=host, env=variables, stdin=subprocess.PIPE) as process:
-        receiver.expect_logout(f"the README's example from {way}")
+    with subprocess.Popen([TARGET / "debug" / "host"], cwd=folder, env=variables, stdin=subprocess.PIPE) as process:
+        receiver.expect_logout(f"the library from {way}")
     assert process.returncode == 0
+
+
+def try_readme(way: str, folder: Path, source: str, patch: str = "") -> None:
+    crate = new_crate(folder / "shop", "README.md", source, patch)
+    # The README's other examples get the same dependencies. Nothing calls them.
+    others = "".join(examples("rust", "README.md")[1:])
+    (crate / "src" / "lib.rs").write_text(f"#![allow(dead_code)]\n{others}")
+    run("cargo", "build", "--quiet", cwd=crate)
+    sends_a_reset(way, [Path(os.environ["CARGO_TARGET_DIR"], "debug", "shop")])
+
+
+def sends_a_reset(way: str, program: list[Path]) -> None:
+    mails: queue.Queue[bytes] = queue.Queue()
+    with relay(mails) as url:
+        variables = {
+            "DATABASE_URL": new_database(f"readme_{way}"),
+            "POSTRIDER_SEAL_KEY": os.urandom(32).hex(),
+            "POSTRIDER_SMTP_URLS": url,
+            "POSTRIDER_MAIL_FROM": "no-reply@shop.example",
+            "POSTRIDER_LISTEN": "127.0.0.1:0",
+        }
+        [commands] = [block for block in examples("sh", "README.md") if "cargo run" in block]
+        assert set(re.findall(r"\b([A-Z_]+)=", commands)) == set(variables), f"other variables in:\n{commands}"
+        with subprocess.Popen(program, env=os.environ | variables) as process:
+            try:
+                mail = mails.get(timeout=60)
+                assert b"Subject: Reset your password" in mail, mail
+                interrupt(process)
+                assert process.wait(30) == 0
+            finally:
+                process.kill()
+    print(f"ok: the README's example from {way} delivered a reset, and stopped on Ctrl-C", flush=True)
+
+
+def interrupt(process: subprocess.Popen[bytes]) -> None:
+    """Sends SIGINT once the process handles it. The example's mail can arrive before that."""
+    deadline, status = time.monotonic() + 30, Path(f"/proc/{process.pid}/status")
+    while not int(status.read_text().split("SigCgt:")[1].split()[0], 16) & (1 << (signal.SIGINT - 1)):
+        assert time.monotonic() < deadline, "the example does not wait for Ctrl-C"
+        time.sleep(0.01)
+    process.send_signal(signal.SIGINT)
 
 
 def from_packages(folder, receiver):
@@ -156,16 +232,23 @@ def stage():
 
 
 def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--readme", action="store_true")
+    is_readme_only = parser.parse_args().readme
     started = time.monotonic()
-    os.environ |= {"CARGO_TARGET_DIR": str(TARGET), "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
+    target = Path(os.environ.get("CARGO_TARGET_DIR") or TARGET).resolve() if is_readme_only else TARGET
+    os.environ |= {"CARGO_TARGET_DIR": str(target), "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
     with stage() as (scratch, receiver):
+        if is_readme_only:
+            try_readme("checkout", scratch, f'path = "{ROOT}"')
+            return
         for way in (from_packages, from_git):
             folder = scratch / way.__name__
             folder.mkdir()
             # `cargo install --git` takes the build of an earlier commit for current. Dependencies stay.
             run("cargo", "clean", "--quiet", "--package", "postrider", "--package", "postrider-actors", cwd=ROOT)
             way(folder, receiver)
-    print(f"All four delivered, in {time.monotonic() - started:.0f} s.")
+    print(f"All six delivered, in {time.monotonic() - started:.0f} s.")
 
 
 if __name__ == "__main__":
