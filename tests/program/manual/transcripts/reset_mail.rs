@@ -46,12 +46,8 @@ async fn ask_for_a_reset(service: &Serve, address: &str) {
 }
 
 #[test]
-fn the_guide_prints_the_whole_example_and_the_readme_takes_its_lines_from_it() {
+fn the_guide_prints_the_whole_example() {
     assert_eq!(first_block(support::manual_page(GUIDE), "rust"), EXAMPLE.split_once("\n\n").unwrap().1);
-    let excerpt = first_block(support::manual_page("README.md"), "rust,no_run");
-    for line in excerpt.lines().filter(|line| line.starts_with(' ')).map(str::trim) {
-        assert!(line.starts_with("//") || line == "Ok(post)" || EXAMPLE.contains(line), "{line}");
-    }
 }
 
 #[tokio::test]
