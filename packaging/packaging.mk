@@ -1,7 +1,7 @@
 # The files of a release, and the tests that install them.
 
 .PHONY: dist deb image packages test-install test-dist test-libraries test-released-packages test-chart
-.PHONY: test-aarch64 test-dockerfile
+.PHONY: test-aarch64 test-dockerfile test-rails-laravel
 
 # Only the command line sets this. In the environment, the name may mean something else.
 PROCESSOR =
@@ -41,6 +41,13 @@ test-libraries: prerequisites peers
 test-released-packages: prerequisites peers
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	scripts/with-postgres.sh python3 -B tests/install/released_packages.py $(or $(PROGRAM),target/debug/postrider)
+
+## Test an installation: Run the manual's code for Rails and Laravel with the distribution's packages. Takes PROGRAM=FILE.
+test-rails-laravel: prerequisites
+	@scripts/install-rails-laravel.sh
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	PYTHONPATH=tests/rolling_upgrade \
+		scripts/with-postgres.sh python3 -B tests/install/rails_laravel.py $(or $(PROGRAM),target/debug/postrider)
 
 ## Test an installation: Build the files for Arm, and run the demo from the archive under QEMU. Takes PROGRAM=FILE.
 test-aarch64: prerequisites

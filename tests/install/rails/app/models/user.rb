@@ -1,0 +1,5 @@
+class User < ApplicationRecord
+  devise :database_authenticatable, :recoverable
+
+  # FROM THE MANUAL
+end

@@ -1,0 +1,1 @@
+Rails.application.routes.draw { devise_for :users }

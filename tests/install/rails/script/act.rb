@@ -1,0 +1,36 @@
+# Does what tests/install/rails_laravel.py names in the first argument.
+action, argument = ARGV
+add_user = -> { User.create!(email: argument, password: SecureRandom.hex) }
+
+case action
+when "versions"
+  puts "Rails #{Rails.version}, Devise #{Gem.loaded_specs["devise"].version}, Ruby #{RUBY_VERSION}"
+when "reset"
+  add_user.call
+  ActionDispatch::Integration::Session.new(Rails.application).post("/users/password", params: { user: { email: argument } })
+when "owner"
+  puts User.with_reset_password_token(argument.delete_prefix("token=")).email
+when "rollback"
+  user = add_user.call
+  User.transaction do
+    user.send_reset_password_instructions
+    raise ActiveRecord::Rollback
+  end
+when "news"
+  bcc = Array.new(Integer(argument)) { |number| "hidden#{number}@example.com" }
+  NewsMailer.news(bcc: bcc, delivery_method_options: { bulk: true, reference: "news" }).deliver_now
+when "refused"
+  User.transaction do
+    NewsMailer.news(from: "news@other.example", return_path: "news@shop.example").deliver_now
+  rescue ActiveRecord::StatementInvalid => error
+    puts error.message
+    add_user.call
+  end
+when "failed_reset"
+  begin
+    add_user.call.send_reset_password_instructions
+  rescue RuntimeError => error
+    puts error.message
+  end
+  puts "tokens: #{User.where(email: argument).where.not(reset_password_token: nil).count}"
+end
