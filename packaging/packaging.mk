@@ -1,6 +1,6 @@
 # The files of a release, and the tests that install them.
 
-.PHONY: dist deb image packages test-install test-dist test-libraries test-released-packages test-chart
+.PHONY: dist deb image packages test-install test-readme test-dist test-libraries test-released-packages test-chart
 .PHONY: test-aarch64 test-dockerfile test-rails-laravel
 
 # Only the command line sets this. In the environment, the name may mean something else.
@@ -19,7 +19,7 @@ deb image packages:
 
 # test-install packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it
 # installs the program and builds the README's example, and each must deliver. Conda provides glibc 2.28 for test-dist.
-## Test an installation: Install from the crates and from git, and deliver. Includes the next three. Needs micromamba, mamba
+## Test an installation: Install from the crates and from git, and deliver. Includes the next four. Needs micromamba, mamba
 ## or conda.
 test-install: prerequisites test-dist test-libraries test-released-packages
 	scripts/with-postgres.sh python3 tests/install/run.py
@@ -28,6 +28,11 @@ test-dist: prerequisites peers dist
 	@scripts/install-old-glibc.sh
 	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
 	target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py target/dist
+
+## Test an installation: Build the README's example with the README's dependencies on the working tree, and deliver its
+## e-mail. CARGO_TARGET_DIR=FOLDER replaces target/install.
+test-readme: prerequisites
+	scripts/with-postgres.sh python3 -B tests/install/run.py --readme
 
 ## Test an installation: Install the last commit's libraries without Rust, and use them with Jest, Next.js, pytest and
 ## migration tools. PROGRAM=FILE takes a built program.
