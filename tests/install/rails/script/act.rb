@@ -26,6 +26,12 @@ when "refused"
     puts error.message
     add_user.call
   end
+when "from"
+  begin
+    NewsMailer.news(from: argument).deliver_now
+  rescue RuntimeError => error
+    puts error.message
+  end
 when "failed_reset"
   begin
     add_user.call.send_reset_password_instructions
