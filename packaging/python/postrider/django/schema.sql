@@ -1,4 +1,4 @@
--- Postrider 0.9.0. Run this in one transaction. It applies only what the database lacks.
+-- Postrider 0.10.0. Run this in one transaction. It applies only what the database lacks.
 
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
@@ -2383,7 +2383,7 @@ declare
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 18 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 19 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2394,7 +2394,7 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 18 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 19 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -4870,7 +4870,9 @@ begin
         address := case when octet_length(address) <= 998 then postrider.mail_address(address) end;
         if address is null or position(start in substr(lowered, place + 1)) > 0 then
             raise exception 'postrider: the header % of the MIME message is not one e-mail address', name
-                using errcode = 'invalid_parameter_value', hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
+                using errcode = 'invalid_parameter_value',
+                      hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. '
+                             || 'Quote a name that contains @ or parentheses.';
         end if;
         if name = 'Sender' then
             perform postrider.check_mail_offered(address, null, null);
@@ -5071,9 +5073,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 18;
+update postrider.compatibility set queue_functions = 19;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 18 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 19 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -5848,7 +5850,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 18;
+update postrider.compatibility set identity_functions = 19;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
