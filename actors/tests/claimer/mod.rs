@@ -3,6 +3,7 @@
 mod mailbox;
 
 use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,13 +23,14 @@ struct WithoutHandover {
     can_record: bool,
     /// The rows that a call can handle in time.
     max_claim: usize,
-    max_write: usize,
+    max_write: Arc<AtomicUsize>,
     claim_sizes: Arc<Mutex<Vec<usize>>>,
 }
 
 impl WithoutHandover {
     fn new(queue: Arc<ModelQueue>) -> Self {
-        Self { queue, can_record: true, max_claim: usize::MAX, max_write: usize::MAX, claim_sizes: Arc::default() }
+        let max_write = Arc::new(usize::MAX.into());
+        Self { queue, can_record: true, max_claim: usize::MAX, max_write, claim_sizes: Arc::default() }
     }
 }
 
@@ -58,7 +60,7 @@ impl Queue for WithoutHandover {
         if !self.can_record {
             return Err(QueueError::Unreachable { during: "recording outcomes", source: "no connection".into() });
         }
-        transfer(ended.len(), self.max_write).await;
+        transfer(ended.len(), self.max_write.load(Ordering::Relaxed)).await;
         self.queue.record(channel, ended).await
     }
 
@@ -109,7 +111,8 @@ async fn the_next_delivery_of_a_key_does_not_wait_for_a_poll() {
 async fn drain_backlog(max_claim: usize, max_write: usize) -> Vec<usize> {
     let model = model().await;
     let ids = model.record(wishes(64, None)).await;
-    let queue = WithoutHandover { max_claim, max_write, ..WithoutHandover::new(model.queue()) };
+    let queue =
+        WithoutHandover { max_claim, max_write: Arc::new(max_write.into()), ..WithoutHandover::new(model.queue()) };
     let claim_sizes = Arc::clone(&queue.claim_sizes);
     let _engine = start(queue).await;
     sleep(EngineConfig::default().lease).await;
@@ -127,4 +130,18 @@ async fn a_claim_that_timed_out_is_repeated_smaller() {
 #[tokio::test(start_paused = true)]
 async fn a_write_that_timed_out_is_repeated_smaller_and_claims_shrink_with_it() {
     assert_eq!(drain_backlog(usize::MAX, 16).await.last(), Some(&16));
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_grow_again_when_writes_are_quick_again() {
+    let model = model().await;
+    let queue = WithoutHandover::new(model.queue());
+    let (max_write, claim_sizes) = (Arc::clone(&queue.max_write), Arc::clone(&queue.claim_sizes));
+    let _engine = start(queue).await;
+    for (rows_in_time, backlog, claim_size) in [(16, 64, 16), (usize::MAX, 500, 64)] {
+        max_write.store(rows_in_time, Ordering::Relaxed);
+        model.record(wishes(backlog, None)).await;
+        sleep(EngineConfig::default().lease).await;
+        assert_eq!(claim_sizes.lock().unwrap().last(), Some(&claim_size));
+    }
 }
