@@ -152,7 +152,9 @@ pub async fn assert_no_leak(service: &Service) {
     let read = "select xmlagg(query_to_xml(format('select t::text from %I.%I t', schemaname, tablename), true, true, ''))::text
                   from pg_tables where schemaname like 'postrider%'";
     let stored: String = service.database.scalar(read).await;
-    assert!(stored.contains("token issuer") && !stored.contains("Zq71") && !stored.contains("invalid_client"));
+    assert!(
+        stored.contains("token issuer") && !support::reveals(&stored, "Zq71") && !stored.contains("invalid_client")
+    );
     let log = service.serve.stderr();
     // The second is the start of the Basic credentials.
     assert!(!log.contains("Zq71") && !log.contains("bWlsbDpacTcx"), "{log}");
