@@ -181,10 +181,14 @@ class Rails(Application, unittest.TestCase):
         for workers in (1, 2):
             self.assertIn("2 runs", self.types(f"PARALLEL_WORKERS={workers} bin/rails test"))
 
-    def test_a_senders_name_with_parentheses_raises_unless_it_is_quoted(self):
-        self.assertIn("has parentheses", self.acts("from 'Shop (Staging) <news@shop.example>'"))
+    def test_a_senders_name_with_punctuation_raises_unless_it_is_quoted(self):
+        for header, name in [("from", "Shop (Staging)"), ("from", "[Test] Zoë"), ("sender", "Shop (Staging)")]:
+            self.assertIn("has punctuation", self.acts(f"{header} '{name} <news@shop.example>'"))
         self.acts("""from '"Shop (Staging)" <news@shop.example>'""")
         self.assertEqual([mail["From"] for mail in self.deliver()], ['"Shop (Staging)" <news@shop.example>'])
+
+    def test_a_mail_without_a_recipient_raises(self):
+        self.assertEqual(self.acts("to ''"), "The mail has no recipient.")
 
     def test_tests_run_on_a_database_from_schema_rb(self):
         self.run_its_tests()

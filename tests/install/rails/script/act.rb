@@ -26,9 +26,9 @@ when "refused"
     puts error.message
     add_user.call
   end
-when "from"
+when "from", "sender", "to"
   begin
-    NewsMailer.news(from: argument).deliver_now
+    NewsMailer.news(action.to_sym => argument).deliver_now
   rescue RuntimeError => error
     puts error.message
   end
