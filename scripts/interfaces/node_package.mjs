@@ -50,7 +50,9 @@ function listType(place, type, isOneOfMany = false) {
   } else if (type.isStringLiteralType()) {
     lines.add(`${place.at} > (may be ${JSON.stringify(type.value)})`);
   } else if (type.isIntrinsicType()) {
-    if (place.isInput && type.intrinsicName !== "undefined") lines.add(`${place.at} > (takes ${type.intrinsicName})`);
+    // Without the package's node_modules, a type of Node.js such as `Buffer` has the name "error".
+    const isListed = place.isInput && !["undefined", "error"].includes(type.intrinsicName);
+    if (isListed) lines.add(`${place.at} > (takes ${type.intrinsicName})`);
   } else if (type.isTypeReference() && !isOurs(type.getSymbol())) {
     // A promise or an array stands for its content.
     const [content] = checker.getTypeArguments(type);
