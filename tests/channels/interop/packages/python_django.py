@@ -20,7 +20,7 @@ from django.core import checks, mail
 from django.core.exceptions import SynchronousOnlyOperation
 from django.core.mail import EmailMessage, EmailMultiAlternatives, mail_admins, send_mail, send_mass_mail
 from django.core.management import call_command
-from django.db import DataError, IntegrityError, ProgrammingError, connection, transaction
+from django.db import DataError, IntegrityError, ProgrammingError, connection, connections, transaction
 from django.test import Client, TestCase, TransactionTestCase, override_settings
 from postrider import Attachment, SealKey
 from postrider.django import EmailBackend, mail_reference, recorder, seal_key
@@ -186,11 +186,19 @@ class Backend(TestCase):
         for wrong, expected in (
             ({}, []),
             ({"POSTRIDER_DATABASE": "other"}, ["postrider.E001"]),
-            ({"POSTRIDER_DATABASE": "other", **CONSOLE_MAIL}, []),
             ({"POSTRIDER_SEAL_KEY": None}, ["postrider.W001"]),
             ({"POSTRIDER_SEAL_KEY": "missing.key"}, ["postrider.W002"]),
         ):
             with override_settings(**wrong):
+                self.assertEqual([message.id for message in checks.run_checks()], expected)
+
+    def test_sqlite_is_an_error_only_if_mail_goes_to_postrider(self) -> None:
+        for mail_settings, expected in (({}, ["postrider.E001"]), (CONSOLE_MAIL, [])):
+            with (
+                override_settings(**mail_settings),
+                mock.patch.object(connections["default"], "vendor", "sqlite"),
+                mock.patch("postrider.django._settings.is_testing", return_value=False),
+            ):
                 self.assertEqual([message.id for message in checks.run_checks()], expected)
 
     def test_a_comment_in_any_address_is_accepted_and_two_addresses_in_one_are_not(self) -> None:
