@@ -206,5 +206,6 @@ async fn each_fault_shows_on_the_page_and_heals_and_ctrl_c_leaves_no_process() {
     let words = |line: &str| line.chars().take(68).filter(char::is_ascii_alphabetic).collect::<String>();
     let printed: Vec<String> = output.lines().map(words).collect();
     assert_eq!(manual.lines().find(|line| !printed.contains(&words(line))), None, "{output}");
-    assert_eq!(output.lines().find(|line| line.chars().count() > 80), None);
+    // The first line has the folder's path.
+    assert_eq!(output.lines().skip(1).find(|line| line.chars().count() > 80), None);
 }

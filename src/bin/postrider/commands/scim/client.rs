@@ -57,7 +57,7 @@ pub(super) struct ScimClientArguments {
 impl ScimClientArguments {
     pub(super) async fn build_channel(&self, connection: &mut PgConnection) -> Result<Scim, Failure> {
         let mut networks = dev_mark::allowed_networks(connection, &self.networks).await?;
-        // A database of `dev` may be a copy with real destinations. The demo refuses such a database.
+        // A database of `dev` may be a copy of production. The demo refuses one that has active accounts.
         if networks.is_confined
             && was_demo_started_last(connection).await.map_err(query_failure("reading the clients"))?
         {
