@@ -13,6 +13,9 @@ pub(crate) const EARLIER_DEMO_MAIL_SQL: &str = "d.channel in ('email', 'announce
                  where starts_with(c.id, $1)
                    and d.created_at between c.created_at and c.created_at + interval '10 minutes')";
 
+/// The condition that the client `c` was added after the last start of any process.
+const ADDED_AFTER_LAST_START_SQL: &str = "c.created_at > (select max(declared_at) from postrider.channels)";
+
 /// Names the data of another program that the demo would send, or send to.
 pub(super) async fn find_foreign_data(connection: &mut PgConnection) -> Result<Option<&'static str>, sqlx::Error> {
     if !has_table(connection, "postrider.deliveries").await? {
@@ -40,18 +43,19 @@ pub(super) async fn has_demo_run(connection: &mut PgConnection) -> Result<bool, 
 
 /// Whether a demo's clients followed the last start of any process. The mark is then a demo's, and not that of `dev`.
 pub(crate) async fn was_demo_started_last(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    let after_last_start =
-        "c where starts_with(c.id, $1) and c.created_at > (select max(declared_at) from postrider.channels)";
-    has_row(connection, "postrider_identity.oidc_clients", after_last_start).await
+    let clients = format!("c where starts_with(c.id, $1) and {ADDED_AFTER_LAST_START_SQL}");
+    has_row(connection, "postrider_identity.oidc_clients", &clients).await
 }
 
-/// Up to 0.8.0, the demo did not mark its database, and so looks like a real service. Its data tells them apart.
+/// Up to 0.8.0, the demo did not mark its database, and so looks like a real service. Only the stored rows tell the two apart.
 pub(super) async fn has_only_unmarked_demos(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let mut clients = "c where starts_with(c.id, $1)".to_owned();
     if has_table(connection, "postrider.channels").await? {
         // On a marked database, the last start counts as a demo's only if the demo's clients followed it.
-        clients += " and ((select to_jsonb(k) ->> 'dev_started_at' from postrider.compatibility k) is null
-                          or c.created_at > (select max(declared_at) from postrider.channels))";
+        clients += &format!(
+            " and ((select to_jsonb(k) ->> 'dev_started_at' from postrider.compatibility k) is null
+                   or {ADDED_AFTER_LAST_START_SQL})"
+        );
     }
     if !has_row(connection, "postrider_identity.oidc_clients", &clients).await? {
         return Ok(false);
