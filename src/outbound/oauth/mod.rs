@@ -93,8 +93,8 @@ impl TokenSource {
 
 /// Repeats a refused request once with the other method, and keeps that method if it gets a token.
 ///
-/// An issuer answers a wrong method as it answers a wrong secret. If the repeat fails, for whatever reason, the first
-/// refusal counts.
+/// An issuer answers a wrong method as it answers a wrong secret. If the second request fails too, this returns
+/// the first refusal.
 async fn fetch_by_either_method<F: Future<Output = Result<IssuedToken, Reason>>>(
     authentication: &mut ClientAuthentication,
     deadline: Instant,

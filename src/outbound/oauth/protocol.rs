@@ -60,7 +60,7 @@ impl TokenError {
 /// The place of the client's id and secret in a request (RFC 6749 2.3.1). An issuer refuses a request that has both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientAuthentication {
-    /// `client_secret_post`, as in Microsoft's documentation. Its encoding is the same at every issuer.
+    /// `client_secret_post`, as in Microsoft's documentation. All issuers decode a form in the same way.
     Form,
     /// `client_secret_basic`, the one method that every issuer must take.
     Basic,

@@ -13,7 +13,7 @@ pub fn read(lines: &HashMap<String, String>) -> Option<String> {
     let in_environment = || Some(std::env::var_os(VARIABLE)?.to_string_lossy().into_owned());
     let raw = lines.get(VARIABLE).cloned().or_else(in_environment)?;
     let value = unquote(trim_whitespace_and_bom(&raw)).trim();
-    // A platform's form may have got a whole line of a settings file. Its start would become a part of the first name.
+    // An operator may paste `NAME=value` as the value. The first account's name would then begin with `NAME=`.
     let value = value.strip_prefix(&format!("{VARIABLE}=")).map_or(value, |rest| unquote(rest).trim());
     (!value.is_empty()).then(|| value.to_owned())
 }

@@ -64,7 +64,7 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
     }
 }
 
-/// Debian's psql looks in another folder, in which a test may not write.
+/// This cannot compare with psql, because a test may not write to Debian's socket folder.
 #[tokio::test]
 async fn a_url_without_a_host_finds_the_socket_of_its_port_and_the_password_for_localhost() {
     let (scratch, tcp) = (temp_dir(), TcpListener::bind("127.0.0.1:0").await.unwrap());
