@@ -47,7 +47,8 @@ pub(crate) async fn was_demo_started_last(connection: &mut PgConnection) -> Resu
     has_row(connection, "postrider_identity.oidc_clients", &clients).await
 }
 
-/// Up to 0.8.0, the demo did not mark its database, and so looks like a real service. Only the stored rows tell the two apart.
+/// Up to 0.8.0, the demo did not mark its database, and so looks like a real service.
+/// Only the stored rows tell the two apart.
 pub(super) async fn has_only_unmarked_demos(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let mut clients = "c where starts_with(c.id, $1)".to_owned();
     if has_table(connection, "postrider.channels").await? {
