@@ -15,6 +15,43 @@ use crate::queue::{
 const BATCH_SIZE: i64 = 1_000;
 
 /// The messages of a period to send again. The failed ones always are.
+///
+/// This example shows a replay among an operator's other calls on an endpoint. Each step also works alone. If a customer asks
+/// for one of them, use [`Postrider::customer`](crate::Postrider::customer) instead.
+///
+/// ```
+/// use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, Replay, rotate_endpoint_secret};
+/// use postrider::queue::{Operator, Period};
+/// use postrider::{Postrider, receivers};
+/// use sqlx::PgConnection;
+/// use std::error::Error;
+///
+/// async fn manage(post: &Postrider, tx: &mut PgConnection, id: EndpointId, by: &Operator) -> Result<String, Box<dyn Error>> {
+///     let endpoint = receivers::get(&Endpoints, tx, &id.to_string()).await?.ok_or("no such endpoint")?;
+///
+///     // Pause it, record a test message, and resume it.
+///     receivers::hold(tx, &endpoint, by).await?;
+///     receivers::test(&Endpoints, tx, &endpoint).await?;
+///     receivers::release(&Endpoints, tx, &endpoint, by).await?;
+///
+///     // Change its URL, also for the messages that wait.
+///     let mut change = receivers::Change::<EndpointSettings>::default();
+///     change.url = Some("https://hooks.acme.example/new".into());
+///     change.redirect_waiting = true;
+///     receivers::change(&Endpoints, tx, &endpoint, &change, &post.address_policy(), by).await?;
+///
+///     // Send its failed messages again. Release it too if it is held, as it is after a 410.
+///     Replay::of(Period::default()).send(tx, id, by).await?;
+///
+///     // Rotate its secret. For a day, each message is signed with the old one too.
+///     let key = post.webhook_key().ok_or("set POSTRIDER_WEBHOOK_KEY")?;
+///     let secret = rotate_endpoint_secret(tx, &key, id, by).await?.ok_or("no such endpoint")?;
+///
+///     // Remove it, which cancels its pending and failed messages.
+///     receivers::remove(&Endpoints, tx, &endpoint, by).await?;
+///     Ok(secret.to_text())
+/// }
+/// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Replay {
