@@ -12,7 +12,7 @@ from pathlib import Path
 
 import chromium
 
-SHOWS_BOTH_FAULTS = r"/has restarted it.*\d\d webhooks are waiting/s.test(document.body.innerText)"
+SHOWS_BOTH_FAULTS = r"/\d\d webhooks are waiting.*has restarted it/s.test(document.body.innerText)"
 CONTENT_HEIGHT = "Math.ceil(document.querySelector('.desk').getBoundingClientRect().bottom)"
 
 
@@ -33,7 +33,7 @@ def main(program: str, file: Path) -> None:
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as demo:
             try:
                 assert demo.stdout
-                url = re.search(r"http://\S+", demo.stdout.readline())
+                url = next((found for line in demo.stdout if (found := re.search(r"http://\S+", line))), None)
                 assert url, "the demo has not started"
                 take_picture(url[0], file)
             finally:
