@@ -29,6 +29,7 @@ class Release:
 
 
 RELEASES = {
+    "0.10.0": Release("871f6a8f", "tests/channels/interop/packages"),
     "0.9.0": Release("dd94edd8", "tests/channels/interop/packages"),
     "0.8.0": Release("45e2ebc7", "tests/channels/interop/packages"),
     "0.7.0": Release("c9a8c7d9", "tests/channels/interop/packages"),
