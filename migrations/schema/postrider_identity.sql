@@ -347,6 +347,11 @@ CREATE TABLE postrider_identity.scim_links (
     doubted_members    text[] NOT NULL DEFAULT '{}'::text[],
     -- How far the members of the group have been read from the destination; null if there is nothing left to read.
     unread_members     jsonb,
+    -- The remote ids whose access has not been seen to end: of members who left, or of this resource if it is disabled
+    -- or deleted.
+    keeps_access       text[] NOT NULL DEFAULT '{}'::text[],
+    -- The last request that was sent to end that access, and its result; null if there is none.
+    revocation         jsonb,
     PRIMARY KEY (destination_id, subject),
     FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE,
     CHECK (kind = ANY (ARRAY['user', 'group'])),

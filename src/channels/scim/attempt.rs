@@ -125,6 +125,7 @@ impl ScimSender {
             newly_linked: Vec::new(),
             reassigned: Vec::new(),
             may_be_disabled,
+            is_revocation: false,
         };
         // End the attempt before the engine does. The observations so far are then written, so that a slow destination is
         // brought up to date over several attempts.

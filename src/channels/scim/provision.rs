@@ -78,6 +78,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) reassigned: Vec<String>,
     /// Whether the account may have been disabled at the destination before this attempt.
     pub(super) may_be_disabled: bool,
+    /// Whether the delivery's subject is to lose access, or some of its members are.
+    pub(super) is_revocation: bool,
 }
 
 /// One pass over a resource's attributes and members, with the remedies that it has used up.

@@ -250,6 +250,14 @@ channel_kinds! {
     WAITING_FOR_NAME = "waiting_for_name" in [Scim]: Peer [Routine],
         "another account or group still has the name or address at the destination, and a delivery that changes that \
          is on its way";
+    WAITING_FOR_EVIDENCE = "waiting_for_evidence" in [Scim]: Peer [Routine],
+        "the destination has accepted a change that takes access away, but has not shown the result yet";
+    ACCESS_REMAINS = "access_remains" in [Scim]: Peer [OneAccount],
+        "a user may still have access, because the destination refused or ignored each request to end it; end the \
+         access at the destination, and then retry the delivery";
+    NOT_SCIM = "not_scim" in [Scim]: Peer [],
+        "a web page or a proxy answered instead of SCIM; check the destination's URL, and that its proxy has a route \
+         to it";
     COMPRESSED_ANSWER = "compressed_answer" in [Scim]: Peer [],
         "the destination compressed its answer although it was asked not to";
     ANSWER_TOO_LARGE = "answer_too_large" in [Scim]: Peer [],

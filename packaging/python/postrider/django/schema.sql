@@ -2196,6 +2196,18 @@ comment on column postrider_identity.scim_links.doubted_members is
 comment on column postrider_identity.scim_links.unread_members is
     'How far the members of the group have been read from the destination; null if there is nothing left to read.';
 create index scim_links_of_groups on postrider_identity.scim_links (destination_id) where kind = 'group';
+$text$),
+
+(1, 'postrider.identity_migrations', true, -19, $text$scim revocations$text$,
+'d3e2bcd1e7f5b43b14160be645c6cf20e693bfbcffe1837a71f962b8f7fd662dd8339bb51bdfc5a0308e1c4b0e62d5dc',
+'{postrider_identity.scim_links}'::text[],
+$text$alter table postrider_identity.scim_links
+    add column keeps_access text[] not null default '{}',
+    add column revocation   jsonb;
+comment on column postrider_identity.scim_links.keeps_access is
+    'The remote ids whose access has not been seen to end: of members who left, or of this resource if it is disabled or deleted.';
+comment on column postrider_identity.scim_links.revocation is
+    'The last request that was sent to end that access, and its result; null if there is none.';
 $text$)
                ) as m (part, list, is_added, version, description, checksum, locks, text)
          order by m.part, abs(m.version)
