@@ -10,7 +10,6 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::authorization::OAuthClients;
-use super::body::BodySelection;
 use super::content::is_enabled;
 use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
 use super::dirty::{HandledMarkCounts, mark_memberships_dirty};
@@ -48,6 +47,12 @@ const UNAUTHORIZED_DEFERRAL_DELAY: Duration = Duration::from_secs(60);
 /// A conflict that may be about an address is retried this often, so that its unknown holder has time to give it up.
 const MAX_CONFLICT_RETRIES: u32 = 3;
 
+/// The operator's settings that an attempt needs.
+pub(crate) struct AttemptSettings {
+    pub(super) linking_by_name: Vec<DestinationId>,
+    pub(super) has_rate_limit: bool,
+}
+
 /// The client, the secrets and the quirks of destinations, for every attempt.
 pub(crate) struct ScimSender {
     client: HttpsClient,
@@ -76,7 +81,7 @@ impl ScimSender {
         lease: &Lease,
         running: Option<&RunningAttempt>,
         StoredPayload { subject, external_id }: StoredPayload,
-        linking_by_name: &[DestinationId],
+        settings: &AttemptSettings,
     ) -> Attempted<Effect> {
         let decision = reads
             .with_connection(async |connection| track(decide_send(connection, directory, reads, lease, subject)).await);
@@ -107,7 +112,8 @@ impl ScimSender {
             peer,
             method: MethodChoice::new(method, destination.patches),
             destination,
-            links_by_name: linking_by_name.contains(&id),
+            links_by_name: settings.linking_by_name.contains(&id),
+            has_rate_limit: settings.has_rate_limit,
             removed_external_id: external_id,
             created: None,
             age: lease.age,
@@ -247,12 +253,7 @@ impl ScimSender {
         let found = reads.with_connection(async |connection| read_with_method(connection, destination_id(lease)).await);
         let removed = Outcome::Cancelled { reason: Reason::ReceiverRemoved };
         let (destination, _) = found.await.map_err(read_error_outcome)?.ok_or(removed)?;
-        // Unlike the service's configuration, a list of users needs authorization everywhere.
-        Ok(self
-            .peer_for_attempt(&destination, lease)?
-            .query(Subject::ANY_USER, "count=1", BodySelection::Nothing)
-            .await?
-            .outcome())
+        self.peer_for_attempt(&destination, lease)?.test().await.map(|()| Outcome::Succeeded)
     }
 
     /// Prepares the requests of an attempt. An operator can fix a missing secret, so the delivery waits for that; a

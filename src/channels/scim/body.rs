@@ -57,8 +57,8 @@ pub(super) struct ParsedBody {
     pub(super) total: Option<u64>,
     /// The kind of a SCIM error (RFC 7644 3.12).
     pub(super) error: Option<String>,
-    /// Whether the resource is a disabled account.
-    pub(super) is_disabled: bool,
+    /// The `active` of the user that is the body, if the destination shows it.
+    pub(super) is_active: Option<bool>,
     /// Whether a ServiceProviderConfig declares PATCH.
     pub(super) supports_patch: Option<bool>,
 }
@@ -382,7 +382,7 @@ impl<'a> BodyReader<'a> {
             [Attribute::DisplayName] => resource.display_name = Some(text.to_owned()),
             [Attribute::TotalResults] => self.body.total = text.trim().parse().ok(),
             [Attribute::ScimType] => self.body.error = validate_identifier(text),
-            [Attribute::Active] => self.body.is_disabled = text.eq_ignore_ascii_case("false"),
+            [Attribute::Active] => self.body.is_active = text.to_ascii_lowercase().parse().ok(),
             [Attribute::Patch, Attribute::Supported] => {
                 self.body.supports_patch = Some(text.eq_ignore_ascii_case("true"))
             }

@@ -11,6 +11,7 @@ use sqlx::PgConnection;
 
 use crate::channels::defer_to_newer_replica;
 use crate::channels::origin::tables_for_event;
+use crate::channels::scim::attempt::AttemptSettings;
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::{StoredPayload, new_deliveries};
 use crate::channels::scim::receivers::TestRequested;
@@ -137,12 +138,11 @@ impl Channel for Scim {
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
         let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
-        Arc::new(ScimTransport {
-            directory,
-            sender,
+        let settings = AttemptSettings {
             linking_by_name: self.linking_by_name.clone(),
-            reads: reads.clone(),
-        })
+            has_rate_limit: self.limits.owner_per_second.is_some() || self.limits.channel_per_second.is_some(),
+        };
+        Arc::new(ScimTransport { directory, sender, settings, reads: reads.clone() })
     }
 }
 
@@ -153,7 +153,7 @@ fn test_payload() -> Value {
 struct ScimTransport {
     directory: Arc<dyn ProvisioningDirectory>,
     sender: Option<Arc<ScimSender>>,
-    linking_by_name: Vec<DestinationId>,
+    settings: AttemptSettings,
     reads: Reads,
 }
 
@@ -173,9 +173,7 @@ impl ScimTransport {
         let Some(sender) = &self.sender else { return defer_to_newer_replica().into() };
         let payload = &lease.delivery.payload;
         match serde_json::from_str::<StoredPayload>(payload) {
-            Ok(stored) => {
-                sender.attempt(&*self.directory, &self.reads, lease, running, stored, &self.linking_by_name).await
-            }
+            Ok(stored) => sender.attempt(&*self.directory, &self.reads, lease, running, stored, &self.settings).await,
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
                 sender.send_test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
             }

@@ -17,6 +17,7 @@ use super::links::{RemoteObservation, ResourceLink, subjects_by_remote_id};
 use super::peer::{FoundResource, SearchError};
 use super::provision::{Provisioner, StepResult, ensure_success, read_error_outcome};
 use super::response::ScimResponse;
+use super::revocation::GIVEN_UP;
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::model::error_kinds::WAITING_FOR_NAME;
@@ -157,7 +158,11 @@ impl Provisioner<'_> {
                 self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
-            Some(owner) if linked.is_some() => Box::pin(self.reconcile(owner)).await.map(|()| NameHolder::Vacated),
+            Some(owner) if linked.is_some() => match Box::pin(self.reconcile(owner)).await {
+                // The holder's own delivery has reported that access remains.
+                Ok(()) | Err(GIVEN_UP) => Ok(NameHolder::Vacated),
+                Err(outcome) => Err(outcome),
+            },
             // A deletion may have ended after the search was answered, so the name is worth another try.
             Some(_) => Ok(NameHolder::Vacated),
             None if self.can_adopt(content, &found) => Ok(NameHolder::Adoptable(found)),

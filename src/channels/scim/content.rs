@@ -76,6 +76,11 @@ impl DesiredResource {
         Self { members, missing, has_dirty_members, ..Self::new(subject, attributes) }
     }
 
+    /// Stands for a subject that the host has removed. A user who cannot be deleted is disabled.
+    pub(super) fn for_removed(subject: Subject) -> Self {
+        Self::new(subject, Map::from_iter([(ACTIVE_ATTRIBUTE.to_owned(), false.into())]))
+    }
+
     fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
         attributes.insert("externalId".to_owned(), subject.id().to_string().into());
         Self {
@@ -191,13 +196,17 @@ impl DesiredResource {
 
     /// Whether the destination already has exactly this content.
     pub(super) fn is_in_sync(&self, link: &ResourceLink) -> bool {
-        link.content.0 == self.digests() && link.members == self.members && !link.is_dirty()
+        self.are_attributes_in_sync(link) && link.members == self.members && !link.is_dirty()
+    }
+
+    pub(super) fn are_attributes_in_sync(&self, link: &ResourceLink) -> bool {
+        link.content.0 == self.digests()
     }
 
     /// Whether a group differs from the last request only by members who joined.
     pub(super) fn only_adds_members(&self, link: &ResourceLink) -> bool {
-        let mut may_be_there = link.members.iter().chain(link.dirty.members.iter());
-        link.content.0 == self.digests() && may_be_there.all(|id| self.members.contains(id))
+        let mut may_be_there = link.members.iter().chain(link.dirty.members.iter()).chain(link.keeps_access.iter());
+        self.are_attributes_in_sync(link) && may_be_there.all(|id| self.members.contains(id))
     }
 
     /// The link to store once the attributes have been sent. A group's members are as they were.
@@ -205,12 +214,9 @@ impl DesiredResource {
         ResourceLink { etag, content: self.digests().into(), missing: self.missing.clone(), ..link }
     }
 
-    /// The link to store once all members have been replaced too.
-    pub(super) fn link_after_replace(&self, remote_id: String, etag: Option<String>) -> ResourceLink {
-        ResourceLink {
-            members: self.members.clone(),
-            ..self.link_after_update(ResourceLink::with_unknown_content(remote_id, None), etag)
-        }
+    /// Notes in `link` that a request has carried `attribute`.
+    pub(super) fn note_sent(&self, attribute: &str, link: &mut ResourceLink) {
+        link.content.extend(self.attributes.get(attribute).map(|value| (attribute.to_owned(), digest_of(value))));
     }
 
     fn digests(&self) -> AttributeDigests {
@@ -252,6 +258,11 @@ impl DesiredResource {
             text.push('}');
         }
         text
+    }
+
+    /// The PATCH that sets all members of a group.
+    pub(super) fn build_member_list_patch(&self) -> String {
+        build_patch(vec![replace_operation("members", member_values(self.members.iter()))]).to_string()
     }
 
     fn to_json_map(&self) -> Map<String, Value> {

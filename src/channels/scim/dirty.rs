@@ -59,7 +59,8 @@ impl HandledMarkCounts {
 
 impl ResourceLink {
     pub(super) fn is_dirty(&self) -> bool {
-        !self.dirty.attributes.is_empty() || !self.dirty.members.is_empty() || self.unread_members.is_some()
+        let has_marks = !self.dirty.attributes.is_empty() || !self.dirty.members.is_empty();
+        has_marks || self.unread_members.is_some() || !self.keeps_access.is_empty()
     }
 
     /// Returns a link that differs from any content in the dirty attributes.
@@ -74,6 +75,8 @@ impl ResourceLink {
         if dirty.iter().any(|dirty| dirty == MEMBERS_ATTRIBUTE) {
             self.unread_members = Some(Json::default());
         }
+        // An operator's retry or repair tries every form of a revocation again.
+        self.revocation.given_up.clear();
         Self { etag: None, ..self }
     }
 }

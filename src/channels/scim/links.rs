@@ -12,6 +12,7 @@ use super::content::{AttributeDigests, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, 
 use super::dirty::{DirtyMarks, HandledMarkCounts};
 use super::paging::PagingState;
 use super::remote_ids::RemoteIds;
+use super::revocation::Progress;
 use super::subject::Subject;
 use crate::identity::directory::ids::{AccountId, DestinationId};
 
@@ -47,6 +48,11 @@ pub(super) struct ResourceLink {
     pub(super) unread_members: Option<Json<PagingState>>,
     #[sqlx(flatten)]
     pub(super) dirty: DirtyMarks,
+    /// The remote ids whose access has not been seen to end: of members who left, or of this resource.
+    #[sqlx(try_from = "String")]
+    pub(super) keeps_access: RemoteIds,
+    /// How far the requests to end that access have come.
+    pub(super) revocation: Json<Progress>,
     /// Whether another subject was linked to the same resource when this link was read.
     pub(super) is_shared: bool,
 }
@@ -62,6 +68,8 @@ impl ResourceLink {
             missing: Vec::new(),
             unread_members: None,
             dirty: DirtyMarks::default(),
+            keeps_access: RemoteIds::default(),
+            revocation: Json::default(),
             is_shared: false,
         }
     }
@@ -103,10 +111,21 @@ impl ResourceLink {
     }
 
     /// Notes the name that a resource was found by. The next request still sends it.
-    pub(super) fn with_found_name(mut self, subject: Subject, name: &str) -> Self {
-        let digest = format!("{INVALID_DIGEST_PREFIX}{}", digest_of(&name.into()));
-        self.content.insert(subject.name_attribute().to_owned(), digest);
+    pub(super) fn with_found_name(self, subject: Subject, name: &str) -> Self {
+        self.with_found(subject.name_attribute(), name)
+    }
+
+    /// Notes the value of an identifying attribute that a resource was found by.
+    pub(super) fn with_found(mut self, attribute: &str, value: &str) -> Self {
+        let digest = format!("{INVALID_DIGEST_PREFIX}{}", digest_of(&value.into()));
+        self.content.insert(attribute.to_owned(), digest);
         self
+    }
+
+    /// Notes that no access is in doubt any longer.
+    pub(super) fn end_revocation(&mut self) {
+        self.keeps_access = RemoteIds::default();
+        self.revocation = Json::default();
     }
 }
 
@@ -141,6 +160,8 @@ pub(super) async fn read_link(
         "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
                 l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
                 array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members,
+                array_to_string(l.keeps_access || ''::text, E'\\n') as keeps_access,
+                coalesce(l.revocation, '{}') as revocation,
                 exists (select from postrider_identity.scim_links other
                          where other.destination_id = l.destination_id and other.remote_id = l.remote_id
                            and other.kind = l.kind and other.subject <> l.subject) as is_shared
@@ -353,15 +374,15 @@ pub(super) async fn store_observations(
     };
     for observation in observations {
         match observation {
-            RemoteObservation::Linked(
-                subject,
-                ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, is_shared: _ },
-            ) => {
+            RemoteObservation::Linked(subject, link) => {
+                let ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, .. } = link;
                 // The select adds no link if the destination has been removed in the meantime.
                 let upsert = fenced(
                     "insert into postrider_identity.scim_links as l
-                            (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members)
-                     select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n')
+                            (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,
+                             keeps_access, revocation)
+                     select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n'),
+                            string_to_array($16, E'\\n'), $17
                        from postrider_identity.scim_destinations d
                       where d.id = $3
                         and ($15 or exists (select from postrider_identity.scim_links known
@@ -371,6 +392,7 @@ pub(super) async fn store_observations(
                          on conflict (destination_id, subject) do update
                         set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
                             members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
+                            keeps_access = excluded.keeps_access, revocation = excluded.revocation,
                             doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
                             doubted_attributes = l.doubted_attributes[$14 + 1:]"
                 );
@@ -387,6 +409,8 @@ pub(super) async fn store_observations(
                     .bind(handled.for_subject(*subject).members)
                     .bind(handled.for_subject(*subject).attributes)
                     .bind(newly_linked.contains(subject))
+                    .bind(link.keeps_access.lines())
+                    .bind((!link.keeps_access.is_empty()).then_some(&link.revocation))
                     .execute(&mut *connection)
                     .await?;
                 // Each statement has a part of the members, because all would need much memory. If the process ends in

@@ -1,4 +1,4 @@
-//! Chooses between PUT and PATCH for one attempt, without I/O.
+//! Chooses between PUT and PATCH for the attributes of one attempt, without I/O.
 //!
 //! PUT erases the attributes of other clients, so PATCH is better. But a destination may refuse the method that it
 //! declares. An attempt then switches to the other one, once, and stores it if it works.
@@ -7,10 +7,10 @@ use postrider_actors::{Outcome, Reason};
 
 use super::destinations::ChangeMethod;
 use super::member_list::is_refusal;
-use super::members::NO_TARGET_RETRY;
 
 #[derive(Debug)]
 pub(super) struct MethodChoice {
+    setting: ChangeMethod,
     /// `None` until the destination has been asked, which happens before the first change.
     patches: Option<bool>,
     stage: Stage,
@@ -28,7 +28,13 @@ enum Stage {
 
 impl MethodChoice {
     pub(super) fn new(setting: ChangeMethod, patches: Option<bool>) -> Self {
-        Self { patches, stage: if setting == ChangeMethod::Automatic { Stage::Open } else { Stage::Fixed } }
+        let stage = if setting == ChangeMethod::Automatic { Stage::Open } else { Stage::Fixed };
+        Self { setting, patches, stage }
+    }
+
+    /// The operator's choice.
+    pub(super) const fn setting(&self) -> ChangeMethod {
+        self.setting
     }
 
     pub(super) fn is_known(&self) -> bool {
@@ -58,26 +64,10 @@ impl MethodChoice {
         self.may_switch() && (matches!(status, 400 | 403 | 415 | 422) || (status == 500 && is_retry))
     }
 
-    /// Whether a change of members that ended with `outcome` is worth a try with the other method.
-    pub(super) fn should_switch_after(&self, outcome: Outcome) -> bool {
-        let is_unsupported = match outcome {
-            Outcome::Failed { reason: Reason::Code(status) } | Outcome::Retry { reason: Reason::Code(status), .. } => {
-                matches!(status.get(), 405 | 501)
-            }
-            _ => outcome == NO_TARGET_RETRY,
-        };
-        self.may_switch() && is_unsupported
-    }
-
     /// Uses the other method for the rest of the attempt.
     pub(super) fn switch(&mut self, refusal: Outcome) {
         self.patches = Some(!self.is_patch());
         self.stage = Stage::Switched(refusal);
-    }
-
-    /// Whether the first method failed only for one member. The group itself exists then.
-    pub(super) fn has_switched_for_member(&self) -> bool {
-        self.stage == Stage::Switched(NO_TARGET_RETRY)
     }
 
     /// The outcome to report for a failed change. If both methods were refused, the first refusal says more.
@@ -92,9 +82,9 @@ impl MethodChoice {
     pub(super) fn confirm(&mut self) -> Option<bool> {
         let Stage::Switched(refusal) = self.stage else { return None };
         self.stage = Stage::Fixed;
-        // Neither a response about one member nor a 500 says anything about the method for other resources.
+        // A 500 says nothing about the method for other resources.
         let is_server_error = matches!(refusal, Outcome::Retry { reason: Reason::Code(code), .. } if code.get() == 500);
-        if refusal == NO_TARGET_RETRY || is_server_error { None } else { self.patches }
+        if is_server_error { None } else { self.patches }
     }
 }
 
@@ -118,7 +108,7 @@ mod tests {
             let choice = MethodChoice::new(setting, Some(patches));
             assert!(!choice.may_try_patch());
             assert!(!choice.ends_patch_trial(400, true));
-            assert!(!choice.should_switch_after(response(405)));
+            assert!(!choice.may_switch());
         }
     }
 
@@ -127,8 +117,7 @@ mod tests {
         for patches in [false, true] {
             let mut choice = automatic(patches);
             assert_eq!(choice.confirm(), None);
-            assert!(choice.should_switch_after(response(501)));
-            assert!(!choice.should_switch_after(response(503)));
+            assert!(choice.may_switch());
             choice.switch(response(501));
             assert!(!choice.may_switch());
             assert_eq!(choice.confirm(), Some(!patches));
@@ -138,14 +127,11 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_for_one_member_or_after_a_500_is_not_stored() {
-        for (refusal, is_for_member) in [(NO_TARGET_RETRY, true), (response(500), false)] {
-            let mut choice = automatic(true);
-            choice.switch(refusal);
-            assert_eq!(choice.has_switched_for_member(), is_for_member);
-            assert_eq!(choice.confirm(), None);
-            assert!(!choice.is_patch());
-        }
+    fn a_switch_after_a_500_is_not_stored() {
+        let mut choice = automatic(true);
+        choice.switch(response(500));
+        assert_eq!(choice.confirm(), None);
+        assert!(!choice.is_patch());
     }
 
     #[test]

@@ -10,20 +10,23 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::authorization::Authorization;
-use super::body::{BodySelection, ParsedBody, Resource, SearchFilter};
+use super::body::{BodyError, BodySelection, ParsedBody, Resource, SearchFilter};
 use super::content::quote_filter_value;
 use super::pace::RequestPacer;
 use super::quirks::{DestinationQuirks, QuirkCache};
 use super::response::{ScimResponse, UNAUTHORIZED_RETRY_DELAY};
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
-use crate::model::error_kinds::UNCONFIRMED_DELETION;
+use crate::model::error_kinds::{NOT_SCIM, UNCONFIRMED_DELETION};
 use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use crate::outbound::oauth::{FETCH_RETRY_DELAY, TokenError};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, Reply, judge, pass_on_trace, set_last_code};
 
 const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/scim+json");
+
+/// The outcome if a web page or a proxy has answered in the destination's place.
+pub(super) const NOT_SCIM_RETRY: Outcome = Outcome::retry(Reason::declared(&NOT_SCIM));
 
 /// The number of resources to ask for with each page of a list, and the most pages to read.
 const PAGE_SIZE_AND_MAX_PAGES: (u32, u32) = (200, 50);
@@ -140,7 +143,7 @@ impl ScimPeer<'_> {
         etag: Option<&str>,
         body: String,
     ) -> ResponseResult {
-        self.send(method, &[subject.endpoint(), id], None, etag, Some(body), BodySelection::Nothing).await
+        self.send(method, &[subject.endpoint(), id], None, etag, Some(body), BodySelection::Members).await
     }
 
     pub(super) async fn delete(&self, subject: Subject, id: &str) -> ResponseResult {
@@ -249,6 +252,34 @@ impl ScimPeer<'_> {
         }
     }
 
+    /// Checks that the URL leads to SCIM and that the authorization works. Unlike the service's configuration, a list of
+    /// users needs authorization everywhere.
+    pub(super) async fn test(&self) -> Result<(), Outcome> {
+        let response = self.query(Subject::ANY_USER, "count=1", BodySelection::Nothing).await?;
+
+        match (response.outcome(), &response.body) {
+            (Outcome::Succeeded, _) if response.status() == 204 => Ok(()),
+            (Outcome::Succeeded, Ok(body)) if body.has_list || body.total.is_some() || body.resource.id.is_some() => {
+                Ok(())
+            }
+            (Outcome::Succeeded, Ok(_) | Err(BodyError::Invalid)) => Err(NOT_SCIM_RETRY),
+            (Outcome::Succeeded, Err(error)) => Err(error.outcome()),
+            (outcome, _) => Err(outcome),
+        }
+    }
+
+    /// Checks the successful `response` to a change. A proxy that has lost its route sends an empty 200 or a web page to
+    /// every request. Some destinations confirm a change in the same way, but answer a read with JSON.
+    pub(super) async fn ensure_scim_answered(&self, response: &ScimResponse) -> Result<(), Outcome> {
+        let may_be_proxy = response.status() != 204 && matches!(response.body, Err(BodyError::Invalid));
+        if may_be_proxy && !self.is_alive().await? { Err(NOT_SCIM_RETRY) } else { Ok(()) }
+    }
+
+    /// Lets a 404 to the next read of this resource stand without proof, because the destination has confirmed its deletion.
+    pub(super) fn expect_missing(&self, id: &str) {
+        *self.proven_missing.locked() = Some(id.to_owned());
+    }
+
     /// Sends a request. A 404 is returned only if it is the destination's own, so callers may act on it.
     ///
     /// A proxy may answer 404 to everything while the destination restarts. So the destination must answer another request,
@@ -284,7 +315,7 @@ impl ScimPeer<'_> {
 
     /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM list
     /// and a refusal of the query as unsupported all count.
-    async fn is_alive(&self) -> Result<bool, Outcome> {
+    pub(super) async fn is_alive(&self) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
             let response = self.exchange(Method::GET, &[endpoint], query, None, None, BodySelection::Nothing).await?;
             if response.status() == 204 || is_unsupported(&response) {

@@ -4,26 +4,27 @@
 //! The result is the same however an earlier attempt ended. Before a resource is created, it is looked up by its
 //! `externalId`, and every write contains everything that differs.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use postrider_actors::{ErrorKind, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
-use super::body::{BodyError, BodySelection, ParsedBody, SearchFilter};
+use super::body::SearchFilter;
 use super::conflicts::NameHolder;
-use super::content::DesiredResource;
+use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE};
 use super::destinations::ScimDestination;
 use super::links::{RemoteObservation, ResourceLink, has_links, read_link, resolve_members};
-use super::members::MemberSync;
+use super::member_batches::MemberBatches;
 use super::method::MethodChoice;
 use super::peer::{FoundResource, ScimPeer, SearchError, is_unconfirmed_404};
 use super::response::ScimResponse;
+use super::revocation::{GIVEN_UP, Target};
 use super::subject::Subject;
+use super::update::Update;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
 use crate::model::names;
-use crate::outbound::Method;
 use crate::queue::{Reads, has_unblocked_delivery};
 
 /// A step's result, or the outcome that ends the attempt early.
@@ -44,6 +45,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) method: MethodChoice,
     /// Whether the operator lets a name alone link an account that the destination has already.
     pub(super) links_by_name: bool,
+    /// Whether the operator limits the rate of the destination's attempts.
+    pub(super) has_rate_limit: bool,
     /// The host's own id of the delivery's subject, if the delivery is about its removal.
     pub(super) removed_external_id: Option<String>,
     /// The subject whose resource this attempt has created last.
@@ -59,7 +62,7 @@ pub(super) struct Provisioner<'a> {
     /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from there.
     pub(super) has_progressed: bool,
     /// The change of a group's members that is being sent.
-    pub(super) member_sync: Option<MemberSync>,
+    pub(super) member_sync: Option<MemberBatches>,
     /// The subject's state as it was first read, until it is used.
     pub(super) prefetched_state: Option<DesiredAndLink>,
     /// The resource that a request without a response may have changed.
@@ -82,27 +85,6 @@ pub(super) struct Provisioner<'a> {
     pub(super) is_revocation: bool,
 }
 
-/// One pass over a resource's attributes and members, with the remedies that it has used up.
-struct UpdatePass {
-    content: DesiredResource,
-    link: ResourceLink,
-    /// Whether the link had the resource's content when the pass began.
-    was_content_known: bool,
-    was_read_again: bool,
-    had_conflict: bool,
-}
-
-impl UpdatePass {
-    fn new(content: DesiredResource, link: ResourceLink) -> Self {
-        Self { was_content_known: link.is_content_known(), was_read_again: false, had_conflict: false, content, link }
-    }
-}
-
-enum AttributeUpdate {
-    Done(UpdatePass),
-    ResourceGone(UpdatePass),
-}
-
 impl Provisioner<'_> {
     /// Brings the resource of `subject` to its wanted state: creates, updates or deletes it, or does nothing.
     pub(super) async fn reconcile(&mut self, subject: Subject) -> StepResult<()> {
@@ -122,17 +104,8 @@ impl Provisioner<'_> {
         if self.is_retry {
             link = link.map(ResourceLink::invalidate);
         }
-        let Some(content) = content else {
-            let remote_id = match link {
-                Some(link) => Some(link.remote_id),
-                // An earlier attempt may have created it without getting a response.
-                None => self.find_by_external_id(subject).await?.map(|found| found.id),
-            };
-            return match remote_id {
-                Some(remote_id) => self.delete(subject, &remote_id).await,
-                None => Ok(()),
-            };
-        };
+        let Some(content) = content else { return self.delete(subject, link).await };
+
         // A group waits for members that are on their way. Members who left do not stay in it meanwhile.
         let lacks_members = self.age < MEMBER_WAIT_TIMEOUT && self.has_pending_delivery(&content.missing).await?;
         if lacks_members && link.as_ref().is_none_or(|link| content.only_adds_members(link)) {
@@ -146,11 +119,12 @@ impl Provisioner<'_> {
         let may_name_lost_member = self.should_await_dirty_members(&content);
         let result = match link {
             Some(link) if content.is_in_sync(&link) => Ok(()),
-            Some(link) => self.update(content, link, true).await,
-            None => self.create(content).await,
+            Some(link) => Box::pin(self.update_or_restore(content, link)).await,
+            None => Box::pin(self.create(content)).await,
         };
         match result {
-            Ok(()) if lacks_members => Err(self.defer(&WAITING_FOR_MEMBERS)),
+            Ok(()) | Err(GIVEN_UP) if lacks_members => Err(self.defer(&WAITING_FOR_MEMBERS)),
+            Err(GIVEN_UP) => result,
             Err(Outcome::Failed { .. }) if may_name_lost_member => Err(self.defer(&WAITING_FOR_MEMBERS)),
             result => result,
         }
@@ -193,10 +167,14 @@ impl Provisioner<'_> {
         };
         // Without an id it could be neither changed nor deleted. Another attempt could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
-        let link = content.link_after_update(ResourceLink::with_unknown_content(id, None), response.etag());
+        let mut link = content.link_after_update(ResourceLink::with_unknown_content(id, None), response.etag());
+        // Some destinations enable each new user.
+        if content.is_disabled() && response.body.is_ok_and(|body| body.is_active == Some(true)) {
+            link.content.remove(ACTIVE_ATTRIBUTE);
+        }
         self.observe_new_link(subject, link.clone());
         // A new group has no members yet.
-        if content.is_in_sync(&link) { Ok(()) } else { self.update(content, link, false).await }
+        if content.is_in_sync(&link) { Ok(()) } else { self.update(&mut Update::new(content, link)).await }
     }
 
     async fn has_links(&self) -> StepResult<bool> {
@@ -240,245 +218,48 @@ impl Provisioner<'_> {
     async fn adopt(&mut self, content: DesiredResource, found: FoundResource) -> StepResult<()> {
         let link = ResourceLink::for_adopted_resource(content.subject, found.id, found.etag);
         self.observe_new_link(content.subject, link.clone());
-        self.update(content, link, false).await
+        self.update(&mut Update::new(content, link)).await
     }
 
-    /// Updates a resource. `may_create` says that the resource was linked: if the destination has deleted it, it is
-    /// created again.
-    async fn update(&mut self, content: DesiredResource, link: ResourceLink, may_create: bool) -> StepResult<()> {
-        let mut pass = UpdatePass::new(content, link);
-        // The method switches only once, so there are at most two passes.
-        let result = loop {
-            pass = match self.update_attributes(pass, may_create).await? {
-                AttributeUpdate::Done(pass) => pass,
-                AttributeUpdate::ResourceGone(pass) => return self.recreate(pass.content, pass.link).await,
-            };
-            let result = self.update_members(&mut pass).await;
-            let Some(refusal) = self.find_method_refusal(&pass, result).await? else { break result };
-            self.method.switch(refusal);
-            pass = UpdatePass::new(pass.content, pass.link.invalidate());
-        };
-        let is_there = result.map_err(|outcome| self.method.prefer_first_refusal(outcome))?;
-        self.confirm_method(pass.content.subject);
-        match is_there {
-            true => Ok(()),
-            false if may_create => self.recreate(pass.content, pass.link).await,
-            false => Err(Outcome::failed(Reason::NoTarget)),
+    /// Updates a linked resource, or creates it again if the destination has lost it.
+    async fn update_or_restore(&mut self, content: DesiredResource, link: ResourceLink) -> StepResult<()> {
+        let mut update = Update::new(content, link);
+        let result = self.update(&mut update).await;
+        if !update.is_gone {
+            return result;
         }
-    }
 
-    /// Sends the attributes until the destination takes them, and tries each remedy once.
-    async fn update_attributes(&mut self, mut pass: UpdatePass, may_create: bool) -> StepResult<AttributeUpdate> {
-        let subject = pass.content.subject;
-        let is_patch_trial = self.begin_patch_trial(subject).await;
-        while let Some(response) = self.write_attributes(&pass.content, &pass.link).await? {
-            let outcome = response.outcome();
-            match response.status() {
-                404 | 410 if may_create && !self.method.has_switched_for_member() => {
-                    return Ok(AttributeUpdate::ResourceGone(pass));
-                }
-                412 if !pass.was_read_again => {
-                    pass.was_read_again = true;
-                    pass.link = self.read_again(subject, pass.link).await?;
-                }
-                412 => return Err(Outcome::retry(Reason::Code(response.status))),
-                // A value that the PATCH refers to may be gone, so send all attributes.
-                400 if pass.link.is_content_known() && self.method.is_patch() => pass.link = pass.link.invalidate(),
-                status if is_patch_trial && self.method.ends_patch_trial(status, self.is_retry) => {
-                    self.method.switch(outcome);
-                }
-                400 if pass.content.has_secondary_emails() => pass.content = pass.content.with_primary_email_only(),
-                // Some destinations demand more of the members in a PUT.
-                400 if !pass.content.members.is_empty() && self.method.may_switch() => self.method.switch(outcome),
-                409 if !pass.had_conflict => {
-                    pass.had_conflict = true;
-                    self.resolve_conflict(&pass.content, Some(&pass.link), &response).await?;
-                    pass.link = pass.link.invalidate_with_etag(None);
-                }
-                _ if outcome == Outcome::Succeeded => {
-                    pass.link = if self.method.is_patch() {
-                        pass.content.link_after_update(pass.link, response.etag())
-                    } else {
-                        pass.content.link_after_replace(pass.link.remote_id, response.etag())
-                    };
-                    self.observe(RemoteObservation::Linked(subject, pass.link.clone()));
-                    break;
-                }
-                // PUT is the usual method here, so its refusal says more than that of the trial.
-                _ if is_patch_trial => return Err(outcome),
-                _ => return Err(self.method.prefer_first_refusal(outcome)),
-            }
-        }
-        Ok(AttributeUpdate::Done(pass))
-    }
-
-    /// Reads the version of a resource that another client has changed in an unknown way. With the returned link, the
-    /// next request sends all attributes that Postrider manages.
-    async fn read_again(&mut self, subject: Subject, link: ResourceLink) -> StepResult<ResourceLink> {
-        self.observe(RemoteObservation::Linked(subject, link.clone().invalidate_with_etag(None)));
-        let current = self.peer.read(subject, &link.remote_id, BodySelection::Nothing).await?;
-        if !is_gone(&current) {
-            ensure_success(&current)?;
-        }
-        self.may_be_disabled |= current.body.as_ref().is_ok_and(|remote| remote.is_disabled);
-        Ok(link.invalidate_with_etag(current.etag()))
-    }
-
-    /// Sends a group's members, unless a PUT has carried them. Returns false if the destination finds no such group.
-    async fn update_members(&mut self, pass: &mut UpdatePass) -> StepResult<bool> {
-        let result = if matches!(pass.content.subject, Subject::Group(_)) && self.method.is_patch() {
-            let is_certain = pass.was_content_known && !pass.was_read_again;
-            self.reconcile_members(&pass.content, &mut pass.link, is_certain, pass.was_read_again).await
-        } else {
-            Ok(true)
-        };
-        self.save_member_progress(Some(&mut pass.link));
-        result
-    }
-
-    /// The reason to try the other method after this `result` of [`Self::update_members`], if there is one.
-    async fn find_method_refusal(&self, pass: &UpdatePass, result: StepResult<bool>) -> StepResult<Option<Outcome>> {
-        match result {
-            Ok(false) if self.method.may_switch() => {
-                let group = self.fetch_resource(pass.content.subject, &pass.link.remote_id).await?;
-                Ok(group.map(|_| Outcome::failed(Reason::NoTarget)))
-            }
-            Err(outcome) if self.method.should_switch_after(outcome) => Ok(Some(outcome)),
-            _ => Ok(None),
-        }
-    }
-
-    /// Creates a resource that the destination has lost.
-    async fn recreate(&mut self, content: DesiredResource, link: ResourceLink) -> StepResult<()> {
+        let Update { content, link, .. } = update;
+        self.member_sync = None;
         self.observe(RemoteObservation::Gone(content.subject));
         self.lost.extend(matches!(content.subject, Subject::User(_)).then_some(link.remote_id));
-        Box::pin(self.create(content)).await
+        self.create(content).await
     }
 
-    /// Sends the attributes that differ. If the destination refuses the method for a resource that it has, the other
-    /// method is tried once. `None` if no attribute differs.
-    pub(super) async fn write_attributes(
-        &mut self,
-        content: &DesiredResource,
-        link: &ResourceLink,
-    ) -> StepResult<Option<ScimResponse>> {
-        let Some(response) = self.write_once(content, link).await? else { return Ok(None) };
-        let is_refused = match response.status() {
-            405 | 501 => self.method.may_switch(),
-            404 => self.method.may_switch() && self.fetch_resource(content.subject, &link.remote_id).await?.is_some(),
-            _ => false,
-        };
-        if !is_refused {
-            return Ok(Some(response));
-        }
-        self.method.switch(response.outcome());
-        self.write_once(content, link).await
-    }
-
-    /// Uses PATCH if the destination supports it, so that attributes of other clients are kept.
-    async fn write_once(&mut self, content: &DesiredResource, link: &ResourceLink) -> StepResult<Option<ScimResponse>> {
-        self.discover_method().await?;
-        let (method, body) = match self.method.is_patch() {
-            true => match content.build_patch_body(link) {
-                Some(patch) => (Method::PATCH, patch.to_string()),
-                None => return Ok(None),
-            },
-            false => (Method::PUT, content.build_put_body(&link.remote_id)),
-        };
-        self.send_change(method, content.subject, link, link.etag.as_deref(), body).await.map(Some)
-    }
-
-    /// Sends a change of a resource.
-    pub(super) async fn send_change(
-        &mut self,
-        method: Method,
-        subject: Subject,
-        link: &ResourceLink,
-        etag: Option<&str>,
-        body: String,
-    ) -> StepResult<ScimResponse> {
-        self.unconfirmed_write = Some((subject, link.clone()));
-        let response = self.peer.write(method, subject, &link.remote_id, etag, body).await?;
-        // An error of the server, or of a proxy before it, does not say whether the change was made.
-        if response.status() < 500 {
-            self.unconfirmed_write = None;
-        }
-        Ok(response)
-    }
-
-    async fn delete(&mut self, subject: Subject, remote_id: &str) -> StepResult<()> {
-        let response = self.peer.delete(subject, remote_id).await?;
-        // A destination without DELETE may answer 404 too. Others only disable accounts that are deleted.
-        let is_gone = match response.status() {
-            404 => self.fetch_resource(subject, remote_id).await?.is_none_or(|remote| remote.is_disabled),
-            status => status == 410,
-        };
-        if !is_gone {
-            ensure_success(&response)?;
-        }
-        self.observe(RemoteObservation::Gone(subject));
-        Ok(())
-    }
-
-    /// Reads a resource by its id. `None` if the destination does not have it any longer.
-    async fn fetch_resource(&self, subject: Subject, id: &str) -> StepResult<Option<ParsedBody>> {
-        let response = self.peer.read(subject, id, BodySelection::Nothing).await?;
-        match response.outcome() {
-            Outcome::Succeeded => {
-                let body = response.body.map_err(BodyError::outcome)?;
-                let is_it = body.resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id));
-                Ok(is_it.then_some(body))
+    /// Deletes the resource of a subject that the host has removed.
+    async fn delete(&mut self, subject: Subject, link: Option<ResourceLink>) -> StepResult<()> {
+        let link = match link {
+            Some(link) => link,
+            // An earlier attempt may have created it without getting a response.
+            None => {
+                let Some(found) = self.find_by_external_id(subject).await? else { return Ok(()) };
+                self.newly_linked.push(subject);
+                let external_id = found.external_id.unwrap_or_default();
+                ResourceLink::with_unknown_content(found.id, None).with_found(EXTERNAL_ID_ATTRIBUTE, &external_id)
             }
-            outcome @ Outcome::Retry { .. } => Err(outcome),
-            _ => Ok(None),
-        }
+        };
+
+        let target = match subject {
+            Subject::User(_) => Target::DeletedUser,
+            Subject::Group(_) => Target::DeletedGroup,
+        };
+        let mut update = Update::new(DesiredResource::for_removed(subject), link);
+        Box::pin(self.revoke(&mut update, target)).await?.map_or(Ok(()), Err)
     }
 
-    /// Asks the destination for its method, unless one is known.
-    async fn discover_method(&mut self) -> StepResult<()> {
-        if self.method.is_known() {
-            return Ok(());
-        }
-        if !self.peer.quirks().is_patch_undeclared() {
-            if let Some(patches) = self.peer.declares_patch().await? {
-                self.method.start_with(patches);
-                self.observe_patch_support(patches);
-                return Ok(());
-            }
-            self.peer.update_quirks(|quirks| quirks.undeclared_at = Some(Instant::now()));
-        }
-        // A guess for this attempt. It is not stored, because the declaration may only be missing for now.
-        self.method.start_with(false);
-        Ok(())
-    }
-
-    /// Chooses PATCH for a user although PUT is stored, if the destination declares PATCH and has not refused it for a
-    /// user. Returns whether it did.
-    async fn begin_patch_trial(&mut self, subject: Subject) -> bool {
-        if !self.method.may_try_patch() || matches!(subject, Subject::Group(_)) {
-            return false;
-        }
-        if self.peer.quirks().patches_users.is_none() {
-            // The stored method works without this response.
-            let Ok(declared) = self.peer.declares_patch().await else { return false };
-            self.peer.update_quirks(|quirks| quirks.patches_users = Some(declared == Some(true)));
-        }
-        self.method.start_with(self.peer.quirks().patches_users == Some(true));
-        self.method.is_patch()
-    }
-
-    /// Keeps a switch of the method for later attempts, now that it has worked for `subject`.
-    fn confirm_method(&mut self, subject: Subject) {
-        let Some(patches) = self.method.confirm() else { return };
-        self.observe_patch_support(patches);
-        if let Subject::User(_) = subject {
-            self.peer.update_quirks(|quirks| quirks.patches_users = Some(patches));
-        }
-    }
-
-    fn observe_patch_support(&mut self, patches: bool) {
-        self.observations.retain(|earlier| !matches!(earlier, RemoteObservation::SupportsPatch(_)));
-        self.observations.push(RemoteObservation::SupportsPatch(patches));
+    /// Notes the link of an update as it is now.
+    pub(super) fn note_link(&mut self, update: &Update) {
+        self.observe(RemoteObservation::Linked(update.content.subject, update.link.clone()));
     }
 
     fn observe_new_link(&mut self, subject: Subject, link: ResourceLink) {

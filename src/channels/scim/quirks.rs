@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
-/// How long a destination that does not say whether it supports PATCH is not asked again.
+/// How long a destination's declaration about PATCH is remembered, and its refusal to PATCH a group.
 const PATCH_SUPPORT_RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The deviations of one destination.
@@ -15,8 +15,6 @@ const PATCH_SUPPORT_RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 pub(super) struct DestinationQuirks {
     /// It cannot search by `externalId`.
     pub(super) ignores_external_ids: bool,
-    /// It does not let a PATCH set all members of a group.
-    pub(super) refuses_member_replace: bool,
     /// It cannot search for the users of a group.
     pub(super) lacks_member_search: bool,
     /// It refuses a request for a list that offers to use cursors.
@@ -27,20 +25,27 @@ pub(super) struct DestinationQuirks {
     pub(super) max_additions: usize,
     /// The most members that one request removes.
     pub(super) max_removals: usize,
-    /// When it was asked whether it supports PATCH and did not say.
-    pub(super) undeclared_at: Option<Instant>,
+    /// Whether it declares support for PATCH, if it says, and when it was asked.
+    pub(super) declaration: Option<(Option<bool>, Instant)>,
+    /// When it last showed that it takes no PATCH of a group.
+    pub(super) group_patch_refused_at: Option<Instant>,
 }
 
 impl DestinationQuirks {
-    /// Whether to assume for now that it supports PUT only.
-    pub(super) fn is_patch_undeclared(&self) -> bool {
-        self.undeclared_at.is_some_and(|asked| asked.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL)
+    /// The declaration about PATCH, if the destination was asked for it recently.
+    pub(super) fn declared_patch(&self) -> Option<Option<bool>> {
+        let recent = self.declaration.filter(|(_, asked)| asked.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL);
+        recent.map(|(declared, _)| declared)
+    }
+
+    pub(super) fn refuses_group_patch(&self) -> bool {
+        self.group_patch_refused_at.is_some_and(|refused| refused.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL)
     }
 
     /// Forgets which changes of members were refused.
     pub(super) fn reset_member_limits(&mut self) {
-        let Self { refuses_member_replace, max_additions, max_removals, .. } = Self::default();
-        *self = Self { refuses_member_replace, max_additions, max_removals, ..*self };
+        let Self { max_additions, max_removals, .. } = Self::default();
+        *self = Self { max_additions, max_removals, ..*self };
     }
 }
 
@@ -49,13 +54,13 @@ impl Default for DestinationQuirks {
     fn default() -> Self {
         Self {
             ignores_external_ids: false,
-            refuses_member_replace: false,
             lacks_member_search: false,
             refuses_cursors: false,
             patches_users: None,
             max_additions: 100,
             max_removals: 100,
-            undeclared_at: None,
+            declaration: None,
+            group_patch_refused_at: None,
         }
     }
 }

@@ -54,6 +54,18 @@ impl RemoteIds {
         Self(Arc::new(text))
     }
 
+    pub(super) fn without(&self, others: &Self) -> Self {
+        if others.is_empty() { self.clone() } else { self.filter(|id| !others.contains(id)) }
+    }
+
+    /// The ids for which `keeps` is true.
+    pub(super) fn filter(&self, keeps: impl Fn(&str) -> bool) -> Self {
+        if self.iter().all(&keeps) {
+            return self.clone();
+        }
+        Self(Arc::new(self.iter().filter(|id| keeps(id)).flat_map(|id| [id, "\n"]).collect()))
+    }
+
     /// The ids as the database reads them, with a line feed between two of them.
     pub(super) fn lines(&self) -> &str {
         self.0.strip_suffix(SEPARATOR).unwrap_or_default()
@@ -154,6 +166,8 @@ mod tests {
             prop_assert!(ids.iter().eq(set.iter().copied()));
             let both: BTreeSet<&str> = there.split(' ').chain(some.split(' ')).collect();
             prop_assert!(ids.union(&some.split(' ').collect()).iter().eq(both));
+            let others = set.iter().copied().filter(|id| some.split(' ').all(|other| other != *id));
+            prop_assert!(ids.without(&some.split(' ').collect()).iter().eq(others));
             for id in some.split(' ') {
                 prop_assert_eq!(ids.contains(id), set.contains(id));
                 prop_assert!(ids.after(id).eq(set.iter().copied().filter(|other| *other > id)));

@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
 use super::body::{BodyError, BodyReader, BodySelection, ParsedBody, validate_identifier};
+use super::remote_ids::RemoteIds;
 use crate::outbound::header::{CONTENT_ENCODING, ETAG, HeaderMap, LOCATION};
 use crate::outbound::{Reply, classify};
 
@@ -47,6 +48,31 @@ impl ScimResponse {
     /// Whether the body is a SCIM list with a total of 0. Some destinations send it with 404, and no proxy does.
     pub(super) fn is_empty_list(&self) -> bool {
         self.body.as_ref().is_ok_and(|body| body.total == Some(0))
+    }
+
+    /// The body of a successful response, if it is the resource with this id.
+    pub(super) fn resource_with_id(&self, id: &str) -> Option<&ParsedBody> {
+        let body = self.body.as_ref().ok().filter(|_| self.outcome() == Outcome::Succeeded)?;
+        body.resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)).then_some(body)
+    }
+
+    /// The members of the group with this id. An empty list proves nothing, because some destinations never show members.
+    pub(super) fn shown_members(&self, id: &str) -> Option<RemoteIds> {
+        self.resource_with_id(id).filter(|body| !body.members.is_empty()).map(|body| body.members.clone().into())
+    }
+
+    pub(super) fn shows_disabled_user(&self) -> bool {
+        self.body.as_ref().is_ok_and(|body| body.is_active == Some(false))
+    }
+
+    /// Whether the destination does not find the resource or the member that a change names.
+    pub(super) fn is_no_target(&self) -> bool {
+        matches!(self.status(), 404 | 410) || self.error_reason() == Some(Reason::NoTarget)
+    }
+
+    /// Whether the destination wants no further request for now.
+    pub(super) fn asks_for_pause(&self) -> bool {
+        matches!(self.outcome(), Outcome::Retry { not_before: Some(_), .. }) || matches!(self.status(), 429 | 503)
     }
 
     /// The body of a successful response. Any other response, or an unreadable body, gives the attempt's outcome.

@@ -216,7 +216,10 @@ impl ScimFixture {
                        where d.status = 'pending' and not exists (
                              select from postrider.deliveries f where f.status = 'failed' and f.ordering_key = d.ordering_key)";
         let moving = async || sqlx::query_scalar::<_, String>(moving).fetch_all(self.pool()).await.unwrap();
-        let settled = eventually(2 * SOON, "everything is settled or blocked", async || moving().await.is_empty());
+        let settled = eventually(2 * SOON, "everything is settled or blocked", async || {
+            self.skip_waits_for_evidence().await;
+            moving().await.is_empty()
+        });
         if tokio::time::timeout(SOON, settled).await.is_err() {
             panic!("still pending: {:?}", moving().await);
         }
@@ -225,9 +228,18 @@ impl ScimFixture {
     pub async fn settled_within(&self, deadline: Duration) {
         let waiting = "select count(*) from postrider.deliveries where status = 'pending'";
         eventually(deadline, "everything is settled", async || {
+            self.skip_waits_for_evidence().await;
             sqlx::query_scalar::<_, i64>(waiting).fetch_one(self.pool()).await.unwrap() == 0
         })
         .await;
+    }
+
+    /// Ends the time that a destination's reads get to catch up with a revocation.
+    async fn skip_waits_for_evidence(&self) {
+        let make_due = "update postrider.deliveries set due_at = now(), ready_at = now()
+                         where status = 'pending' and last_error = 'waiting_for_evidence' and claim_token is null
+                           and due_at > now()";
+        sqlx::query(make_due).execute(self.pool()).await.unwrap();
     }
 
     /// The users and groups that a destination should have. These statements are independent of the channel's.

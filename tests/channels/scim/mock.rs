@@ -448,8 +448,12 @@ impl Mock {
         let mut changed = state.resources[&key].clone();
         let (mut added, mut removed, mut others) = (0, 0, 0);
         for operation in operations {
-            let (op, path) = (operation["op"].as_str().unwrap(), operation["path"].as_str().unwrap());
             let value = operation.get("value").cloned().unwrap_or_default();
+            let Some(path) = operation["path"].as_str() else {
+                changed.extend(value.as_object().unwrap().clone());
+                continue;
+            };
+            let op = operation["op"].as_str().unwrap();
             let mut members: Vec<Value> = changed.get("members").and_then(Value::as_array).cloned().unwrap_or_default();
             match (op, path) {
                 ("add", "members") => {

@@ -1,0 +1,222 @@
+//! Finds out whether access has ended, from the resource in a response or else by one read.
+
+use postrider_actors::{Outcome, Reason};
+
+use super::Revocation;
+use super::decision::{Answer, Evidence, Form};
+use crate::channels::scim::body::{BodyError, BodySelection, ParsedBody};
+use crate::channels::scim::content::EXTERNAL_ID_ATTRIBUTE;
+use crate::channels::scim::member_list::is_refusal;
+use crate::channels::scim::members::is_small;
+use crate::channels::scim::peer::NOT_SCIM_RETRY;
+use crate::channels::scim::provision::{Provisioner, StepResult, is_gone};
+use crate::channels::scim::remote_ids::RemoteIds;
+use crate::channels::scim::response::ScimResponse;
+use crate::channels::scim::subject::Subject;
+use crate::channels::scim::update::Update;
+
+/// The search for deleted users among the members who remain ends after this many users who exist.
+const MAX_EXISTING_USERS_READ: usize = 3;
+
+/// The result of a read.
+enum Read {
+    Gone,
+    Refused,
+    Resource(Box<ParsedBody>),
+}
+
+impl Provisioner<'_> {
+    /// Takes the evidence from the resource in a successful response. A response without any leaves it to a read.
+    pub(super) async fn take_evidence_from(
+        &mut self,
+        response: &ScimResponse,
+        update: &mut Update,
+        revocation: &mut Revocation,
+    ) -> StepResult<()> {
+        let Some(body) = response.resource_with_id(&update.link.remote_id) else { return Ok(()) };
+
+        if !revocation.target.is_members() {
+            revocation.evidence = body.is_active.map(|is_active| judge_active(update, is_active));
+        } else if !body.members.is_empty() {
+            revocation.evidence = Some(self.judge_members(update, Some(body.members.clone().into())).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_evidence(&mut self, update: &mut Update, revocation: &mut Revocation) -> StepResult<()> {
+        let read = self.read_resource(update).await?;
+
+        let progress = &update.link.revocation;
+        let was_accepted = matches!(progress.last, Some((_, Answer::Accepted | Answer::NotFound)));
+        let evidence = match read {
+            Read::Gone => Evidence::Gone,
+            Read::Refused if progress.was_shown => Evidence::Remains,
+            read if revocation.target.is_members() => {
+                let shown = match read {
+                    Read::Resource(body) if progress.was_shown || !body.members.is_empty() => Some(body.members.into()),
+                    // A leaver who is refused may have left already, and only a search can show that here.
+                    _ if !was_accepted => self.find_shown_members(&update.link).await?,
+                    _ => None,
+                };
+                self.judge_members(update, shown).await?
+            }
+            Read::Refused => Evidence::Hidden,
+            Read::Resource(body) if revocation.target.is_deletion() => judge_deleted(update, revocation, &body),
+            // Some destinations leave out a value that is false.
+            Read::Resource(body) => body.is_active.map_or(Evidence::Hidden, |active| judge_active(update, active)),
+        };
+
+        revocation.evidence = Some(evidence);
+        self.note_link(update);
+        Ok(())
+    }
+
+    /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A group
+    /// can be too large for any attempt.
+    async fn read_resource(&mut self, update: &mut Update) -> StepResult<Read> {
+        let progress = &mut update.link.revocation;
+        let is_last_try = progress.has_failed_read && self.peer.is_alive().await?;
+        // The attempt may run out of time before there is a response.
+        progress.has_failed_read = true;
+        self.note_link(update);
+
+        let read = self.read_once(update);
+        let result = match is_last_try {
+            true => tokio::time::timeout(self.peer.client.total_timeout() / 2, read).await,
+            false => Ok(read.await),
+        };
+        let read = match result.unwrap_or(Err(Outcome::retry(Reason::Timeout))) {
+            Err(outcome) if is_last_try && is_about_the_read(outcome) => Read::Refused,
+            Err(outcome) => {
+                // A proxy may have answered the repeated request too.
+                update.link.revocation.was_repeated &= outcome != NOT_SCIM_RETRY;
+                self.note_link(update);
+                return Err(outcome);
+            }
+            Ok(read) => read,
+        };
+
+        update.link.revocation.has_failed_read = false;
+        Ok(read)
+    }
+
+    async fn read_once(&self, Update { content, link, .. }: &Update) -> StepResult<Read> {
+        let is_unproven = link.revocation.is_unproven;
+        if link.revocation.last == Some((Form::Delete, Answer::Accepted)) && !is_unproven {
+            self.peer.expect_missing(&link.remote_id);
+        }
+        let selection = match content.subject {
+            Subject::User(_) => BodySelection::Nothing,
+            Subject::Group(_) => BodySelection::Members,
+        };
+        let response = self.peer.read(content.subject, &link.remote_id, selection).await?;
+
+        if is_gone(&response) || response.is_empty_list() {
+            return Ok(Read::Gone);
+        }
+        let is_resource = response.resource_with_id(&link.remote_id).is_some();
+        match (response.outcome(), response.body) {
+            (Outcome::Succeeded, Ok(body)) if is_resource => Ok(Read::Resource(Box::new(body))),
+            (Outcome::Succeeded, Err(BodyError::TooLarge)) => Ok(Read::Refused),
+            (Outcome::Succeeded, Ok(_) | Err(BodyError::Invalid)) => Err(NOT_SCIM_RETRY),
+            (Outcome::Succeeded, Err(error)) => Err(error.outcome()),
+            (outcome, _) if !is_refusal(outcome) => Err(outcome),
+            _ if is_unproven && !self.peer.is_alive().await? => Err(NOT_SCIM_RETRY),
+            _ => Ok(Read::Refused),
+        }
+    }
+
+    /// Corrects the link by the members that the destination has `shown`, and leaves the leavers among them in doubt.
+    async fn judge_members(&mut self, update: &mut Update, shown: Option<RemoteIds>) -> StepResult<Evidence> {
+        let Update { content, link, .. } = update;
+        let Some((form, answer)) = link.revocation.last else { return Ok(Evidence::Hidden) };
+        let may_be_emptied = form == Form::MemberValue && answer == Answer::Accepted;
+
+        if let Some(shown) = &shown {
+            let remaining = link.keeps_access.filter(|id| shown.contains(id));
+            let stays = |id: &str| !link.keeps_access.contains(id) && (!may_be_emptied || shown.contains(id));
+            // A request with all members has carried the joiners too.
+            let arrived = shown.filter(|id| content.members.contains(id));
+            link.members = link.members.filter(stays).union(&arrived).union(&remaining);
+            link.dirty.members = link.dirty.members.without(&link.keeps_access);
+            link.keeps_access = remaining;
+            link.revocation.was_shown = true;
+        } else if may_be_emptied && is_small(&content.members) {
+            link.dirty.members = link.dirty.members.union(&content.members);
+        } else if answer == Answer::Refused && !link.revocation.is_unproven {
+            // The others were accepted, or are not known to have been members.
+            link.dirty.members = link.dirty.members.without(&link.keeps_access);
+            link.keeps_access = link.keeps_access.filter(|id| link.members.contains(id));
+        }
+
+        let may_only_lag = answer == Answer::Accepted && link.revocation.may_lag;
+        if !may_only_lag && (shown.is_some() || answer == Answer::Refused) {
+            self.forget_deleted_leavers(update).await?;
+        }
+        Ok(match shown {
+            _ if update.link.keeps_access.is_empty() => Evidence::Revoked,
+            Some(_) => Evidence::Remains,
+            None => Evidence::Hidden,
+        })
+    }
+
+    /// A deleted user has no access, even if the group still lists her.
+    async fn forget_deleted_leavers(&mut self, update: &mut Update) -> StepResult<()> {
+        let mut existing = 0;
+        for id in update.link.keeps_access.clone().iter() {
+            let user = self.peer.read(Subject::ANY_USER, id, BodySelection::Nothing).await?;
+            if user.asks_for_pause() {
+                return Err(user.outcome());
+            }
+
+            if is_gone(&user) {
+                let link = &mut update.link;
+                link.keeps_access = link.keeps_access.filter(|other| other != id);
+                link.members = link.members.filter(|other| other != id);
+                self.note_link(update);
+                self.has_progressed = true;
+            } else {
+                existing += 1;
+            }
+            if existing == MAX_EXISTING_USERS_READ {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn judge_active(update: &mut Update, is_active: bool) -> Evidence {
+    update.link.revocation.was_shown |= is_active;
+    if is_active { Evidence::Remains } else { Evidence::Revoked }
+}
+
+/// Judges a resource that is still there after its deletion. Some destinations only disable a deleted user, and others
+/// give the id to the next resource.
+fn judge_deleted(update: &mut Update, revocation: &mut Revocation, body: &ParsedBody) -> Evidence {
+    let subject = update.content.subject;
+    let link = &update.link;
+    let differs = |attribute, theirs: &str| {
+        let was_sent = link.was_sent(attribute, theirs) || link.was_sent(attribute, theirs.to_lowercase());
+        link.last_digest(attribute).is_some() && !was_sent
+    };
+
+    match (&body.resource.external_id, body.resource.name(subject)) {
+        (Some(theirs), _) if differs(EXTERNAL_ID_ATTRIBUTE, theirs) => return Evidence::Gone,
+        (None, Some(name)) => revocation.may_be_stranger = differs(subject.name_attribute(), name),
+        _ => {}
+    }
+    match (subject, body.is_active) {
+        (Subject::User(_), Some(is_active)) => judge_active(update, is_active),
+        _ if matches!(link.revocation.last, Some((Form::Delete, _))) => Evidence::Remains,
+        _ => Evidence::Hidden,
+    }
+}
+
+/// Whether a destination that is running may fail this read in every attempt.
+fn is_about_the_read(outcome: Outcome) -> bool {
+    match outcome {
+        Outcome::Retry { reason: Reason::Code(status), not_before: None } => matches!(status.get(), 500 | 504),
+        outcome => outcome == Outcome::retry(Reason::Timeout),
+    }
+}
