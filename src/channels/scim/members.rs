@@ -8,7 +8,8 @@ use std::mem::take;
 use postrider_actors::{Outcome, Reason};
 use sqlx::types::Json;
 
-use super::body::BodySelection;
+use super::body::{BodySelection, ParsedBody};
+use super::content::EXTERNAL_ID_ATTRIBUTE;
 use super::destinations::ChangeMethod;
 use super::links::{RemoteObservation, ResourceLink, subjects_by_remote_id};
 use super::member_batches::MemberChange;
@@ -51,9 +52,7 @@ impl Provisioner<'_> {
         let is_small = is_small(&update.content.members);
         let are_others_unknown = match update.link.unread_members {
             Some(_) => !self.read_members(update).await?,
-            None if self.is_retry && is_small && !update.link.revocation.has_begun() => {
-                !self.find_unnoted_changes(update).await?
-            }
+            None if self.is_retry && is_small => !self.find_unnoted_changes(update).await?,
             None => false,
         };
 
@@ -115,14 +114,26 @@ impl Provisioner<'_> {
         Ok(true)
     }
 
-    /// Looks for members whom an earlier attempt has added without noting it. Returns whether the group shows any members.
+    /// Looks for changes that an earlier attempt has made without noting them. Returns whether the group shows any members.
     async fn find_unnoted_changes(&mut self, update: &mut Update) -> StepResult<bool> {
         let Update { content, link, .. } = update;
         let response = self.peer.read(content.subject, &link.remote_id, BodySelection::Members).await?;
         if response.asks_for_pause() {
             return Err(response.outcome());
         }
-        let Some(shown) = response.shown_members(&link.remote_id) else { return Ok(false) };
+
+        // Sending the same attributes again could take a PUT.
+        if let Some(ParsedBody { resource, .. }) = response.resource_with_id(&link.remote_id)
+            && resource.name(content.subject) == Some(content.name())
+            && resource.external_id.as_ref().is_none_or(|theirs| theirs == content.external_id())
+            && content.was_attribute_sent(EXTERNAL_ID_ATTRIBUTE, link)
+        {
+            *link = content.link_after_update(link.clone(), response.etag());
+        }
+        let Some(shown) = response.shown_members(&link.remote_id) else {
+            self.note_link(update);
+            return Ok(false);
+        };
 
         // The destination's administrator may have added users who have no link.
         let others = shown.without(&content.members).without(&link.members);

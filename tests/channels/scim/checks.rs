@@ -252,8 +252,9 @@ async fn a_group_is_changed_by_who_joined_and_who_left() {
     sqlx::query(link).bind(played.destination).bind(staff).execute(world.pool()).await.unwrap();
     assert_eq!(played.attempt_about(Subject::Group(staff)).await, Outcome::Succeeded);
     let patches: Vec<_> = played.front.requests();
-    assert!(patches.iter().all(|patch| patch.line() == "PATCH /v2/Groups/8"), "{patches:?}");
-    let operations = patches.iter().skip(1).map(|patch| patch.body["Operations"].clone());
+    let lines: Vec<String> = patches.iter().map(|request| request.line()).collect();
+    assert_eq!(lines, ["PATCH", "GET", "PATCH", "PATCH"].map(|method| format!("{method} /v2/Groups/8")));
+    let operations = [0, 2].into_iter().map(|nth| patches[nth].body["Operations"].clone());
     let members = [
         json!([{ "op": "remove", "path": "members[value eq \"a\\\"b\"]" }]),
         json!([{ "op": "add", "path": "members", "value": [{ "value": "7" }] }]),

@@ -60,8 +60,8 @@ async fn an_adopted_group_loses_those_who_do_not_belong_at_any_size() {
 #[tokio::test]
 async fn the_reading_of_an_adopted_groups_members_goes_on_where_an_attempt_has_ended() {
     let (site, members) = with_existing_group(AWS, 230).await;
-    // Four searches and a creation; PATCH is asked for and sent; the group, a page and the check of the filter; two pages.
-    site.front.fault(11, Lost::Answer);
+    // Four searches and a creation; PATCH is asked for; the group, a page and the check of the filter; two pages.
+    site.front.fault(10, Lost::Answer);
     site.world.deliver().await;
     assert_eq!(site.mock.members("Staff"), members);
     let requests = site.front.requests();

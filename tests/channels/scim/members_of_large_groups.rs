@@ -1,6 +1,7 @@
 //! The memory of `postrider serve` with a very large group, at a destination that always answers with all members.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
@@ -20,13 +21,20 @@ async fn peak_memory(members: i32, patches: bool) -> u64 {
     let there = (members as usize / 2..members as usize * 3 / 2).map(value).collect::<Value>();
     let group = json!({ "id": 7, "displayName": "Staff", "members": there }).to_string();
     let found = format!("{{\"totalResults\":1,\"Resources\":[{group}]}}");
+    let staying = (members as usize / 2..members as usize).map(value).collect::<Value>();
+    let group_after_removals = json!({ "id": 7, "displayName": "Staff", "members": staying }).to_string();
+    let was_patched = AtomicBool::new(false);
     let config = json!({ "patch": { "supported": patches } }).to_string();
     let answer = move |request: &Request| match &*request.method {
         "GET" if request.target.ends_with("ServiceProviderConfig") => ("200 OK".to_owned(), config.clone()),
         "GET" if request.target.contains("filter") => {
             ("200 OK".to_owned(), found.replacen("\"id\"", &external_id(request), 1))
         }
-        "PATCH" => ("204 No Content".to_owned(), String::new()),
+        "PATCH" => {
+            was_patched.store(true, Ordering::Relaxed);
+            ("204 No Content".to_owned(), String::new())
+        }
+        _ if was_patched.load(Ordering::Relaxed) => ("200 OK".to_owned(), group_after_removals.clone()),
         _ => ("200 OK".to_owned(), group.clone()),
     };
     let front = world.front(Behind::Script(Arc::new(answer))).await;

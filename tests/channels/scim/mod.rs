@@ -22,6 +22,7 @@ mod proxies;
 mod quirks;
 mod response;
 mod reused_ids;
+mod revocations;
 mod row_security;
 mod scimmy;
 mod server;

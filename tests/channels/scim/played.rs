@@ -105,6 +105,11 @@ impl Played {
 
 /// Makes one attempt and records nothing of it.
 pub async fn attempt(world: &ScimFixture, channel: &Scim, destination: DestinationId, subject: Subject) -> Outcome {
+    channel.transport(&world.reads()).attempt(&lease_about(destination, subject)).await.outcome
+}
+
+/// The lease of a first attempt, for a delivery that the database does not have.
+pub fn lease_about(destination: DestinationId, subject: Subject) -> Lease {
     let delivery = Delivery {
         id: DeliveryId::generate(),
         channel: Scim::channel_name(),
@@ -117,8 +122,7 @@ pub async fn attempt(world: &ScimFixture, channel: &Scim, destination: Destinati
     };
     let token = ClaimToken::generate();
     let (age, waited) = (Duration::ZERO, Duration::ZERO);
-    let lease = Lease { delivery, token, attempt: 1, attempt_since_retry: 1, age, waited };
-    channel.transport(&world.reads()).attempt(&lease).await.outcome
+    Lease { delivery, token, attempt: 1, attempt_since_retry: 1, age, waited }
 }
 
 /// A search result with one resource.

@@ -160,10 +160,11 @@ async fn a_refused_name_is_tried_once_more_if_its_holder_is_gone() {
 #[tokio::test]
 async fn a_deletion_that_is_not_certain_says_so() {
     let there = r#"{"id":7,"active":true}"#;
-    let played = Played::new(&[("DELETE", "404 Not Found", ""), ("GET /v2/Users/7", "200 OK", there)]).await;
-    let played = played.linked("7", None, true).await;
+    let answers =
+        [("DELETE", "404 Not Found", ""), ("PATCH", "404 Not Found", ""), ("GET /v2/Users/7", "200 OK", there)];
+    let played = Played::new(&answers).await.linked("7", None, true).await;
     played.world.purge(played.ada).await;
-    assert_eq!(failure(played.attempt().await), "404");
+    assert_eq!(failure(played.attempt().await), "access_remains");
 
     let played = Played::new(&[("GET /v2/Users?", "400 Bad Request", "")]).await;
     played.world.purge(played.ada).await;

@@ -112,9 +112,9 @@ pub(in crate::channels::scim) struct Progress {
     pub(super) is_deletion: bool,
     pub(super) last: Option<(Form, Answer)>,
     /// Whether a request may have been carried out since the last wait, so that a read may not show it yet.
-    pub(in crate::channels::scim) may_lag: bool,
+    pub(super) may_lag: bool,
     /// Whether a success came without a sign of SCIM, so that a proxy may have sent it.
-    pub(in crate::channels::scim) is_unproven: bool,
+    pub(super) is_unproven: bool,
     /// Whether the last form was sent again for that reason. Some destinations always confirm with an empty 200.
     pub(super) was_repeated: bool,
     /// Whether the destination has refused a request that it knows.
@@ -125,13 +125,6 @@ pub(in crate::channels::scim) struct Progress {
     pub(super) has_failed_read: bool,
     /// The remote ids for which an earlier delivery has tried every form.
     pub(in crate::channels::scim) given_up: Vec<String>,
-}
-
-impl Progress {
-    /// Whether an earlier attempt has begun to send a form.
-    pub(in crate::channels::scim) const fn has_begun(&self) -> bool {
-        self.last.is_some()
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

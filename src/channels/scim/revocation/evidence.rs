@@ -88,6 +88,7 @@ impl Provisioner<'_> {
         let read = match result.unwrap_or(Err(Outcome::retry(Reason::Timeout))) {
             Err(outcome) if is_last_try && is_about_the_read(outcome) => Read::Refused,
             Err(outcome) => {
+                update.link.revocation.has_failed_read = is_about_the_read(outcome);
                 // A proxy may have answered the repeated request too.
                 update.link.revocation.was_repeated &= outcome != NOT_SCIM_RETRY;
                 self.note_link(update);
@@ -113,6 +114,9 @@ impl Provisioner<'_> {
 
         if is_gone(&response) || response.is_empty_list() {
             return Ok(Read::Gone);
+        }
+        if response.status() == 204 {
+            return Ok(Read::Refused);
         }
         let is_resource = response.resource_with_id(&link.remote_id).is_some();
         match (response.outcome(), response.body) {

@@ -1,0 +1,499 @@
+//! A change that takes access away succeeds only on evidence.
+
+use std::num::NonZeroU32;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use postrider::channels::scim::{ChangeMethod, Subject, set_change_method};
+use postrider::identity::{GroupId, delete_group};
+use postrider::{Channel, Limits};
+use postrider_actors::Outcome;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::scim::fixture::Imitated;
+use crate::scim::front::{Behind, Lost, Request};
+use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::played::{NOTHING_FOUND, Played, attempt, lease_about};
+use crate::scim::quirks::remove_all;
+
+const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
+const ENABLE: &str = "update postrider_identity.accounts set state = 'active' where id = $1";
+const RENAME_AND_DISABLE: &str =
+    "update postrider_identity.accounts set handle = 'ida', state = 'disabled' where id = $1";
+
+const NO_CONTENT: &str = "204 No Content";
+const HIDDEN_MEMBERS: Profile = Profile { shows_members: false, ..PLAIN };
+const HIDDEN_ACTIVE: Profile = Profile { rewrites: |_, answer| remove_all(&mut answer.1, "active"), ..PLAIN };
+
+type Reply = (String, String);
+type Habit = Box<dyn FnMut(&Request, &Mock) -> Option<Reply> + Send>;
+
+/// A destination with the accounts ada, ben and eve, whose habit can change during a test.
+struct Site {
+    imitated: Imitated,
+    habit: Arc<Mutex<Habit>>,
+}
+
+impl std::ops::Deref for Site {
+    type Target = Imitated;
+
+    fn deref(&self) -> &Imitated {
+        &self.imitated
+    }
+}
+
+impl Site {
+    async fn new(profile: Profile) -> Self {
+        let mock = Mock::new(profile);
+        let Behind::Script(script) = mock.behind() else { panic!("a script") };
+        let habit: Arc<Mutex<Habit>> = Arc::new(Mutex::new(Box::new(|_, _| None)));
+
+        let (current, store) = (Arc::clone(&habit), mock.clone());
+        let answer =
+            move |request: &Request| current.lock().unwrap()(request, &store).unwrap_or_else(|| script(request));
+        Self { imitated: Imitated::behind(Behind::Script(Arc::new(answer)), mock).await, habit }
+    }
+
+    /// From now on, the destination does nothing for a request that `habit` answers.
+    fn take_up(&self, habit: impl FnMut(&Request, &Mock) -> Option<Reply> + Send + 'static) {
+        *self.habit.lock().unwrap() = Box::new(habit);
+    }
+
+    fn answer(&self, applies: fn(&Request) -> bool, head: &'static str) {
+        self.take_up(move |request, _| applies(request).then(|| reply(head, "")));
+    }
+
+    /// Sends all that is pending, and returns the methods of the requests.
+    async fn deliver(&self) -> String {
+        self.world.deliver().await;
+        let methods: Vec<String> = self.front.requests().into_iter().map(|request| request.method).collect();
+        methods.join(" ")
+    }
+
+    async fn last_end(&self) -> String {
+        self.world.ends().await.pop().unwrap()
+    }
+
+    /// The names at the destination of the users and groups whose access is in doubt.
+    async fn in_doubt(&self) -> Vec<String> {
+        let select = "select unnest(keeps_access) from postrider_identity.scim_links";
+        let ids: Vec<String> = sqlx::query_scalar(select).fetch_all(self.world.pool()).await.unwrap();
+
+        let all = [self.mock.resources("Users"), self.mock.resources("Groups")].concat();
+        let doubted = all.iter().filter(|resource| ids.iter().any(|id| resource["id"] == **id));
+        doubted.map(|one| one.get("userName").unwrap_or(&one["displayName"]).as_str().unwrap().to_owned()).collect()
+    }
+
+    async fn pin(&self, method: ChangeMethod) {
+        set_change_method(&mut self.world.database.connect().await, self.destination, method).await.unwrap();
+    }
+}
+
+fn reply(head: &str, body: &str) -> Reply {
+    (head.to_owned(), body.to_owned())
+}
+
+fn is_change(request: &Request) -> bool {
+    request.method != "GET"
+}
+
+fn is_patch(request: &Request) -> bool {
+    request.method == "PATCH"
+}
+
+fn operation(request: &Request) -> (&str, &str) {
+    let operation = &request.body["Operations"][0];
+    (operation["op"].as_str().unwrap_or_default(), operation["path"].as_str().unwrap_or_default())
+}
+
+fn sends_whole_list(request: &Request) -> bool {
+    request.target.contains("Groups") && (request.method == "PUT" || operation(request) == ("replace", "members"))
+}
+
+#[tokio::test]
+async fn a_revocation_costs_one_read_at_most_and_other_changes_none() {
+    let patching = ["PATCH GET", "PATCH", "PATCH", "PATCH GET", "DELETE GET", "DELETE GET"];
+    // The response to a PUT is the resource. Each start asks once for the declaration.
+    let putting = ["GET PUT", "GET PUT", "GET PUT", "GET PUT", "DELETE GET", "DELETE GET"];
+    let without_patch = Profile { declares_patch: Some(false), methods: &["PUT"], ..PLAIN };
+
+    for (profile, expected) in [(PLAIN, patching), (without_patch, putting)] {
+        let site = Site::new(profile).await;
+        let ([ada, _, eve], staff) = site.staff().await;
+        let world = &site.world;
+
+        world.change(eve, DISABLE).await;
+        let disabling = site.deliver().await;
+        world.change(eve, ENABLE).await;
+        let enabling = site.deliver().await;
+        world.join(staff, eve).await;
+        let joining = site.deliver().await;
+        world.leave(staff, ada).await;
+        let leaving = site.deliver().await;
+        world.purge(ada).await;
+        let deletion = site.deliver().await;
+        world.act(async |connection, recorder| delete_group(connection, recorder, staff).await).await;
+        let group_deletion = site.deliver().await;
+
+        assert_eq!([disabling, enabling, joining, leaving, deletion, group_deletion], expected);
+        assert_eq!((site.mock.everything(), site.in_doubt().await), (world.everything().await, vec![]));
+    }
+}
+
+#[tokio::test]
+async fn members_join_and_leave_by_name_whatever_the_method_of_users() {
+    for profile in [PLAIN, Profile { declares_patch: None, ..HIDDEN_MEMBERS }] {
+        let site = Site::new(profile).await;
+        site.answer(sends_whole_list, NO_CONTENT);
+        let ([ada, _, eve], staff) = site.staff().await;
+        site.world.database.execute("update postrider_identity.scim_destinations set patches = false").await;
+        assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+
+        site.world.leave(staff, ada).await;
+        site.world.join(staff, eve).await;
+        site.front.fault(1, Lost::Request);
+        site.deliver().await;
+
+        assert_eq!(
+            (site.mock.members("Staff"), site.last_end().await),
+            (vec!["ben".into(), "eve".into()], "succeeded".into())
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_lost_response_neither_adds_a_joiner_twice_nor_rewrites_the_group() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], staff) = site.staff().await;
+
+    site.world.join(staff, eve).await;
+    site.front.fault(0, Lost::Answer);
+
+    assert_eq!(site.deliver().await, "PATCH GET");
+    assert_eq!((site.mock.members("Staff").len(), site.last_end().await), (3, "succeeded".into()));
+}
+
+#[tokio::test]
+async fn several_leavers_go_by_value_where_the_filter_is_unknown() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ben, eve], staff) = site.staff().await;
+    site.world.join(staff, eve).await;
+    site.deliver().await;
+    site.take_up(|request, mock| match operation(request) {
+        ("remove", "members") => {
+            let mut members = mock.named("Staff")["members"].as_array().unwrap().clone();
+            members.retain(|member| !request.body["Operations"][0]["value"].as_array().unwrap().contains(member));
+            mock.set("Staff", "members", members.into());
+            Some(reply("200 OK", &mock.named("Staff").to_string()))
+        }
+        _ => is_change(request).then(|| reply("501 Not Implemented", "")),
+    });
+
+    site.world.leave(staff, ada).await;
+    site.world.leave(staff, ben).await;
+
+    assert_eq!(site.deliver().await, "PATCH PATCH PATCH");
+    assert_eq!((site.mock.members("Staff"), site.last_end().await), (vec!["eve".into()], "succeeded".into()));
+}
+
+#[tokio::test]
+async fn members_come_back_if_a_removal_by_value_has_emptied_the_group() {
+    for profile in [PLAIN, HIDDEN_MEMBERS] {
+        let site = Site::new(profile).await;
+        let ([ada, ..], staff) = site.staff().await;
+        site.take_up(|request, mock| match operation(request) {
+            ("remove", "members") => {
+                mock.set("Staff", "members", json!([]));
+                Some(reply(NO_CONTENT, ""))
+            }
+            ("remove", _) => Some(reply("400 Bad Request", "")),
+            _ => None,
+        });
+
+        site.world.leave(staff, ada).await;
+        site.deliver().await;
+
+        assert_eq!(site.mock.members("Staff"), ["ben"]);
+    }
+}
+
+#[tokio::test]
+async fn access_that_every_form_leaves_is_a_failure_that_names_the_user() {
+    for head in [NO_CONTENT, "200 OK", "403 Forbidden", "501 Not Implemented"] {
+        let site = Site::new(PLAIN).await;
+        let ([ada, ben, eve], staff) = site.staff().await;
+        let crew = site.world.group("Crew").await;
+        site.deliver().await;
+        site.answer(is_change, head);
+
+        site.world.leave(staff, ada).await;
+        site.world.change(ben, DISABLE).await;
+        site.world.purge(eve).await;
+        site.world.act(async |connection, recorder| delete_group(connection, recorder, crew).await).await;
+        site.deliver().await;
+
+        let ends = site.world.ends().await;
+        assert_eq!(ends[ends.len() - 4..], ["failed access_remains"; 4], "{head}");
+        let mut in_doubt = site.in_doubt().await;
+        in_doubt.sort();
+        assert_eq!(in_doubt, ["Crew", "ada", "ben", "eve"], "{head}");
+
+        site.take_up(|_, _| None);
+        site.world.sync(site.destination).await;
+        site.deliver().await;
+        assert_eq!((site.mock.everything(), site.in_doubt().await), (site.world.everything().await, vec![]), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn put_is_the_last_form_unless_patch_is_pinned() {
+    for (method, end) in [(ChangeMethod::Automatic, "succeeded"), (ChangeMethod::Patch, "failed access_remains")] {
+        let site = Site::new(PLAIN).await;
+        let ([ada, ben, _], staff) = site.staff().await;
+        site.pin(method).await;
+        site.answer(is_patch, NO_CONTENT);
+        let last = if method == ChangeMethod::Patch { "" } else { " PUT" };
+
+        site.world.change(ben, DISABLE).await;
+        assert_eq!(site.deliver().await, format!("PATCH GET GET PATCH GET GET PATCH GET GET{last}"));
+        assert_eq!(site.last_end().await, end);
+
+        site.world.leave(staff, ada).await;
+        assert_eq!(site.deliver().await.contains("PUT"), !last.is_empty());
+        assert_eq!(site.last_end().await, end);
+    }
+}
+
+#[tokio::test]
+async fn a_read_that_lags_is_repeated_after_a_wait_and_causes_no_other_form() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], staff) = site.staff().await;
+    let mut stale = Some(site.mock.named("Staff").to_string());
+    site.take_up(move |request, _| stale.take_if(|_| !is_change(request)).map(|group| reply("200 OK", &group)));
+    site.world.leave(staff, ada).await;
+
+    assert_eq!(site.deliver().await, "PATCH GET GET");
+    assert_eq!(site.last_end().await, "succeeded");
+
+    site.answer(is_patch, NO_CONTENT);
+    site.world.change(ada, DISABLE).await;
+    let outcome = attempt(&site.world, &site.world.channel(), site.destination, Subject::User(ada)).await;
+    assert!(matches!(outcome, Outcome::Deferred { wait, .. } if wait >= Duration::from_secs(10)), "{outcome:?}");
+}
+
+#[tokio::test]
+async fn the_read_gets_an_attempt_of_its_own_if_the_operator_limits_the_rate() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], _) = site.staff().await;
+    let limits = Limits { owner_per_second: NonZeroU32::new(5), ..Limits::default() };
+
+    site.world.change(ada, DISABLE).await;
+    let channel = site.world.channel().with_limits(limits);
+    let outcome = attempt(&site.world, &channel, site.destination, Subject::User(ada)).await;
+
+    assert!(matches!(outcome, Outcome::Deferred { wait: Duration::ZERO, .. }), "{outcome:?}");
+    assert_eq!(site.front.lines(), [format!("PATCH /v2/Users/{}", site.mock.named("ada")["id"].as_str().unwrap())]);
+}
+
+#[tokio::test]
+async fn a_read_that_meets_a_rate_limit_is_repeated_without_the_change() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], staff) = site.staff().await;
+    let mut is_first = true;
+    site.take_up(move |request, _| {
+        (!is_change(request) && std::mem::take(&mut is_first)).then(|| reply("429 Too Many Requests", ""))
+    });
+
+    site.world.leave(staff, ada).await;
+
+    assert_eq!(site.deliver().await, "PATCH GET GET");
+}
+
+#[tokio::test]
+async fn a_refused_attribute_does_not_keep_a_user_enabled() {
+    for (head, end) in [("400 Bad Request", "failed 400"), ("501 Not Implemented", "failed 501")] {
+        let site = Site::new(PLAIN).await;
+        let ([ada, ..], _) = site.staff().await;
+        site.pin(ChangeMethod::Patch).await;
+        site.answer(|request| request.body.to_string().contains("userName"), head);
+
+        site.world.change(ada, RENAME_AND_DISABLE).await;
+        site.deliver().await;
+
+        assert_eq!((&site.mock.named("ada")["active"], site.last_end().await), (&json!(false), end.into()));
+        assert_eq!(site.in_doubt().await, [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_refused_name_does_not_keep_a_leaver_in_the_group() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], staff) = site.staff().await;
+    site.answer(|request| operation(request).1 == "displayName", "403 Forbidden");
+
+    site.world.database.execute("update postrider_identity.groups set name = 'Crew'").await;
+    site.world.leave(staff, ada).await;
+    site.deliver().await;
+
+    assert_eq!((site.mock.members("Staff"), site.last_end().await), (vec!["ben".into()], "failed 403".into()));
+}
+
+#[tokio::test]
+async fn a_deleted_user_is_disabled_if_the_destination_does_not_delete() {
+    for (head, end) in
+        [(NO_CONTENT, "succeeded"), ("405 Method Not Allowed", "succeeded"), ("403 Forbidden", "failed 403")]
+    {
+        let site = Site::new(PLAIN).await;
+        let ([.., eve], _) = site.staff().await;
+        site.answer(|request| request.method == "DELETE", head);
+
+        site.world.purge(eve).await;
+        site.deliver().await;
+
+        assert_eq!((&site.mock.named("eve")["active"], site.last_end().await), (&json!(false), end.into()), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn a_stranger_who_gets_a_deleted_users_id_at_once_is_left_alone() {
+    for (external_id, end) in [(json!("other"), "succeeded"), (Value::Null, "failed access_remains")] {
+        let site = Site::new(PLAIN).await;
+        let ([.., eve], _) = site.staff().await;
+        let zoe =
+            json!({ "id": site.mock.named("eve")["id"], "userName": "zoe", "active": true, "externalId": external_id });
+        let newcomer = zoe.clone();
+        site.take_up(move |request, mock| {
+            (request.method == "DELETE").then(|| mock.put("Users", &newcomer)).map(|_| reply(NO_CONTENT, ""))
+        });
+
+        site.world.purge(eve).await;
+
+        assert_eq!(site.deliver().await, "DELETE GET");
+        assert_eq!((site.mock.named("zoe"), site.last_end().await), (zoe, end.into()));
+    }
+}
+
+#[tokio::test]
+async fn an_owner_whom_the_destination_keeps_locks_no_other_leaver_in_and_no_joiner_out() {
+    for profile in [PLAIN, HIDDEN_MEMBERS] {
+        let site = Site::new(profile).await;
+        let ([ada, ben, eve], staff) = site.staff().await;
+        site.take_up(|request, mock| {
+            let owner = mock.named("ada")["id"].as_str().unwrap().to_owned();
+            let removes_owner =
+                operation(request).0 == "remove" && request.body.to_string().contains(&format!("\"{owner}"));
+            match sends_whole_list(request) {
+                true => Some(reply(NO_CONTENT, "")),
+                false => removes_owner.then(|| reply("403 Forbidden", "")),
+            }
+        });
+
+        site.world.leave(staff, ada).await;
+        site.world.leave(staff, ben).await;
+        site.world.join(staff, eve).await;
+        site.deliver().await;
+
+        assert_eq!(
+            (site.mock.members("Staff"), site.in_doubt().await),
+            (vec!["ada".into(), "eve".into()], vec!["ada".into()])
+        );
+        assert_eq!(site.last_end().await, "failed access_remains");
+    }
+}
+
+#[tokio::test]
+async fn a_destination_that_hides_the_result_or_refuses_reads_is_believed() {
+    let reads_one = |request: &Request| !is_change(request) && !request.target.contains("count=");
+    for (profile, refusal) in [
+        (HIDDEN_ACTIVE, None),
+        (HIDDEN_MEMBERS, None),
+        (PLAIN, Some("403 Forbidden")),
+        (PLAIN, Some("500 Internal Server Error")),
+    ] {
+        let site = Site::new(profile).await;
+        let ([ada, ben, eve], staff) = site.staff().await;
+        refusal.inspect(|head| site.answer(reads_one, head));
+
+        site.world.leave(staff, ada).await;
+        site.world.change(ben, DISABLE).await;
+        site.world.purge(eve).await;
+
+        assert!(!site.deliver().await.contains("PUT"));
+        assert_eq!(site.mock.everything(), site.world.everything().await);
+        assert!(site.world.ends().await.iter().all(|end| !end.starts_with("failed")), "{refusal:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_proxys_200_ends_no_access_whenever_the_route_comes_back() {
+    let hidden = Profile { shows_members: false, ..HIDDEN_ACTIVE };
+    for (profile, page, lost_requests) in [
+        (PLAIN, "", 1),
+        (hidden, "", 1),
+        (hidden, "<h1>Welcome</h1>", 2),
+        (hidden, r#"{"status":"ok"}"#, 3),
+        (PLAIN, "", 6),
+    ] {
+        let site = Site::new(profile).await;
+        let ([ada, ben, eve], staff) = site.staff().await;
+        let lose_route = || {
+            let mut left = 0..lost_requests;
+            site.take_up(move |_, _| left.next().map(|_| reply("200 OK", page)));
+        };
+
+        lose_route();
+        site.world.leave(staff, ada).await;
+        let mut methods = site.deliver().await;
+        lose_route();
+        site.world.change(ben, DISABLE).await;
+        methods += &site.deliver().await;
+        lose_route();
+        site.world.purge(eve).await;
+        methods += &site.deliver().await;
+
+        assert_eq!(site.mock.everything(), site.world.everything().await, "{page} for {lost_requests} requests");
+        assert!(!methods.contains("PUT"), "{methods}");
+    }
+}
+
+#[tokio::test]
+async fn a_web_page_confirms_no_other_change_either() {
+    let played = Played::new(&[("", "200 OK", "<h1>Welcome</h1>")]).await.linked("7", None, true).await;
+    assert!(matches!(played.attempt().await, Outcome::Retry { reason, .. } if reason.to_string() == "not_scim"));
+
+    played.answer(&[("PATCH", "200 OK", "")]);
+    assert_eq!(played.attempt().await, Outcome::Succeeded);
+}
+
+#[tokio::test]
+async fn a_test_message_passes_only_at_scim() {
+    for (body, is_passed) in
+        [("<h1>Welcome</h1>", false), ("", false), (r#"{"status":"ok"}"#, false), (NOTHING_FOUND, true)]
+    {
+        let site = Site::new(PLAIN).await;
+        site.take_up(move |_, _| Some(reply("200 OK", body)));
+        let mut lease = lease_about(site.destination, Subject::Group(GroupId(Uuid::nil())));
+        lease.delivery.payload = json!({ "test": true }).to_string();
+
+        let outcome = site.world.channel().transport(&site.world.reads()).attempt(&lease).await.outcome;
+
+        assert_eq!(outcome == Outcome::Succeeded, is_passed, "{body}: {outcome:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_user_whom_the_destination_enables_at_her_creation_is_disabled() {
+    let site = Site::new(PLAIN).await;
+    site.take_up(|request, mock| {
+        let mut user = (request.method == "POST").then(|| request.body.clone())?;
+        user["active"] = json!(true);
+        mock.put("Users", &user);
+        Some(reply("201 Created", &mock.named("ada").to_string()))
+    });
+
+    site.world.change(site.world.account("ada").await, DISABLE).await;
+    site.deliver().await;
+
+    assert_eq!(site.mock.named("ada")["active"], json!(false));
+}
