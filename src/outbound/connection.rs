@@ -3,16 +3,21 @@
 //! It checks no address, so it is only for servers that the operator names, such as a mail provider's API.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use http_body_util::Full;
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper::{Request, Response};
 use postrider_actors::Reason;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
 
 use super::exchange::{ExchangeError, Http1Connection, StreamingResponse, classify_http_error};
 use super::reply::next_frame;
 use super::track_last_request;
+
+/// The longest wait for the body of a 5xx.
+const SERVER_ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct HttpConnection {
     /// `None` once the connection has ended, or a request was dropped halfway.
@@ -42,7 +47,7 @@ impl HttpConnection {
     }
 
     /// Sends a request once. A response whose body breaks off, or exceeds the read limit, counts as none. A 5xx
-    /// counts anyway, because its status says enough, and a proxy's error page can be large.
+    /// counts anyway, because its status says enough, and a proxy's error page can be large or slow.
     pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Vec<u8>>, RequestError> {
         // The server may have closed a kept connection meanwhile.
         if self.is_used && !self.is_ready() {
@@ -56,19 +61,30 @@ impl HttpConnection {
             ExchangeError::Unsent(_) => RequestError::Unsent,
             ExchangeError::Failed(reason) => RequestError::NoResponse(reason),
         })?;
-        let (head, mut body) = response.into_parts();
+
+        let (head, body) = response.into_parts();
         let mut bytes = Vec::new();
-        while let Some(frame) = next_frame(&mut body, &mut connection).await {
-            let frame = match frame {
-                Ok(frame) => frame,
-                Err(_) if head.status.is_server_error() => return Ok(Response::from_parts(head, bytes)),
-                Err(error) => return Err(RequestError::NoResponse(classify_http_error(&error))),
-            };
-            if let Some(data) = frame.data_ref() {
-                bytes.extend_from_slice(data);
-            }
+        let read = read_body(body, &mut connection, &mut bytes);
+        if head.status.is_server_error() {
+            let is_whole = timeout(SERVER_ERROR_BODY_TIMEOUT, read).await == Ok(Ok(()));
+            self.inner = connection.filter(|_| is_whole);
+        } else {
+            read.await.map_err(RequestError::NoResponse)?;
+            self.inner = connection;
         }
-        self.inner = connection;
         Ok(Response::from_parts(head, bytes))
     }
+}
+
+async fn read_body(
+    mut body: Incoming,
+    connection: &mut Option<Http1Connection>,
+    bytes: &mut Vec<u8>,
+) -> Result<(), Reason> {
+    while let Some(frame) = next_frame(&mut body, connection).await {
+        if let Some(data) = frame.map_err(|error| classify_http_error(&error))?.data_ref() {
+            bytes.extend_from_slice(data);
+        }
+    }
+    Ok(())
 }

@@ -23,9 +23,17 @@ const MAX_LIFETIME: Duration = Duration::from_secs(60);
 /// The most connections that the process keeps, for all clients and destinations together.
 const MAX_IDLE_CONNECTIONS: usize = 1024;
 
-/// Each idle connection has one of these permits.
-static IDLE_PERMITS: LazyLock<Semaphore> =
-    LazyLock::new(|| Semaphore::new(MAX_IDLE_CONNECTIONS.min(max_idle_connections())));
+/// Each connection that outlasts its attempt has one of these permits.
+static IDLE_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_kept_connections()));
+
+pub(super) fn max_kept_connections() -> usize {
+    MAX_IDLE_CONNECTIONS.min(max_idle_connections())
+}
+
+/// Counts a connection that outlasts its attempt. `None` if the process has too many.
+pub(super) fn try_reserve_connection() -> Option<SemaphorePermit<'static>> {
+    IDLE_PERMITS.try_acquire().ok()
+}
 
 /// The kept connections, shared by a client and its replies.
 #[derive(Clone)]
@@ -81,7 +89,7 @@ impl IdleConnections {
         {
             return;
         }
-        let Ok(_permit) = IDLE_PERMITS.try_acquire() else { return };
+        let Some(_permit) = try_reserve_connection() else { return };
         let mut state = self.0.state.locked();
         state.by_destination.entry(destination).or_default().push(IdleConnection {
             connection,

@@ -10,7 +10,7 @@
 //! - One deadline covers the whole attempt.
 //! - There is no proxy, no redirect and no hidden second send, and no connection that has served another URL is used.
 //! - Once the call's future and its [`Reply`] are dropped, nothing runs on except the task that closes kept
-//!   connections.
+//!   connections. In an attempt of a running channel, the rest of the body is still read, until the same deadline.
 //! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is logged at DEBUG,
 //!   under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by dependencies.
 
@@ -41,6 +41,7 @@ mod retry_after;
 mod spelling;
 pub(crate) mod tls;
 mod trace;
+pub(crate) mod unread_bodies;
 
 pub use address::{AddressPolicy, PublicAddr, RefusedAddress};
 #[cfg(feature = "embed")]

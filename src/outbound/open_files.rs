@@ -18,7 +18,7 @@ pub(crate) fn max_sender_slots() -> usize {
     limit() / 4
 }
 
-/// The most idle connections of all HTTPS clients.
+/// The most idle connections of all HTTPS clients, including those whose body is read after the attempt.
 pub(crate) fn max_idle_connections() -> usize {
     limit() / 4
 }

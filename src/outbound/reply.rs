@@ -1,4 +1,4 @@
-//! A receiver's response. The head is there at once; the body is read only if the caller asks for it.
+//! A receiver's response. The head is there at once; the body is read on request, or after the response is dropped.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::exchange::{Http1Connection, StreamingResponse, classify_http_error};
 use super::idle_connections::IdleConnections;
 use super::retry_after::{parse_http_date, retry_after};
+use super::unread_bodies::read_later;
 
 /// The most bytes of a body that are read.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -24,20 +25,30 @@ pub const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The longest wait for a body that only the log needs.
 const PREVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A complete head. The status counts, even if the body then breaks off. Dropping the reply closes the connection,
-/// unless the whole response has arrived: then the connection is kept for a moment for the next attempt to the
-/// destination.
+/// A complete head. The status counts, even if the body then breaks off. After the whole response, the connection is
+/// kept for a moment for the next attempt to the destination.
+///
+/// If a channel's attempt drops the reply earlier, Postrider reads the rest, so that the receiver's handler can finish.
+/// It reads up to [`MAX_BODY_BYTES`], until the request's deadline. Anywhere else, such as in a task that you spawn,
+/// dropping the reply closes the connection: call [`body`](Self::body) there.
 pub struct Reply {
     /// The status code (RFC 9110 15): final, or 101.
     pub status: ReplyCode,
     /// The wait that Retry-After asked for (RFC 9110 10.2.3), whatever the status.
     pub retry_after: Option<Duration>,
     headers: HeaderMap,
-    body: Incoming,
+    /// `None` only while the reply drops.
+    stream: Option<BodyStream>,
     /// The results that [`Self::preview`] has read, and the caller has not.
     read_ahead: VecDeque<Result<Option<Bytes>, Reason>>,
-    connection: Option<Http1Connection>,
     deadline: Instant,
+}
+
+/// The part of a body that has not been read, and its connection.
+struct BodyStream {
+    body: Incoming,
+    received_bytes: usize,
+    connection: Option<Http1Connection>,
     /// The kept connections to return this one to, and its destination there.
     pool: Option<(IdleConnections, String)>,
 }
@@ -76,11 +87,9 @@ impl Reply {
             status,
             retry_after,
             headers: head.headers,
-            body,
+            stream: Some(BodyStream { body, received_bytes: 0, connection: streaming.connection, pool }),
             read_ahead: VecDeque::new(),
-            connection: streaming.connection,
             deadline,
-            pool,
         })
     }
 
@@ -113,7 +122,7 @@ impl Reply {
     /// [chunk by chunk](Self::next_chunk) and keeps little of it.
     pub(crate) fn set_body_limit(&mut self, limit: usize) {
         // Without a connection, all of the body has arrived.
-        if let Some(connection) = &self.connection {
+        if let Some(BodyStream { connection: Some(connection), .. }) = &self.stream {
             connection.set_read_limit(limit);
         }
     }
@@ -150,15 +159,62 @@ impl Reply {
     }
 
     async fn receive_chunk(&mut self) -> Result<Option<Bytes>, Reason> {
+        match &mut self.stream {
+            Some(stream) => stream.receive_chunk(self.deadline).await,
+            None => Ok(None),
+        }
+    }
+}
+
+impl BodyStream {
+    async fn receive_chunk(&mut self, deadline: Instant) -> Result<Option<Bytes>, Reason> {
         loop {
-            let frame = match timeout_at(self.deadline, next_frame(&mut self.body, &mut self.connection)).await {
+            let frame = match timeout_at(deadline, next_frame(&mut self.body, &mut self.connection)).await {
                 Ok(Some(frame)) => frame.map_err(|error| classify_http_error(&error))?,
                 Ok(None) => return Ok(None),
                 Err(_) => return Err(Reason::Timeout),
             };
             if let Ok(data) = frame.into_data() {
+                self.received_bytes += data.len();
                 return Ok(Some(data)); // and no trailers
             }
+        }
+    }
+
+    /// Reads the rest of the body and discards it. Keeps the connection if the body ends within its limits.
+    async fn discard_rest(mut self, deadline: Instant) {
+        while self.received_bytes <= MAX_BODY_BYTES {
+            match self.receive_chunk(deadline).await {
+                Ok(Some(_)) => {}
+                Ok(None) => return self.keep_connection(),
+                Err(_) => return,
+            }
+        }
+    }
+
+    /// Discards the part of the body that has arrived, such as a few words behind the head. `Ready` if no more can
+    /// come, and then true if the body is whole.
+    fn discard_arrived(&mut self) -> Poll<bool> {
+        let Some(connection) = &mut self.connection else { return Poll::Ready(false) };
+        let mut context = Context::from_waker(Waker::noop());
+        let mut has_moved = false;
+
+        while !self.body.is_end_stream() {
+            match Pin::new(&mut self.body).poll_frame(&mut context) {
+                Poll::Ready(Some(Ok(frame))) => self.received_bytes += frame.data_ref().map_or(0, Bytes::len),
+                Poll::Ready(Some(Err(_))) => return Poll::Ready(false),
+                Poll::Ready(None) => break,
+                Poll::Pending if has_moved => return Poll::Pending,
+                Poll::Pending if connection.drive_once() => has_moved = true,
+                Poll::Pending => return Poll::Ready(false),
+            }
+        }
+        Poll::Ready(true)
+    }
+
+    fn keep_connection(self) {
+        if let (Some(connection), Some((pool, destination))) = (self.connection, self.pool) {
+            pool.put(destination, connection);
         }
     }
 }
@@ -179,20 +235,13 @@ pub(super) async fn next_frame(body: &mut Incoming, connection: &mut Option<Http
 
 impl Drop for Reply {
     fn drop(&mut self) {
-        let (Some(mut connection), Some((pool, destination))) = (self.connection.take(), self.pool.take()) else {
-            return;
-        };
-        // Read only the part of the body that has arrived, such as a few words behind the head. Do not wait for more.
-        let (mut context, mut moved) = (Context::from_waker(Waker::noop()), false);
-        while !self.body.is_end_stream() {
-            match Pin::new(&mut self.body).poll_frame(&mut context) {
-                Poll::Ready(Some(Ok(_))) => {}
-                Poll::Ready(None) => break,
-                Poll::Pending if !moved && connection.drive_once() => moved = true,
-                Poll::Ready(Some(Err(_))) | Poll::Pending => return,
-            }
+        let Some(mut stream) = self.stream.take() else { return };
+
+        match stream.discard_arrived() {
+            Poll::Ready(true) => stream.keep_connection(),
+            Poll::Ready(false) => {}
+            Poll::Pending => read_later(Box::pin(stream.discard_rest(self.deadline))),
         }
-        pool.put(destination, connection);
     }
 }
 

@@ -1,19 +1,28 @@
 //! Wraps a channel's transport for the engine.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
+use tokio::time::timeout_at;
 
 use super::pauses::{Moment, PauseRequests};
+use crate::outbound::unread_bodies::UnreadBodies;
 use crate::outbound::{refusal_log, track_last_request};
 use crate::queue::{Effect, Reads};
 
-/// A transport that adds the code of the receiver's response to each outcome, and makes the pauses that tests request.
+/// The wait for a body ends this long before the sender would end the attempt, so that a slow body is no timeout.
+const BODY_DEADLINE_MARGIN: Duration = Duration::from_millis(5);
+
+/// A transport that adds the code of the receiver's response to each outcome, and has that response read to its end. It
+/// also makes the pauses that tests request.
 pub(super) struct InstrumentedTransport {
     pub(super) inner: Arc<dyn Transport<Effect>>,
     pub(super) pauses: PauseRequests,
     pub(super) reads: Reads,
+    pub(super) bodies: Arc<UnreadBodies>,
 }
 
 #[async_trait]
@@ -25,7 +34,13 @@ impl Transport<Effect> for InstrumentedTransport {
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
         let _min_delay = MinRetryDelayGuard { reads: &self.reads, lease, running };
         self.pauses.pause_if_requested(lease, Moment::BeforeSend).await;
-        let attempted = attach_reply_code(lease, self.inner.attempt_with(lease, running)).await;
+
+        let attempt = attach_reply_code(lease, self.inner.attempt_with(lease, running));
+        let (attempted, unread) = self.bodies.collect(&lease.delivery, attempt).await;
+        if let Some(body) = unread {
+            let _ = timeout_at(attempt_deadline(running) - BODY_DEADLINE_MARGIN, body).await;
+        }
+
         self.pauses.pause_if_requested(lease, Moment::AfterSend).await;
         attempted
     }

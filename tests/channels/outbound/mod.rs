@@ -13,3 +13,4 @@ mod named_certificates;
 mod resolver;
 mod retry_after;
 mod trace;
+mod unread_bodies;

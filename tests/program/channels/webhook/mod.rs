@@ -425,6 +425,31 @@ async fn silent_endpoints_delay_no_other_and_the_slots_follow_the_flag_and_the_l
 }
 
 #[tokio::test]
+async fn responses_that_never_end_stay_within_the_limit_of_open_files() {
+    let endless = vec![Step::Send(b"HTTP/1.1 200 OK\r\n\r\n".to_vec()), Step::AwaitClose];
+    let site = WebhookFixture::new(endless).await;
+    site.add("acme", &["--ordered"]).await;
+    for _ in 0..18 {
+        site.send("acme", "invoice.paid", json!({})).await;
+    }
+
+    let mut limited = tokio::process::Command::new("sh");
+    limited.args(["-c", r#"ulimit -n 128 && exec "$0" "$@""#, env!("CARGO_BIN_EXE_postrider"), "serve"]);
+    limited.args(["--listen", "127.0.0.1:0", "--name-server", "127.0.0.1:9", "--webhook-key", &site.key]);
+    limited.args(["--database-url", &site.database.url(), "--extra-roots", site.receiving.roots()]);
+    limited.args(NO_TIMEOUTS).args(LOOPBACK).env_clear().kill_on_drop(true);
+    let _serve = Serve::of(&site.scratch, limited).await;
+    eventually(TIMEOUT, "the handlers begin", async || site.messages().len() >= 17).await;
+
+    // An eighth of the files is for responses without an attempt. The next response keeps its slot, and so its key.
+    let succeeded = "select count(*) from postrider.deliveries where status = 'succeeded'";
+    site.add("globex", &[]).await;
+    site.send("globex", "invoice.paid", json!({})).await;
+    eventually(TIMEOUT, "another customer gets its message", async || site.messages().len() >= 18).await;
+    assert_eq!(site.database.scalar::<i64>(succeeded).await, 16);
+}
+
+#[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
     let site = WebhookFixture::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
     for _ in 0..sized(4, 12) {

@@ -1,0 +1,132 @@
+//! Reads the bodies that attempts leave unread.
+//!
+//! A handler may send its head first and work afterwards, and many servers end it when the client hangs up. So a task
+//! reads the rest of the body, while the attempt ends with the head. Each such task needs a *place*, because it holds a
+//! socket and keeps a handler busy. An attempt that gets no place reads the body in its own slot. That slows the
+//! sending down, and cuts no handler off.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::num::NonZeroU32;
+use std::sync::{Arc, LazyLock, Mutex};
+
+use postrider_actors::Delivery;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::task::TaskTracker;
+
+use super::idle_connections::{max_kept_connections, try_reserve_connection};
+use crate::model::boxed::BoxFuture;
+use crate::model::mutex::IgnorePoison;
+
+/// As many as the largest window, which does not count these bodies.
+const MAX_PLACES_PER_OWNER: u32 = 64;
+
+/// The places of the process. They count as kept connections, and leave half of those to the receivers that end their
+/// bodies.
+static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_kept_connections() / 2));
+
+/// Reads the rest of a body, within its limits. Dropping it closes the connection.
+pub(crate) type UnreadBody = BoxFuture<'static, ()>;
+
+tokio::task_local! {
+    static ATTEMPT: AttemptScope;
+}
+
+/// The bodies of one channel that are read after their attempts.
+pub(crate) struct UnreadBodies {
+    tasks: TaskTracker,
+    owner_in_flight: Option<NonZeroU32>,
+    /// Has only owners with a place.
+    places_by_owner: Mutex<HashMap<String, u32>>,
+}
+
+struct AttemptScope {
+    bodies: Arc<UnreadBodies>,
+    owner: String,
+    max_places: u32,
+    /// A slot has room for one connection, so a later body of the same attempt replaces this one.
+    without_place: Cell<Option<UnreadBody>>,
+}
+
+struct Place {
+    bodies: Arc<UnreadBodies>,
+    owner: String,
+    _permits: [SemaphorePermit<'static>; 2],
+}
+
+impl UnreadBodies {
+    /// A shutdown waits for `tasks`. `owner_in_flight` is the channel's fixed limit on the concurrency of each owner.
+    pub(crate) fn new(tasks: TaskTracker, owner_in_flight: Option<NonZeroU32>) -> Arc<Self> {
+        Arc::new(Self { tasks, owner_in_flight, places_by_owner: Mutex::default() })
+    }
+
+    /// Runs an attempt of `delivery`, and also returns the body that got no place. The caller reads that before it
+    /// frees the slot.
+    pub(crate) async fn collect<T>(
+        self: &Arc<Self>,
+        delivery: &Delivery,
+        attempt: impl Future<Output = T>,
+    ) -> (T, Option<UnreadBody>) {
+        let scope = AttemptScope {
+            bodies: Arc::clone(self),
+            owner: delivery.owner.clone(),
+            max_places: self.max_places(delivery),
+            without_place: Cell::new(None),
+        };
+
+        ATTEMPT.scope(scope, async { (attempt.await, ATTEMPT.with(|scope| scope.without_place.take())) }).await
+    }
+
+    /// A fixed limit counts leases, so it covers an open response only if the attempt keeps its lease. But the head
+    /// frees an ordering key, as long as the limit has room for the key's next request.
+    fn max_places(&self, delivery: &Delivery) -> u32 {
+        match self.owner_in_flight {
+            None => MAX_PLACES_PER_OWNER,
+            Some(limit) if delivery.ordering_key.is_some() => MAX_PLACES_PER_OWNER.min(limit.get() - 1),
+            Some(_) => 0,
+        }
+    }
+}
+
+/// Has `body` read to its end. Outside an attempt it is dropped, because no shutdown would wait for it.
+pub(super) fn read_later(body: UnreadBody) {
+    let Ok(runtime) = Handle::try_current() else { return };
+
+    let _ = ATTEMPT.try_with(|scope| {
+        let Some(place) = scope.try_take_place() else {
+            scope.without_place.set(Some(body));
+            return;
+        };
+        let read = async move {
+            body.await;
+            drop(place);
+        };
+        scope.bodies.tasks.spawn_on(read, &runtime);
+    });
+}
+
+impl AttemptScope {
+    fn try_take_place(&self) -> Option<Place> {
+        let mut places = self.bodies.places_by_owner.locked();
+        let taken = places.get(&self.owner).copied().unwrap_or_default();
+        if taken >= self.max_places {
+            return None;
+        }
+
+        let permits = [PLACES.try_acquire().ok()?, try_reserve_connection()?];
+        places.insert(self.owner.clone(), taken + 1);
+        Some(Place { bodies: Arc::clone(&self.bodies), owner: self.owner.clone(), _permits: permits })
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut places = self.bodies.places_by_owner.locked();
+        if let Some((owner, taken)) = places.remove_entry(&self.owner)
+            && taken > 1
+        {
+            places.insert(owner, taken - 1);
+        }
+    }
+}
