@@ -284,25 +284,43 @@ CREATE CONSTRAINT TRIGGER deliveries_unordered_are_claimable AFTER UPDATE OF cla
 
 -- The owners whose deliveries are not sent for now.
 CREATE TABLE postrider.delivery_holds (
-    channel    text NOT NULL,
-    owner      text NOT NULL,
-    held_since timestamptz NOT NULL DEFAULT statement_timestamp(),
+    channel      text NOT NULL,
+    owner        text NOT NULL,
+    held_since   timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- The author. Null if the hold is probed.
-    held_by    text,
+    held_by      text,
     -- Unused. Replicas of 0.3.0 still write it.
-    is_soft    boolean NOT NULL DEFAULT false,
+    is_soft      boolean NOT NULL DEFAULT false,
     -- operator, customer or automatic.
-    kind       text NOT NULL DEFAULT 'operator',
+    kind         text NOT NULL DEFAULT 'operator',
     -- One delivery at a time tests the receiver, and a success ends the hold. The others go on ageing.
-    is_probed  boolean NOT NULL DEFAULT false,
+    is_probed    boolean NOT NULL DEFAULT false,
     -- Test messages that get one attempt in spite of the hold.
-    tests      uuid[],
+    tests        uuid[],
+    -- The webhook customer whose hold this one is part of. That hold is the row with the customer as its owner.
+    customer     text,
+    -- The start of a customer's own hold, which applies again when this hold of an operator ends.
+    paused_since timestamptz,
+    -- The author of the hold that began at paused_since.
+    paused_by    text,
     PRIMARY KEY (channel, owner)
 );
+
+-- Finds the holds that end with their customer's.
+CREATE INDEX delivery_holds_by_customer ON postrider.delivery_holds (customer)
+    WHERE customer IS NOT NULL;
+
+CREATE CONSTRAINT TRIGGER delivery_holds_cover_at_commit AFTER INSERT ON postrider.delivery_holds DEFERRABLE INITIALLY DEFERRED
+    FOR EACH ROW WHEN (new.channel = 'webhook' AND new.kind = 'operator' AND new.customer IS NULL)
+    EXECUTE FUNCTION postrider.check_customer_hold('at commit');
 
 CREATE TRIGGER delivery_holds_end AFTER DELETE ON postrider.delivery_holds
     FOR EACH ROW
     EXECUTE FUNCTION postrider.end_hold();
+
+CREATE CONSTRAINT TRIGGER delivery_holds_uncover_at_commit AFTER DELETE ON postrider.delivery_holds DEFERRABLE INITIALLY DEFERRED
+    FOR EACH ROW WHEN (old.channel = 'webhook' AND old.kind = 'operator' AND old.customer IS NULL)
+    EXECUTE FUNCTION postrider.check_customer_hold('at commit');
 
 -- The pace of owners that are or were held, paused or under a rate. Written in transactions of milliseconds.
 CREATE TABLE postrider.delivery_lanes (
@@ -607,6 +625,14 @@ CREATE TABLE postrider.webhook_endpoints (
 );
 
 CREATE INDEX webhook_endpoints_by_owner ON postrider.webhook_endpoints (owner, id);
+
+CREATE TRIGGER webhook_endpoints_check_hold AFTER INSERT OR UPDATE OF owner ON postrider.webhook_endpoints
+    FOR EACH ROW
+    EXECUTE FUNCTION postrider.check_customer_hold('at once');
+
+CREATE CONSTRAINT TRIGGER webhook_endpoints_check_hold_at_commit AFTER INSERT OR UPDATE OF owner ON postrider.webhook_endpoints DEFERRABLE INITIALLY DEFERRED
+    FOR EACH ROW
+    EXECUTE FUNCTION postrider.check_customer_hold('at commit');
 
 CREATE TRIGGER webhook_endpoints_note_former_url BEFORE UPDATE OF url ON postrider.webhook_endpoints
     FOR EACH ROW WHEN (old.url <> COALESCE(new.url, ''))

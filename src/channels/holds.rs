@@ -3,8 +3,8 @@
 use postrider_actors::ChannelName;
 use sqlx::{Connection, PgConnection};
 
-use super::{built_in, receiver_names, receivers_of};
-use crate::model::names::{ANNOUNCEMENT, EMAIL, parse_channel_name};
+use super::{built_in, receiver_names, receivers_named, receivers_of};
+use crate::model::names::{ANNOUNCEMENT, EMAIL, WEBHOOK, parse_channel_name};
 use crate::queue::messages::format_timestamp;
 use crate::queue::{self, Filter, HeldChannel, Operator};
 use crate::receivers;
@@ -87,7 +87,7 @@ pub fn other_mail(channel: &str) -> Option<&'static str> {
     }
 }
 
-/// Whether one of `owners` is a registered receiver or has deliveries. If not, their hold stops nothing now.
+/// Whether one of `owners` is a registered receiver, is a known customer or has deliveries. If not, it may be mistyped.
 ///
 /// # Errors
 /// The database failed.
@@ -99,6 +99,13 @@ pub async fn any_is_known(
     for owner in owners {
         let theirs = Filter { channel: Some(channel.clone()), owner: Some(owner.clone()), ..Filter::default() };
         if !queue::search(&mut *connection, &theirs, 1).await?.rows.is_empty() {
+            return Ok(true);
+        }
+
+        if channel.as_str() == WEBHOOK
+            && (!receivers_named(connection, Some(channel), owner).await?.is_empty()
+                || receivers::is_known_customer(connection, owner).await?)
+        {
             return Ok(true);
         }
     }

@@ -13,7 +13,7 @@ pub mod mail;
 pub(crate) mod offload;
 mod old_url;
 pub(crate) mod origin;
-mod receivers;
+pub(crate) mod receivers;
 mod resend;
 pub mod scim;
 pub mod simple;

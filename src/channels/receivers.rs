@@ -6,7 +6,7 @@ use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use super::{logout, mail, scim, ssf, webhook};
-use crate::model::names::SCIM;
+use crate::model::names::{SCIM, WEBHOOK};
 use crate::queue::{self, Operator, Problem};
 use crate::receivers::{self, Receiver, Receivers};
 
@@ -45,9 +45,12 @@ pub async fn receivers_named(
 /// The owners that an operator means by `owner`: the receivers with that name, or else `owner` itself. In a mail channel,
 /// an address, a handle or the host's id of an account stands for all owners of that person's mail.
 ///
-/// For webhooks, a customer stands for the endpoints that it has now. Pass each result to [`queue::hold`],
-/// [`queue::release`] or [`Filter::owner`](queue::Filter::owner). Your id of an account covers the mail that names it
-/// with [`Mail::about`](crate::Mail::about), so ask for the address too:
+/// For webhooks, a customer stands for the endpoints that it has now. To hold its later endpoints too, pass its name
+/// straight to [`queue::hold`].
+///
+/// Pass each result to [`queue::hold`], [`queue::release`] or [`Filter::owner`](queue::Filter::owner).
+/// Your id of an account covers the mail that names it with [`Mail::about`](crate::Mail::about), so ask for the address
+/// too:
 ///
 /// ```
 /// use postrider::channels::{Email, owners_meant};
@@ -77,6 +80,22 @@ pub async fn owners_meant(
         return mail::find_owners_of_person(connection, channel, owner, named).await;
     }
     Ok(if named.is_empty() { vec![owner.to_owned()] } else { named })
+}
+
+/// The owners that a hold of `name` is stored for: a webhook customer itself, or else those of [`owners_meant`].
+///
+/// # Errors
+/// The database failed.
+pub async fn owners_to_hold(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+) -> Result<Vec<String>, sqlx::Error> {
+    let meant = owners_meant(connection, channel, name).await?;
+    let has_endpoints = channel.as_str() == WEBHOOK
+        && meant != [name]
+        && !receivers::find(&webhook::Endpoints, connection, &[], Some(name)).await?.is_empty();
+    Ok(if has_endpoints { vec![name.to_owned()] } else { meant })
 }
 
 /// Releases an owner of any channel. A registered receiver is released as [`receivers::release`] does it.

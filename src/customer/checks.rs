@@ -49,7 +49,8 @@ pub(super) async fn check_redirect(
     Ok(())
 }
 
-/// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold.
+/// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold of one endpoint. A
+/// hold of the whole customer covers the new endpoint.
 pub(super) async fn check_can_add_endpoint(caller: &Caller, transaction: &mut PgConnection) -> Result<(), ActionError> {
     let Some(customer) = caller.customer() else { return Ok(()) };
     // Requests that add at the same time must count each other.
@@ -57,7 +58,7 @@ pub(super) async fn check_can_add_endpoint(caller: &Caller, transaction: &mut Pg
         "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.endpoints of ' || $1, 0))";
     sqlx::query(lock).bind(customer).execute(&mut *transaction).await?;
     let (endpoints, held): (i64, i64) = sqlx::query_as(
-        "select pg_catalog.count(*), pg_catalog.count(*) filter (where h.kind = 'operator')
+        "select pg_catalog.count(*), pg_catalog.count(*) filter (where h.kind = 'operator' and h.customer is null)
            from postrider.webhook_endpoints e
            left join postrider.delivery_holds h on h.channel = 'webhook' and h.owner = e.id::text
           where e.owner = $1",
@@ -89,6 +90,18 @@ pub(super) async fn mark_url_as_customer_chosen(
         let note =
             "update postrider.webhook_endpoints set customer_url = url where id = $1::uuid and url is distinct from $2";
         sqlx::query(note).bind(id).bind(earlier).execute(transaction).await?;
+    }
+    Ok(())
+}
+
+/// Refuses a removal that would end an operator's hold. A hold of the whole customer outlasts its endpoints.
+pub(super) async fn check_can_remove(
+    caller: &Caller,
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+) -> Result<(), ActionError> {
+    if !queue::is_held_with_customer(transaction, &receiver.channel, &receiver.id).await? {
+        check_no_operator_hold(caller, transaction, receiver).await?;
     }
     Ok(())
 }

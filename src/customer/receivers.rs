@@ -161,9 +161,9 @@ async fn find_removable<K: ManagedKind>(
     id: &str,
 ) -> Result<VisibleReceiver, ActionError> {
     let receiver = find::<K>(caller, connection, id).await?;
-    // A removal ends the hold. The lock is given up again, because a removal locks deliveries before holds.
+    // The lock is given up again, because a removal locks deliveries before holds.
     let mut check = connection.begin().await?;
-    checks::check_no_operator_hold(caller, &mut check, &receiver).await?;
+    checks::check_can_remove(caller, &mut check, &receiver).await?;
     check.rollback().await?;
     Ok(receiver)
 }

@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 19;
+pub(crate) const REVISION: i32 = 20;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type SqlFunction = (&'static str, &'static str);
@@ -43,6 +43,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "refuse_broken_rule",
         "refuse_destination",
         "release_bodies",
+        "release_owners",
         "results",
         "schedule",
         "try_call",
@@ -50,8 +51,10 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "with_attempt",
     ]
     "channels": [
+        "apply_customer_hold",
         "built_in_fields",
         "channel_of_bulk_mail",
+        "check_customer_hold",
         "check_mail_attachments",
         "check_mail_content",
         "check_mail_headers",

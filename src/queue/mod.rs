@@ -160,7 +160,7 @@ pub use self::owners::counts::{OwnerCount, count_by_owner, owners};
 pub use self::owners::holds::{HeldOwner, Hold, hold, holds, release};
 pub(crate) use self::owners::holds::{delete_owner_state, exempt_test_from_hold, hold_owners, set_owner_rate};
 #[cfg(any(feature = "embed", feature = "http"))]
-pub(crate) use self::owners::holds::{hold_with_kind, lock_hold};
+pub(crate) use self::owners::holds::{hold_with_kind, is_held_with_customer, lock_hold};
 pub(crate) use self::owners::probes::make_next_probe;
 use self::problem_watch::ProblemWatch;
 use self::replicas::heartbeat::Membership;

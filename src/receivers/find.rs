@@ -9,7 +9,8 @@ use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use super::{Receiver, ReceiverKind, Receivers};
+use super::{Receiver, ReceiverKind, Receivers, is_known_customer};
+use crate::model::names::WEBHOOK;
 use crate::queue::{HoldKind, holds};
 
 /// The receiver with this id, if there is one.
@@ -25,7 +26,8 @@ pub async fn get(
 }
 
 /// The receivers with this name. There are none if `name` is also a receiver's id, because an id always means itself.
-/// An endpoint has its customer's name, and the one that lists show, such as `acme (billing)`.
+/// An endpoint has its customer's name, and the one that lists show, such as `acme (billing)`. If a customer is
+/// known by exactly that name, the name means that customer, even while it has no endpoint.
 ///
 /// # Errors
 /// The database failed.
@@ -39,12 +41,19 @@ pub async fn named(
         return Ok(Vec::new());
     }
     let mut found = find(receivers, connection, &[name], Some(name)).await?;
+    let is_exact = !found.is_empty();
+
     // `acme (billing)` is one endpoint of a customer, whose own name may have brackets too.
     for (end, _) in name.match_indices(" (") {
         if found.is_empty() {
             found = find(receivers, connection, &[], Some(&name[..end])).await?;
             found.retain(|receiver| receiver.name == name);
         }
+    }
+
+    let is_by_description = !is_exact && found.iter().any(|receiver| receiver.channel.as_str() == WEBHOOK);
+    if is_by_description && is_known_customer(connection, name).await? {
+        return Ok(Vec::new());
     }
     Ok(if found.iter().any(|receiver| receiver.id == name) { Vec::new() } else { found })
 }

@@ -145,7 +145,7 @@ pub async fn hold(connection: &mut PgConnection, receiver: &Receiver, by: &Opera
     queue::hold(connection, &receiver.channel, &receiver.id, by).await
 }
 
-/// Ends a hold of any kind. Returns false if the receiver was not held.
+/// Ends a hold of any kind, as [`queue::release`] describes. Returns false if the receiver was not held.
 ///
 /// This also ends an operator's hold. For a webhook customer's request, use [`Customer::release`](crate::Customer::release).
 ///

@@ -14,6 +14,7 @@ mod backlog;
 mod changes;
 mod error;
 mod find;
+mod known_customer;
 mod lifecycle;
 mod test_message;
 #[cfg(any(feature = "embed", feature = "http"))]
@@ -34,6 +35,7 @@ pub use self::error::{ReceiverError, refusal};
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
 pub(crate) use self::find::{can_read_tables, find, find_by_id_name_or_url};
+pub(crate) use self::known_customer::is_known_customer;
 pub(crate) use self::lifecycle::cancel_unfinished;
 pub use self::lifecycle::{Change, Changed, add, at_old_url, change, hold, release, remove};
 #[cfg(any(feature = "embed", feature = "http"))]

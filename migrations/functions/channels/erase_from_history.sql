@@ -66,6 +66,7 @@ begin
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
+                           ('postrider.delivery_holds', 'paused_by', 'paused_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),
                            ('postrider.operator_plans', 'act', 'planned_at'),
                            ('postrider_identity.announcements', 'created_by', 'created_at')) as p (name, author, since)

@@ -50,7 +50,11 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
                          where d.channel = $1 and d.status = 'succeeded'
                            and d.status_since > pg_catalog.statement_timestamp() - interval '1 hour' limit $2) w) as succeeded_lately,
                     (select pg_catalog.count(*) from (
-                        select from postrider.delivery_holds h where h.channel = $1 limit $2) c) as held",
+                        select from postrider.delivery_holds h
+                         where h.channel = $1
+                           and (h.channel <> 'webhook'
+                                or not exists (select from postrider.delivery_holds part where part.customer = h.owner))
+                         limit $2) c) as held",
         )
         .bind(channel)
         .bind(MAX_COUNT + 1)

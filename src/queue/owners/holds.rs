@@ -10,8 +10,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
+use super::customer_holds;
 use crate::model::hold::HoldKind;
-use crate::queue::operate::action_log::{log_action, log_actions};
+use crate::queue::operate::action_log::log_actions;
 use crate::queue::operate::single::Operator;
 use crate::queue::sql::was_asked_to_wait;
 
@@ -42,13 +43,18 @@ pub struct Hold {
     pub held: HeldOwner,
     /// `None` if the owner is not held, but its receiver asked for a wait.
     pub hold_kind: Option<HoldKind>,
+    /// The owner is an endpoint that is held because its customer is.
+    #[serde(skip)]
+    #[sqlx(default)]
+    is_of_customer: bool,
 }
 
 impl Hold {
     /// Says why the owner waits.
     pub fn words(&self) -> String {
         let asked = || "the receiver asked for a wait".to_owned();
-        self.hold_kind.map_or_else(asked, |kind| kind.words(self.held.held_by.as_deref()))
+        let words = self.hold_kind.map_or_else(asked, |kind| kind.words(self.held.held_by.as_deref()));
+        if self.is_of_customer { format!("customer {words}") } else { words }
     }
 }
 
@@ -57,9 +63,13 @@ impl Hold {
 /// release. Records an `owner_held` event with the operator's name. Returns false if an operator already
 /// holds the owner.
 ///
-/// **Get `owner` from [`owners_meant`](crate::channels::owners_meant),** which has an example. The stored owner of an
-/// e-mail or a webhook is a UUID. With an address, your own id of an account or a customer, this call returns true and
-/// holds nothing.
+/// For webhooks, `owner` is an endpoint's id or a customer's exact name. A customer's hold also covers its later
+/// endpoints. Use READ COMMITTED, because a higher isolation level misses an endpoint that is added during the
+/// transaction.
+///
+/// **For mail, get `owner` from [`owners_meant`](crate::channels::owners_meant),** which has an example. The stored
+/// owner of an e-mail is a UUID. With an address or your own id of an account, this call returns true and holds
+/// nothing.
 ///
 /// # Errors
 /// The database failed.
@@ -72,7 +82,8 @@ pub async fn hold(
     hold_with_kind(connection, channel, owner, HoldKind::Operator, by).await
 }
 
-/// Like [`hold`], for any kind. Each hold replaces one that is probed, and an operator's replaces all others.
+/// Like [`hold`], for any kind. Each hold replaces one that is probed, and an operator's replaces an automatic
+/// one. A customer's hold lies under an operator's, whichever came first, and applies again when that ends.
 pub(crate) async fn hold_with_kind(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -81,14 +92,24 @@ pub(crate) async fn hold_with_kind(
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    if hold_owners(&mut transaction, channel, &[owner.to_owned()], kind, by).await?.is_empty() {
-        return Ok(false);
+    let mut held = store_holds(&mut transaction, channel, &[owner.to_owned()], kind, by).await?;
+
+    if kind == HoldKind::Operator {
+        // The history names a customer only if it has no endpoint to name.
+        let endpoints = customer_holds::apply_to_endpoints(&mut transaction, channel, owner).await?;
+        if !endpoints.is_empty() {
+            held = endpoints;
+        }
+    } else if kind == HoldKind::Customer && held.is_empty() {
+        held = store_under_operator_hold(&mut transaction, channel, owner, by).await?;
     }
+
+    log_hold_actions(&mut transaction, "owner_held", channel, &held, by).await?;
     transaction.commit().await?;
-    Ok(true)
+    Ok(!held.is_empty())
 }
 
-/// Like [`hold_with_kind`], for several owners in the caller's transaction. Returns those whose hold is new.
+/// Holds several owners of deliveries in the caller's transaction. Returns those whose hold is new.
 pub(crate) async fn hold_owners(
     transaction: &mut PgConnection,
     channel: &ChannelName,
@@ -96,14 +117,28 @@ pub(crate) async fn hold_owners(
     kind: HoldKind,
     by: &Operator,
 ) -> Result<Vec<String>, sqlx::Error> {
-    let held: Vec<String> = sqlx::query_scalar(
+    let held = store_holds(transaction, channel, owners, kind, by).await?;
+    log_hold_actions(transaction, "owner_held", channel, &held, by).await?;
+    Ok(held)
+}
+
+async fn store_holds(
+    transaction: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[String],
+    kind: HoldKind,
+    by: &Operator,
+) -> Result<Vec<String>, sqlx::Error> {
+    sqlx::query_scalar(
         "insert into postrider.delivery_holds as h (channel, owner, kind, held_by)
          select distinct $1, o.owner, $3, $4
            from pg_catalog.unnest($2::text[]) as o (owner)
           order by o.owner -- so that two replicas cannot deadlock
              on conflict (channel, owner) do update
             set kind = excluded.kind, held_by = excluded.held_by, is_probed = false,
-                held_since = pg_catalog.statement_timestamp(), tests = null
+                held_since = pg_catalog.statement_timestamp(), tests = null,
+                paused_since = case when h.kind = 'customer' then h.held_since end,
+                paused_by = case when h.kind = 'customer' then h.held_by end
           where h.is_probed or (excluded.kind = 'operator' and h.kind <> 'operator')
       returning h.owner",
     )
@@ -111,13 +146,23 @@ pub(crate) async fn hold_owners(
     .bind(owners)
     .bind(kind.as_str())
     .bind(by.name())
-    .fetch_all(&mut *transaction)
-    .await?;
-    if !held.is_empty() {
-        let actions: Vec<Value> = held.iter().map(|owner| action_payload(channel, owner, by)).collect();
-        log_actions(transaction, "owner_held", &actions).await?;
-    }
-    Ok(held)
+    .fetch_all(transaction)
+    .await
+}
+
+/// Notes a customer's hold of an owner that an operator holds. Returns the owner if the customer's hold is new.
+async fn store_under_operator_hold(
+    transaction: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    by: &Operator,
+) -> Result<Vec<String>, sqlx::Error> {
+    let pause = sqlx::query_scalar(
+        "update postrider.delivery_holds h set paused_since = pg_catalog.statement_timestamp(), paused_by = $3
+          where h.channel = $1 and h.owner = $2 and h.kind = 'operator' and h.paused_since is null
+      returning h.owner",
+    );
+    pause.bind(channel.as_str()).bind(owner).bind(by.name()).fetch_all(transaction).await
 }
 
 /// Lets a test message have one attempt although its owner is held. Does nothing if the owner is not held.
@@ -155,20 +200,13 @@ pub(crate) async fn lock_hold(
     sqlx::query_scalar(hold).bind(channel.as_str()).bind(owner).fetch_optional(transaction).await
 }
 
-async fn end_hold(transaction: &mut PgConnection, channel: &ChannelName, owner: &str) -> Result<bool, sqlx::Error> {
-    let is_held = lock_hold(&mut *transaction, channel, owner).await?.is_some();
-    if is_held {
-        let delete = "delete from postrider.delivery_holds where channel = $1 and owner = $2";
-        sqlx::query(delete).bind(channel.as_str()).bind(owner).execute(transaction).await?;
-    }
-    Ok(is_held)
-}
-
 /// Ends a hold of any kind. Within seconds the owner's deliveries go out again, the oldest first, few at first and then
 /// faster. MAX_AGE starts over for those that waited, unless [`Limits::hold_after`](crate::Limits::hold_after) began the
 /// hold. Records an `owner_released` event with the operator's name. Returns false if the owner was not held.
 ///
-/// Get `owner` from [`owners_meant`](crate::channels::owners_meant), as for [`hold`].
+/// `owner` is the same as for [`hold`]. A webhook customer's name ends the customer's hold at all its endpoints, and no
+/// other hold. An endpoint's id ends one hold, in this order: an operator's hold of that endpoint, the endpoint's part
+/// of the customer's hold, and the customer's pause. The customer's hold ends with its last part.
 ///
 /// # Errors
 /// The database failed.
@@ -179,16 +217,57 @@ pub async fn release(
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let was_held = end_hold(&mut transaction, channel, owner).await?;
-    if was_held {
-        log_hold_action(&mut transaction, "owner_released", channel, owner, by).await?;
+    let mut released = Vec::new();
+    if let Some(kind) = lock_hold(&mut transaction, channel, owner).await? {
+        end_locked_hold(&mut transaction, channel, owner, kind).await?;
+        released.push(owner.to_owned());
     }
+
+    let endpoints = customer_holds::apply_to_endpoints(&mut transaction, channel, owner).await?;
+    if !endpoints.is_empty() {
+        released = endpoints;
+    }
+
+    log_hold_actions(&mut transaction, "owner_released", channel, &released, by).await?;
     transaction.commit().await?;
-    Ok(was_held)
+    Ok(!released.is_empty())
+}
+
+async fn end_locked_hold(
+    transaction: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+    kind: HoldKind,
+) -> Result<(), sqlx::Error> {
+    let was_of_customer = is_held_with_customer(transaction, channel, owner).await?;
+    let end = "select postrider.release_owners(of_channel => $1, owners => array[$2])";
+    sqlx::query(end).bind(channel.as_str()).bind(owner).execute(&mut *transaction).await?;
+
+    if kind != HoldKind::Operator {
+        return Ok(());
+    }
+    match customer_holds::customer_of(transaction, channel, owner).await? {
+        Some(customer) if was_of_customer => customer_holds::end_with_last_endpoint(transaction, &customer).await,
+        Some(customer) => customer_holds::apply_to_endpoint(transaction, &customer, owner).await,
+        None => Ok(()),
+    }
+}
+
+/// Whether `owner` is an endpoint that is held because its customer is.
+pub(crate) async fn is_held_with_customer(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<bool, sqlx::Error> {
+    let is_part = sqlx::query_scalar(
+        "select exists (select from postrider.delivery_holds h
+                         where h.channel = $1 and h.owner = $2 and h.customer is not null)",
+    );
+    is_part.bind(channel.as_str()).bind(owner).fetch_one(connection).await
 }
 
 /// Lists up to `limit` owners that are held or were asked to wait, sorted by channel and owner. With `owners`, it lists
-/// no others.
+/// no others. Without them, a held webhook customer is listed by its endpoints, or by its name if it has none.
 ///
 /// # Errors
 /// The database failed.
@@ -200,12 +279,15 @@ pub async fn holds(
 ) -> Result<Vec<Hold>, sqlx::Error> {
     sqlx::query_as(concat!(
         "select coalesce(h.channel, l.channel) as channel, coalesce(h.owner, l.owner) as owner, h.kind as hold_kind, h.held_since,
-                h.held_by, case when h.is_probed is not false then l.turn_at end as next_try_at, coalesce(l.failures, 0) as failures
+                h.held_by, case when h.is_probed is not false then l.turn_at end as next_try_at,
+                coalesce(l.failures, 0) as failures, h.customer is not null as is_of_customer
            from postrider.delivery_holds h
            full join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
           where (h.owner is not null or ", was_asked_to_wait!(), ")
             and ($1::text is null or coalesce(h.channel, l.channel) = $1)
             and ($2::text[] is null or coalesce(h.owner, l.owner) = any ($2))
+            and ($2 is not null or h.channel is distinct from 'webhook'
+                 or not exists (select from postrider.delivery_holds part where part.customer = h.owner))
           order by channel, owner
           limit $3"
     ))
@@ -243,22 +325,28 @@ pub(crate) async fn delete_owner_state(
     channel: &ChannelName,
     owner: &str,
 ) -> Result<(), sqlx::Error> {
-    end_hold(&mut *connection, channel, owner).await?;
+    if lock_hold(&mut *connection, channel, owner).await?.is_some() {
+        let delete = "delete from postrider.delivery_holds where channel = $1 and owner = $2";
+        sqlx::query(delete).bind(channel.as_str()).bind(owner).execute(&mut *connection).await?;
+    }
+
     let delete = "delete from postrider.delivery_lanes where channel = $1 and owner = $2";
     sqlx::query(delete).bind(channel.as_str()).bind(owner).execute(&mut *connection).await?;
     set_owner_rate(connection, channel, owner, None).await
 }
 
-async fn log_hold_action(
+async fn log_hold_actions(
     connection: &mut PgConnection,
     kind: &str,
     channel: &ChannelName,
-    owner: &str,
+    owners: &[String],
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
-    log_action(connection, kind, &action_payload(channel, owner, by)).await
-}
+    if owners.is_empty() {
+        return Ok(());
+    }
 
-fn action_payload(channel: &ChannelName, owner: &str, by: &Operator) -> Value {
-    json!({ "channel": channel.as_str(), "owner": owner, "by": by.name() })
+    let action = |owner| json!({ "channel": channel.as_str(), "owner": owner, "by": by.name() });
+    let actions: Vec<Value> = owners.iter().map(action).collect();
+    log_actions(connection, kind, &actions).await
 }

@@ -7,6 +7,7 @@ pub(super) mod abandon;
 pub(super) mod budget;
 pub(super) mod channel_holds;
 pub(super) mod counts;
+mod customer_holds;
 pub(super) mod expire;
 pub(super) mod holds;
 pub(super) mod lanes;

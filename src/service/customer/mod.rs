@@ -55,8 +55,8 @@ impl Customer {
     ///
     /// # Errors
     /// - `Invalid`: the URL or a setting is not valid or too long, or the URL's address is not public.
-    /// - `Forbidden`: an operator holds one of the customer's endpoints, or the settings ask for order, for more than the operator's rate
-    ///   or for another customer.
+    /// - `Forbidden`: an operator holds one of the customer's endpoints separately, or the settings ask for order, for
+    ///   more than the operator's rate or for another customer.
     /// - `Conflict`: the customer has as many endpoints as [`api_endpoints_per_customer`](crate::Settings::api_endpoints_per_customer) allows.
     pub async fn add(&self, url: &str, settings: EndpointSettings) -> Result<EndpointId, CustomerError> {
         calls::add(self.caller(), url.to_owned(), settings).await
@@ -133,7 +133,7 @@ impl Customer {
     /// was `Busy`.
     ///
     /// # Errors
-    /// `Forbidden`: an operator holds the endpoint.
+    /// `Forbidden`: an operator holds the endpoint separately, and not the whole customer.
     pub async fn remove(&self, id: EndpointId) -> Result<(), CustomerError> {
         calls::remove(self.caller(), id).await
     }

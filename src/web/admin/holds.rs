@@ -12,7 +12,7 @@ use super::problem::{PageError, retry_on_lock_timeout};
 use super::receiver::kind_for_channel;
 use super::view::{due_time_view, time_view};
 use crate::channels::holds::{self, Notice};
-use crate::channels::{owners_meant, release_owner};
+use crate::channels::receivers::{owners_to_hold, release_owner};
 use crate::queue::{self, HeldChannel, Hold};
 use crate::status::receiver_noun;
 
@@ -63,6 +63,9 @@ pub(super) fn flash_message(code: &str) -> Option<&'static str> {
         }
         "held_already" => Some("Nothing was changed: the hold had already begun."),
         "released" => Some("The hold has ended. Waiting deliveries are sent, oldest first."),
+        "still_held" => {
+            Some("This hold has ended, but deliveries still wait: the customer is held, or has paused the endpoint.")
+        }
         "not_held" => Some("Nothing was changed: there was no such hold."),
         _ => None,
     }
@@ -132,7 +135,7 @@ async fn hold_by_name(
     channel: &ChannelName,
     name: &str,
 ) -> Result<&'static str, PageError> {
-    let owners = owners_meant(connection, channel, name).await?;
+    let owners = owners_to_hold(connection, channel, name).await?;
     let is_known = holds::any_is_known(connection, channel, &owners).await?;
     // Recipients of mail and the owners of a host's channels are not registered, so they may be held in advance.
     if !is_known && kind_for_channel(channel.as_str()).is_some() {
@@ -182,6 +185,7 @@ pub(super) async fn release(
     let was_held = release_owner(connection, channel, owner, request.operator()).await?;
     Ok(match (queue::is_held(connection, channel, None).await?, was_held) {
         (true, _) => "channel_still_held",
+        (false, true) if queue::is_held(connection, channel, Some(owner)).await? => "still_held",
         (false, true) => "released",
         (false, false) => "not_held",
     })

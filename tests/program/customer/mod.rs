@@ -3,6 +3,7 @@
 mod calls;
 mod handle;
 mod rights;
+mod suspension;
 
 use postrider::queue::Operator;
 use postrider::{Customer, Key, Postrider, Settings};

@@ -1466,6 +1466,36 @@ comment on column postrider.deliveries.provider_message_id is
     'The id that this relay gave the mail, if it is a UUID or has the form that Amazon SES uses.';
 $text$),
 
+(0, 'postrider.queue_migrations', true, -59, $text$holds of customers$text$,
+'54c1bd2caeb197764382fcdeb5baf3b6bf852f6ffe96957c87b45d547be2204ce17df6524d2e2868dd485147ab6ffcb4',
+'{postrider.delivery_holds,postrider.delivery_holds,postrider.webhook_endpoints,postrider.webhook_endpoints,postrider.delivery_holds,postrider.delivery_holds}'::text[],
+$text$create function postrider.check_customer_hold() returns trigger language plpgsql as 'begin return null; end';
+alter table postrider.delivery_holds
+    add column customer     text,
+    add column paused_since timestamptz,
+    add column paused_by    text;
+comment on column postrider.delivery_holds.customer is
+    'The webhook customer whose hold this one is part of. That hold is the row with the customer as its owner.';
+comment on column postrider.delivery_holds.paused_since is
+    'The start of a customer''s own hold, which applies again when this hold of an operator ends.';
+comment on column postrider.delivery_holds.paused_by is 'The author of the hold that began at paused_since.';
+create index delivery_holds_by_customer on postrider.delivery_holds (customer) where customer is not null;
+create trigger webhook_endpoints_check_hold
+    after insert or update of owner on postrider.webhook_endpoints
+    for each row execute function postrider.check_customer_hold('at once');
+create constraint trigger webhook_endpoints_check_hold_at_commit
+    after insert or update of owner on postrider.webhook_endpoints deferrable initially deferred
+    for each row execute function postrider.check_customer_hold('at commit');
+create constraint trigger delivery_holds_cover_at_commit
+    after insert on postrider.delivery_holds deferrable initially deferred
+    for each row when (new.channel = 'webhook' and new.kind = 'operator' and new.customer is null)
+    execute function postrider.check_customer_hold('at commit');
+create constraint trigger delivery_holds_uncover_at_commit
+    after delete on postrider.delivery_holds deferrable initially deferred
+    for each row when (old.channel = 'webhook' and old.kind = 'operator' and old.customer is null)
+    execute function postrider.check_customer_hold('at commit');
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2238,7 +2268,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 58 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 59 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2264,7 +2294,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2298,7 +2328,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2391,11 +2421,11 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 19 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 20 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2406,8 +2436,8 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 19 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 20 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -3362,6 +3392,40 @@ end
 $$;
 $text$;
 
+execute $text$-- Ends the holds of these owners, and returns those that were held. If an operator's hold lay over a customer's own,
+-- the customer's applies again.
+create or replace function postrider.release_owners(of_channel text, owners text[]) returns text[]
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
+declare
+    released text[];
+begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        return postrider.release_owners(of_channel collate "default", owners);
+    end if;
+
+    -- The lanes come first, as in the statements that hold and release automatically.
+    perform from postrider.delivery_lanes l
+      where l.channel = of_channel and l.owner = any (owners)
+      order by l.owner
+        for no key update;
+
+    with ended as (
+        delete from postrider.delivery_holds h
+         where h.channel = of_channel and h.owner = any (owners)
+     returning h.owner, h.paused_since, h.paused_by),
+    paused as (
+        insert into postrider.delivery_holds (channel, owner, kind, held_since, held_by)
+        select of_channel, e.owner, 'customer', e.paused_since, e.paused_by
+          from ended e
+         where e.paused_since is not null)
+    select array(select e.owner from ended e order by e.owner) into released;
+    return released;
+end
+$$;
+$text$;
+
 execute $text$-- The state of deliveries in the order of `ids`, without their payloads and destinations. A deleted delivery has no row.
 create or replace function postrider.results(ids uuid[])
     returns table (id uuid, channel text, status text, attempts integer, last_error text, owner text, created_at timestamptz,
@@ -3501,6 +3565,63 @@ end
 $$;
 $text$;
 
+execute $text$-- Holds the endpoints of a customer that is held, or releases those of one that no longer is. Returns the endpoints
+-- that it changed. Claims know only owners, so each endpoint gets a hold of its own, which names the customer.
+--
+-- An endpoint that an operator holds separately keeps that hold. With `is_recheck`, one that an operator has released
+-- since the transaction began stays released.
+create or replace function postrider.apply_customer_hold(of_customer text, only_endpoint uuid, is_recheck boolean)
+    returns text[]
+    language plpgsql set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
+declare
+    author  text;
+    changed text[];
+begin
+    if pg_collation_for(of_customer) <> '"default"' then
+        return postrider.apply_customer_hold(of_customer collate "default", only_endpoint, is_recheck);
+    end if;
+
+    select h.held_by into author
+      from postrider.delivery_holds h
+     where h.channel = 'webhook' and h.owner = of_customer and h.kind = 'operator';
+    if not found then
+        changed := array(
+            select h.owner from postrider.delivery_holds h
+             where h.customer = of_customer and (only_endpoint is null or h.owner = only_endpoint::text));
+        return case when changed = '{}' then changed else postrider.release_owners('webhook', changed) end;
+    end if;
+
+    -- A role may hold owners without reading endpoints. The trigger check_customer_hold then covers them at the commit.
+    if not has_table_privilege('postrider.webhook_endpoints', 'select') then
+        return '{}';
+    end if;
+
+    with held as (
+        insert into postrider.delivery_holds as h (channel, owner, kind, held_by, customer)
+        select 'webhook', e.id::text, 'operator', author, of_customer
+          from postrider.webhook_endpoints e
+         where e.owner = of_customer and (only_endpoint is null or e.id = only_endpoint)
+           -- The conflict below would lock the row, and so wait for other operators.
+           and (select o.kind from postrider.delivery_holds o where o.channel = 'webhook' and o.owner = e.id::text)
+               is distinct from 'operator'
+           and (select is_recheck and l.operator_released_at >= transaction_timestamp()
+                  from postrider.delivery_lanes l where l.channel = 'webhook' and l.owner = e.id::text) is not true
+         order by e.id -- so that two transactions cannot deadlock
+            on conflict (channel, owner) do update
+           set kind = 'operator', held_by = excluded.held_by, held_since = excluded.held_since,
+               customer = excluded.customer, is_probed = false, tests = null,
+               paused_since = case when h.kind = 'customer' then h.held_since end,
+               paused_by = case when h.kind = 'customer' then h.held_by end
+         where h.kind <> 'operator'
+     returning h.owner)
+    select array(select held.owner from held order by held.owner) into changed;
+    return changed;
+end
+$$;
+$text$;
+
 execute $text$-- The fields that a built-in template needs, or null for any other template.
 create or replace function postrider.built_in_fields(template text) returns text[]
     language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp
@@ -3540,6 +3661,53 @@ begin
                        where r.seen_at > statement_timestamp() - interval '15 seconds'
                          and r.channels #> '{email,offers}' ? 'domains') is false
                 then 'email' else 'announcement' end;
+end
+$$;
+$text$;
+
+execute $text$-- Trigger after an endpoint is added or gets another customer, and after a hold of webhooks begins or ends.
+--
+-- A transaction that adds an endpoint and one that holds its customer cannot see each other. A lock from the first
+-- statement on would make the customer's request wait for billing's transaction. So both check again when they commit,
+-- one after the other, and the later one sees the earlier. Above READ COMMITTED it does not, which the manual states as
+-- a limit.
+--
+-- It runs with its owner's privileges, because a role may add endpoints without any right to holds.
+create or replace function postrider.check_customer_hold() returns trigger
+    language plpgsql security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
+declare
+    is_at_commit boolean := tg_argv[0] = 'at commit';
+    -- One lock for all customers, because a lock for each could fill the server's lock table during an import.
+    lock_key     bigint := hashtextextended('postrider holds of customers', 0);
+    endpoint     uuid;
+    is_locked    boolean;
+begin
+    if tg_op = 'UPDATE' and old.owner = new.owner then
+        return null;
+    end if;
+    if tg_table_name = 'webhook_endpoints' then
+        endpoint := new.id;
+    end if;
+
+    -- The backlog is the former customer's, so the endpoint stays held. That customer's release no longer ends it.
+    if tg_op = 'UPDATE' and not is_at_commit then
+        update postrider.delivery_holds h set customer = null
+         where h.channel = 'webhook' and h.owner = endpoint::text and h.customer = old.owner;
+    end if;
+
+    -- `set constraints all immediate` keeps the lock for a whole transaction. So the wait has a deadline, and joins no
+    -- queue.
+    while is_at_commit loop
+        is_locked := case when endpoint is null then pg_try_advisory_xact_lock(lock_key)
+                          else pg_try_advisory_xact_lock_shared(lock_key) end;
+        exit when is_locked or clock_timestamp() > statement_timestamp() + interval '900 ms';
+        perform pg_sleep(0.005);
+    end loop;
+
+    perform postrider.apply_customer_hold(coalesce(new.owner, old.owner), endpoint, is_at_commit);
+    return null;
 end
 $$;
 $text$;
@@ -4188,6 +4356,7 @@ begin
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
+                           ('postrider.delivery_holds', 'paused_by', 'paused_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),
                            ('postrider.operator_plans', 'act', 'planned_at'),
                            ('postrider_identity.announcements', 'created_by', 'created_at')) as p (name, author, since)
@@ -5085,9 +5254,9 @@ begin atomic
 end;
 $text$;
 
-update postrider.compatibility set queue_functions = 19;
+update postrider.compatibility set queue_functions = 20;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 19 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 20 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -5862,7 +6031,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 19;
+update postrider.compatibility set identity_functions = 20;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
@@ -5883,7 +6052,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -5895,7 +6064,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -6013,7 +6182,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,results,schedule,try_call,update_lagging_key,with_attempt,built_in_fields,channel_of_bulk_mail,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -6045,7 +6214,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'built_in_fields', 'channel_of_bulk_mail', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own

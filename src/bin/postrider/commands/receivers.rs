@@ -17,7 +17,7 @@ use super::deliveries::table::{Column, Table};
 use super::test::report_first_attempt;
 use crate::arguments::GlobalArguments;
 use crate::arguments::networks::Networks;
-use crate::commands::deliveries::hold::report_held_channels;
+use crate::commands::deliveries::hold::{report_held_channels, report_remaining_hold};
 use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
@@ -234,6 +234,9 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
                 true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
                 false => format!("{noun} {name} is not held"),
             });
+            report_remaining_hold(connection, channel, &receiver.id)
+                .await
+                .map_err(query_failure("reading the hold"))?;
             report_held_channels(connection, Some(receiver.channel.as_str())).await?;
             warn_of_old_url::<F>(connection, &receiver.id).await?;
         }

@@ -23,6 +23,7 @@ struct HoldRow {
 }
 
 /// Lists a problem for each hold. While a whole channel is held, its hold counts the deliveries of its held owners too.
+/// A held customer is listed by its endpoints, if it has any.
 pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     let holds = sqlx::query_as(
         "select c.name as channel, 'operator' as kind, null::text as owner, c.held_by,
@@ -43,6 +44,8 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
            from postrider.delivery_holds h
            left join postrider.channels c on c.name = h.channel
            left join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
+          where h.channel <> 'webhook'
+             or not exists (select from postrider.delivery_holds part where part.customer = h.owner)
           order by h.channel, h.owner
           limit $1)",
     );

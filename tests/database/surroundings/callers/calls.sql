@@ -84,6 +84,10 @@ select postrider.send_webhook_with_5_arguments('Acme'::label, 'invoice.paid', '1
 select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::label) from pg_catalog.generate_series(1, 17)
 set constraints all immediate
 insert into postrider.delivery_holds (channel, owner) values ('letters', 'Ida'::label)
+select postrider.release_owners('letters'::label, '{ida}'), postrider.release_owners('letters'::label, '{Ida}')
+insert into postrider.delivery_holds (channel, owner, held_by) values ('webhook', 'Acme'::label, 'kim')
+insert into postrider.webhook_endpoints (id, owner, url, event_types) values ('00000000000000000000000000009001', 'Acme'::label, 'https://hooks.example/new', '{*}')
+select postrider.apply_customer_hold('Acme'::label, null, false), postrider.apply_customer_hold('acme'::label, null, false)
 delete from postrider.delivery_holds
 update postrider_identity.oidc_clients set backchannel_logout_uri = 'https://shop.example/3'::label
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')

@@ -492,3 +492,18 @@ pub async fn resend(customer: &Customer, id: uuid::Uuid) -> Result<DeliveryId, C
     customer.resend(DeliveryId::from_uuid(id)).await
 }
 }
+
+// docs/webhooks.md
+pub mod suspend {
+use postrider::channels::Webhook;
+use postrider::queue::{self, Operator};
+use sqlx::PgConnection;
+
+pub async fn suspend(tx: &mut PgConnection, customer: &str, by: &Operator) -> sqlx::Result<bool> {
+    queue::hold(tx, &Webhook::channel_name(), customer, by).await
+}
+
+pub async fn reinstate(tx: &mut PgConnection, customer: &str, by: &Operator) -> sqlx::Result<bool> {
+    queue::release(tx, &Webhook::channel_name(), customer, by).await
+}
+}

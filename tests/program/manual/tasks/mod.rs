@@ -293,6 +293,25 @@ async fn a_customers_webhooks_are_found_behind_newer_ones_and_its_endpoint_is_ma
 }
 
 #[tokio::test]
+async fn a_suspended_customers_later_endpoint_gets_its_webhooks_after_the_reinstatement() -> Done {
+    let host = Host::new().await;
+    let (post, tx) = &mut host.start().await;
+    assert!(blocks::suspend::suspend(tx, "acme", &operator()).await?);
+
+    for customer in ["acme", "mill"] {
+        add_endpoint(post, customer, &host.receiver.url(&format!("/{customer}"))).await;
+        send_paid(post, tx, customer).await?;
+    }
+    host.request_to("/mill").await;
+    let of_acme = "select attempt::text from postrider.deliveries where subject = 'acme'";
+    assert_eq!(host.database.scalar::<String>(of_acme).await, "0");
+
+    assert!(blocks::suspend::reinstate(tx, "acme", &operator()).await?);
+    host.request_to("/acme").await;
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_hold_keeps_all_mail_of_one_person_until_its_release() -> Done {
     let host = Host::new().await;
     let (post, tx) = &mut host.start().await;

@@ -160,6 +160,7 @@ async fn a_customer_cannot_leave_its_name_reach_private_networks_or_undo_what_an
         .await
         .refused(403, "an operator holds");
     acme.ask(&format!("POST /endpoints/{id}/test")).await.refused(403, "an operator holds");
+    assert_eq!(operator.ask(&release).await.is(200)["hold_kind"], "customer");
     assert!(operator.ask(&release).await.is(200)["held_since"].is_null());
 
     let delivery = site.send("acme").await;

@@ -3,9 +3,10 @@
 
 use clap::Args;
 use postrider::channels::holds::{self, Notice};
-use postrider::channels::{Announcement, Email, owners_meant, receivers_named, release_owner};
+use postrider::channels::{Announcement, Email, Webhook, owners_meant, receivers_named, release_owner};
+use postrider::internal::owners_to_hold;
 use postrider::model::delivery::MAX_KEY_BYTES;
-use postrider::queue::{self, Operator, messages};
+use postrider::queue::{self, HoldKind, Operator, messages};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
@@ -63,12 +64,19 @@ pub(super) async fn hold(
     };
     lookup::check_channel_exists(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
-    let owners = owners_meant(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
+    let owners = owners_to_hold(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
     if lookup::is_mail(channel) && owners != [owner.as_str()] {
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
     warn_if_ambiguous(connection, channel, owner).await?;
+    if *channel == Webhook::channel_name() && owners != [owner.as_str()] {
+        print_stderr(format!(
+            "no customer {} is known, so this means an endpoint with its description",
+            shell_quote(owner)
+        ));
+    }
+
     for owner in &owners {
         hold_owner(connection, channel, owner, by).await?;
     }
@@ -129,11 +137,14 @@ async fn hold_owner(
     owner: &str,
     by: &Operator,
 ) -> Result<(), Failure> {
+    // Afterwards, the hold itself would make a mistyped customer known.
+    let is_known = is_any_owner_known(connection, channel, &[owner.to_owned()]).await?;
     let is_new = queue::hold(connection, channel, owner, by).await.map_err(query_failure("holding the owner"))?;
     let name = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
     let release = format!("`postrider deliveries release --channel {channel} --owner {name}`");
+
     // Scripts hold an owner before its first delivery, so this is no error.
-    if !is_any_owner_known(connection, channel, &[owner.to_owned()]).await? {
+    if !is_known {
         print_stderr(format!(
             "nothing was stopped: {owner} has no deliveries in {channel}, and no receiver has this name"
         ));
@@ -143,7 +154,8 @@ async fn hold_owner(
             true => format!("`postrider deliveries list --channel {channel}` shows the owners"),
             false => escape_controls(&format!("did you mean {}?", similar.join(" or "))),
         });
-        print_stderr(format!("later deliveries to an owner with exactly this name are held; {release} ends that"));
+        let noun = if *channel == Webhook::channel_name() { "a customer" } else { "an owner" };
+        print_stderr(format!("later deliveries to {noun} with exactly this name are held; {release} ends that"));
     } else if is_new {
         print_stderr(format!(
             "held {name} in {channel}, by {}; deliveries that are being sent may still arrive",
@@ -235,18 +247,9 @@ pub(super) async fn release(
         return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
             .advise("see `postrider deliveries summary`"));
     };
-    let mut owners = owners_meant(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
     warn_if_ambiguous(connection, channel, owner).await?;
-    // The name itself is held if it was held before a receiver had it.
-    owners.push(owner.clone());
-    let mut is_released = false;
-    for owner in &owners {
-        if release_owner(connection, channel, owner, by).await.map_err(query_failure("releasing the owner"))? {
-            let name = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
-            print_stderr(format!("released {name} in {channel}, by {}", by.name()));
-            is_released = true;
-        }
-    }
+    let is_released =
+        release_by_name(connection, channel, owner, by).await.map_err(query_failure("releasing the owner"))?;
     report_held_channels(connection, Some(channel.as_str())).await?;
     if is_released {
         return Ok(String::new());
@@ -257,6 +260,60 @@ pub(super) async fn release(
             "if the receiver asked for a wait (Retry-After), `postrider deliveries summary` prints the command \
                  that ends the wait",
         ))
+}
+
+/// Releases all owners that `name` stands for, and says so. Returns whether any was held.
+async fn release_by_name(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+    by: &Operator,
+) -> Result<bool, sqlx::Error> {
+    // The name itself is held if it is a customer's, or if it was held before a receiver had it.
+    let meant = owners_meant(connection, channel, name).await?;
+    let mut owners = vec![name];
+    owners.extend(meant.iter().map(String::as_str).filter(|owner| *owner != name));
+
+    // A customer's pause ends only if there is no operator's hold that the command could mean.
+    let holds = queue::holds(connection, Some(channel), Some(&owners), u32::MAX).await?;
+    let keeps_pauses = holds.iter().any(|hold| hold.hold_kind == Some(HoldKind::Operator));
+
+    let mut is_released = false;
+    for owner in owners {
+        let is_kept = keeps_pauses && read_hold_kind(connection, channel, owner).await? == Some(HoldKind::Customer);
+        if !is_kept && release_owner(connection, channel, owner, by).await? {
+            let label = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
+            print_stderr(format!("released {label} in {channel}, by {}", by.name()));
+            is_released = true;
+        }
+        report_remaining_hold(connection, channel, owner).await?;
+    }
+    Ok(is_released)
+}
+
+async fn read_hold_kind(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<Option<HoldKind>, sqlx::Error> {
+    Ok(queue::holds(connection, Some(channel), Some(&[owner]), 1).await?.pop().and_then(|hold| hold.hold_kind))
+}
+
+/// Says on stderr why an endpoint still gets nothing after a release, if another hold lay under the one that ended.
+pub(crate) async fn report_remaining_hold(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owner: &str,
+) -> Result<(), sqlx::Error> {
+    let why = match read_hold_kind(connection, channel, owner).await? {
+        Some(HoldKind::Customer) => "its customer has paused it",
+        Some(HoldKind::Operator) => "an operator holds its customer",
+        _ => return Ok(()),
+    };
+
+    let label = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
+    print_stderr(format!("{label} still gets nothing, because {why}; see `postrider deliveries held`"));
+    Ok(())
 }
 
 pub(super) async fn list_held(
