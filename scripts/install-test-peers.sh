@@ -140,6 +140,7 @@ fi
 scripts/install-python-peers.sh
 scripts/install-quick-starts.sh
 scripts/install-api-clients.sh
+scripts/install-scim-servers.sh
 
 # The copy of the list is made last, so it shows that everything on it was installed.
 list=tests/peers/package-lock.json
