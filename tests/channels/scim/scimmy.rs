@@ -33,7 +33,7 @@ async fn arrives(application: &Application, world: &ScimFixture) {
 #[ignore = "needs third-party programs: make test-peers"]
 async fn scimmy_takes_a_full_sync_then_changes_and_removals() {
     let world = ScimFixture::new().await;
-    let application = Application::start("scim_application.cjs", &world.ca, json!({ "token": TOKEN }));
+    let application = Application::start("scim/run_scimmy.cjs", &world.ca, json!({ "token": TOKEN }));
     let (ada, bob) = (world.account("ada").await, world.account("bob").await);
     let staff = world.group("Staff").await;
     assert!(world.join(staff, ada).await && world.join(staff, bob).await);

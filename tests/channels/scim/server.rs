@@ -32,7 +32,7 @@ impl ScimServer {
     /// `config` replaces the description that the server gives of itself, which claims every feature.
     pub fn start(config: Option<&Value>) -> Self {
         let mut command = Command::new(python());
-        command.arg(script("scim_server.py")).args(["--bearer-token", TOKEN, "--reverse-proxy"]);
+        command.arg(script("scim/run_scim2_server.py")).args(["--bearer-token", TOKEN, "--reverse-proxy"]);
         let scratch = temp_dir();
         let file = scratch.join("config.json");
         if let Some(config) = config {

@@ -3,7 +3,7 @@
 const { randomUUID } = require('node:crypto')
 const { default: SCIMMY } = require('scimmy')
 const { default: Routers } = require('scimmy-routers')
-const serve = require('./serve.cjs')
+const serve = require('../serve.cjs')
 
 const { User, Group } = SCIMMY.Resources
 
