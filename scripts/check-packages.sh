@@ -38,6 +38,12 @@ ruff=(--quiet --no-cache --config packaging/python/pyproject.toml tests/peers/ma
 "$tools/bin/ruff" check --ignore ANN "${ruff[@]}"
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/mail_sdks
 
+# The scripts that start the SCIM servers.
+ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['tests/peers/scim']" tests/peers/scim)
+"$tools/bin/ruff" format --check "${ruff[@]}"
+"$tools/bin/ruff" check --ignore ANN "${ruff[@]}"
+"$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/scim/*.cjs
+
 # The issuer and the relay that judge fetched tokens.
 "$tools/node_modules/.bin/biome" ci --error-on-warnings --config-path packaging/node tests/peers/token_issuer.cjs
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs django-scim2, Ory Polis and better-auth's SCIM plugin into target/scim-servers. They stand apart from
-# target/peers, because Polis needs other releases of the database drivers that are tested there. tests/peers/scim has the
-# lists. Does nothing, quickly, if they are there.
+# target/peers, because Polis needs other releases of the database drivers that are tested there. tests/peers/scim has
+# the lists. Does nothing, quickly, if they are there.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 folder=target/scim-servers lists=(tests/peers/scim/package-lock.json tests/peers/scim/requirements.txt)

@@ -45,7 +45,7 @@ test-drivers: prerequisites
 # can leave them out.
 SIMULATED = kind(lib) & test(/::simulation::/)
 OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|api::clients))::/) \
-	| test(/^scim::(django|interruptions|provision|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/) \
+	| test(/^scim::(django|interruptions|provision|real_servers|scimmy)::|::(a_service_in_|in_a_browser|a_prometheus_that|after_one_sync_scim2)/) \
 	| test(/::shapes::mail_from_common_libraries_/)
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
@@ -53,7 +53,7 @@ test-postgres test-postgres-18: build-tests peers patroni
 	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
 		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) all -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
 
-## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, OpenSMTPD, scim2-server and applications in Node.js.
+## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, OpenSMTPD, five SCIM servers and applications in Node.js.
 interop: prerequisites peers
 	scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test channels -- --include-ignored interop:: scim::
 

@@ -211,6 +211,13 @@ impl ScimFixture {
 
     /// Waits until all that is pending waits behind a failure.
     pub async fn settled_or_blocked(&self) {
+        if let Err(moving) = self.try_settled_or_blocked().await {
+            panic!("still pending: {moving:?}");
+        }
+    }
+
+    /// The error describes the deliveries that neither ended nor were blocked in time.
+    pub async fn try_settled_or_blocked(&self) -> Result<(), Vec<String>> {
         let moving = "select concat_ws(' ', s.name, d.payload #>> '{subject,kind}', d.last_error)
                         from postrider.deliveries d join postrider_identity.scim_destinations s on s.id::text = d.owner
                        where d.status = 'pending' and not exists (
@@ -221,8 +228,9 @@ impl ScimFixture {
             moving().await.is_empty()
         });
         if tokio::time::timeout(SOON, settled).await.is_err() {
-            panic!("still pending: {:?}", moving().await);
+            return Err(moving().await);
         }
+        Ok(())
     }
 
     pub async fn settled_within(&self, deadline: Duration) {
@@ -310,7 +318,7 @@ impl Imitated {
     }
 }
 
-/// An identity provider, with scim2-server as its destination.
+/// An identity provider, with a real server as its destination. The default is scim2-server.
 pub struct ScimServerFixture {
     pub world: ScimFixture,
     pub server: ScimServer,
@@ -330,7 +338,7 @@ impl ScimServerFixture {
         Self::of(world, ScimServer::start(None)).await
     }
 
-    async fn of(world: ScimFixture, server: ScimServer) -> Self {
+    pub async fn of(world: ScimFixture, server: ScimServer) -> Self {
         let front = world.front(Behind::Server(server.port)).await;
         let destination = world.destination("app", &front.url()).await;
         Self { world, server, front, destination }

@@ -64,6 +64,9 @@ struct Log {
     requests: Vec<Request>,
     faults: HashMap<usize, Lost>,
     takes: Duration,
+    refuses_next_write: bool,
+    /// Requests with their answers, if a test has asked for them.
+    transcript: Option<String>,
 }
 
 /// Stops when dropped.
@@ -123,6 +126,16 @@ impl Front {
         log.faults.insert(nth, fault);
     }
 
+    /// Answers the next request that is not a GET with 503, and does not pass it on.
+    pub fn refuse_next_write(&self) {
+        self.log.lock().unwrap().refuses_next_write = true;
+    }
+
+    /// The requests with their answers since the last call. The first call starts the transcript.
+    pub fn transcript(&self) -> String {
+        self.log.lock().unwrap().transcript.replace(String::new()).unwrap_or_default()
+    }
+
     /// Makes every request take at least this long.
     pub fn takes(&self, time: Duration) {
         self.log.lock().unwrap().takes = time;
@@ -130,7 +143,8 @@ impl Front {
 
     /// The number of faults that are still to come.
     pub fn faults_left(&self) -> usize {
-        self.log.lock().unwrap().faults.len()
+        let log = self.log.lock().unwrap();
+        log.faults.len() + usize::from(log.refuses_next_write)
     }
 }
 
@@ -143,7 +157,7 @@ impl Drop for Front {
 /// Handles one request. Returns `None` when the connection is over.
 async fn serve(stream: &mut TlsStream<TcpStream>, behind: &Behind, log: &Mutex<Log>) -> Option<()> {
     let bytes = read_request(stream).await?;
-    let text = String::from_utf8(bytes.clone()).unwrap();
+    let text = String::from_utf8(bytes).unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap();
     let mut first = head.split(' ');
     let (method, target) = (first.next().unwrap().to_owned(), first.next().unwrap().to_owned());
@@ -159,13 +173,20 @@ async fn serve(stream: &mut TlsStream<TcpStream>, behind: &Behind, log: &Mutex<L
     if let Some(Lost::Request) = fault {
         return None;
     }
+    let is_refused = request.method != "GET" && std::mem::take(&mut log.lock().unwrap().refuses_next_write);
     let answer = match behind {
-        Behind::Server(port) => forward(*port, &bytes).await?,
+        _ if is_refused => b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n".to_vec(),
+        Behind::Server(port) => forward(*port, &text).await?,
         Behind::Script(answer) => {
             let (head, body) = answer(&request);
             format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes()
         }
     };
+    if let Some(transcript) = &mut log.lock().unwrap().transcript {
+        let answer = String::from_utf8_lossy(&answer);
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        *transcript += &format!("> {} {}\n< {} {body}\n", request.line(), request.body, head.lines().next().unwrap());
+    }
     match fault {
         Some(Lost::Answer) => return None,
         // A lease outlasts its attempt, so the test ends this one when no attempt is under way.
@@ -181,16 +202,22 @@ async fn serve(stream: &mut TlsStream<TcpStream>, behind: &Behind, log: &Mutex<L
     stream.flush().await.ok()
 }
 
-/// Forwards a request to a server that closes after each answer, while the client's own connection stays open. Returns
-/// `None` if the server is gone.
-async fn forward(port: u16, request: &[u8]) -> Option<Vec<u8>> {
+/// Forwards a request as HTTP/1.0, so that the server sends no chunks and closes after its answer. The client's own
+/// connection stays open. Returns `None` if the server is gone.
+async fn forward(port: u16, request: &str) -> Option<Vec<u8>> {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
-    server.write_all(request).await.ok()?;
-    let mut answer = Vec::new();
-    server.read_to_end(&mut answer).await.ok()?;
-    assert!(answer.starts_with(b"HTTP/1.0 "));
-    answer[7] = b'1';
-    Some(answer)
+    server.write_all(request.replacen(" HTTP/1.1\r\n", " HTTP/1.0\r\n", 1).as_bytes()).await.ok()?;
+    let mut answer = String::new();
+    server.read_to_string(&mut answer).await.ok()?;
+
+    let (head, body) = answer.split_once("\r\n\r\n")?;
+    let is_framing = |line: &str| {
+        let line = line.to_ascii_lowercase();
+        line.starts_with("connection:") || line.starts_with("content-length:")
+    };
+    let (_version, head) = head.split_once(' ').unwrap();
+    let head = head.lines().filter(|line| !is_framing(line)).collect::<Vec<_>>().join("\r\n");
+    Some(format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes())
 }
 
 /// Reads a head, and a body of the length that its Content-Length gives.

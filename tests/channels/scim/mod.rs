@@ -1,4 +1,4 @@
-//! The channel scim end to end: reference domain, PostgreSQL, actors, and scim2-server behind TLS.
+//! The channel scim end to end: reference domain, PostgreSQL, actors, and real or imitated servers behind TLS.
 
 mod checks;
 mod comparison;
@@ -20,6 +20,7 @@ mod profiles;
 mod provision;
 mod proxies;
 mod quirks;
+mod real_servers;
 mod response;
 mod reused_ids;
 mod revocations;

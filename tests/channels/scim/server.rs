@@ -1,14 +1,19 @@
-//! Runs scim2-server, a SCIM server of another project, and reads what it holds.
+//! Runs the SCIM servers of other projects, and reads what they hold.
+//!
+//! Each has a script in `tests/peers/scim`, which prints a port of 127.0.0.1 and ends with its input. It serves SCIM
+//! below `/v2`, and the server's own [`Store`] at `/store`.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use support::http::Request;
-use support::peer::{python, script};
-use support::{TempDirExt, temp_dir};
+use support::peer::{command, installed, python, script};
+use support::{TempDirExt, TestDatabase, repository, temp_dir};
 
 pub const TOKEN: &str = "a-secret-that-nobody-stores";
 
@@ -28,26 +33,78 @@ pub struct Everything {
     pub groups: BTreeMap<String, (String, Vec<String>)>,
 }
 
+/// The users and groups in a server's own tables. The server's SCIM answers may show something else.
+#[derive(Deserialize)]
+pub struct Store {
+    pub users: Vec<StoredUser>,
+    pub groups: Vec<StoredGroup>,
+}
+
+#[derive(Deserialize)]
+pub struct StoredUser {
+    pub id: String,
+    pub given_name: String,
+    pub family_name: String,
+    pub active: bool,
+}
+
+#[derive(Deserialize)]
+pub struct StoredGroup {
+    pub name: String,
+    /// The ids of users.
+    pub members: Vec<String>,
+}
+
 impl ScimServer {
-    /// `config` replaces the description that the server gives of itself, which claims every feature.
+    /// Starts scim2-server. `config` replaces the description that it gives of itself, which claims every feature.
     pub fn start(config: Option<&Value>) -> Self {
         let mut command = Command::new(python());
-        command.arg(script("scim/run_scim2_server.py")).args(["--bearer-token", TOKEN, "--reverse-proxy"]);
+        command.arg("-B").arg(script("scim/run_scim2_server.py")).args(["--bearer-token", TOKEN, "--reverse-proxy"]);
         let scratch = temp_dir();
         let file = scratch.join("config.json");
         if let Some(config) = config {
             std::fs::write(&file, config.to_string()).unwrap();
             command.arg("--service-provider-config").arg(&file);
         }
-        let mut process =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("Python starts");
+        Self::spawn(command.stderr(Stdio::null()))
+    }
+
+    /// `database` must be empty.
+    pub fn django_scim2(database: &TestDatabase) -> Self {
+        let mut python = command(repository("target/scim-servers/python/bin/python").to_str().unwrap());
+        Self::spawn(python.arg("-B").arg(script("scim/run_django_scim2.py")).arg(TOKEN).arg(database.url()))
+    }
+
+    pub fn polis() -> Self {
+        Self::in_node("scim/run_polis.cjs")
+    }
+
+    pub fn scimmy() -> Self {
+        Self::in_node("scim/run_scimmy.cjs")
+    }
+
+    pub fn better_auth() -> Self {
+        Self::in_node("scim/run_better_auth.cjs")
+    }
+
+    fn in_node(name: &str) -> Self {
+        let folders = [repository("target/scim-servers/node_modules"), installed().join("node_modules")];
+        let mut node = command("node");
+        // Variables can switch on telemetry that the script has switched off.
+        node.env_clear().env("PATH", env::var_os("PATH").unwrap()).env("NODE_PATH", env::join_paths(folders).unwrap());
+        Self::spawn(node.arg(script(name)).arg(TOKEN))
+    }
+
+    fn spawn(command: &mut Command) -> Self {
+        const STARTS: &str = "the SCIM server starts: run make peers?";
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect(STARTS);
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let port = line.trim().parse().expect("scim2-server starts: run scripts/install-test-peers.sh?");
+        let port = line.trim().parse().expect(STARTS);
         Self { input: process.stdin.take(), process, port }
     }
 
-    /// A server that does not take PATCH.
+    /// A scim2-server that does not take PATCH.
     pub fn without_patch() -> Self {
         let (on, off) = (json!({ "supported": true }), json!({ "supported": false }));
         let schemas = ["urn:ietf:params:scim:schemas:core:2.0:ServiceProviderConfig"];
@@ -80,6 +137,11 @@ impl ScimServer {
         let found = named.next().unwrap_or_default();
         assert!(named.next().is_none(), "{name} is there twice");
         found
+    }
+
+    pub async fn store(&self) -> Store {
+        let response = Request::new(format!("127.0.0.1:{}", self.port), "GET /store").send().await;
+        serde_json::from_value(response.is(200)).unwrap()
     }
 
     pub async fn everything(&self) -> Everything {

@@ -1,26 +1,32 @@
-"""Runs scim2-server unchanged, on a port that the system chooses, and prints the port. Ends when its input ends."""
-
-import os
-import sys
-import threading
+"""Runs scim2-server's own command, with its arguments. Only the socket is ours."""
 
 from scim2_server.testserver import cli
 
-make_server = cli.make_server
+from serve import serve
+
+storage = cli.InMemoryStorage()
 
 
-def on_any_port(host, _port, application, **options):
-    server = make_server(host, 0, application, **options)
-    print(server.server_port, flush=True)
-    sys.stdout = open(os.devnull, "w")  # the caller reads only the port
-    return server
+def read_store():
+    resources = cli.dump_resources(storage)
+    users = [
+        {
+            "id": user["id"],
+            "given_name": user["name"]["givenName"],
+            "family_name": user["name"]["familyName"],
+            "active": user["active"],
+        }
+        for user in resources
+        if user["meta"]["resourceType"] == "User"
+    ]
+    groups = [
+        {"name": group["displayName"], "members": [member["value"] for member in group.get("members", [])]}
+        for group in resources
+        if group["meta"]["resourceType"] == "Group"
+    ]
+    return {"users": users, "groups": groups}
 
 
-def end_with_input():
-    sys.stdin.read()
-    os._exit(0)
-
-
-threading.Thread(target=end_with_input, daemon=True).start()
-cli.make_server = on_any_port
+cli.InMemoryStorage = lambda: storage
+cli.make_server = lambda _host, _port, application, **_options: serve(application, read_store)
 cli.main()
