@@ -227,7 +227,7 @@ impl ScimSender {
             for observation in &observations {
                 if let RemoteObservation::Linked(owner, link) = observation
                     && newly_linked.contains(owner)
-                    && unlink_others(&mut *connection, id, *owner, &link.remote_id, Some(*owner), Some(lease)).await?
+                    && unlink_others(&mut *connection, id, *owner, &link.remote_id, &[*owner], Some(lease)).await?
                     && matches!(owner, Subject::User(_))
                 {
                     dirty.push(&link.remote_id);

@@ -9,8 +9,8 @@ use super::flat_attributes::FlatAttributes;
 use super::subject::Subject;
 use crate::model::error_kinds::{ANSWER_TOO_LARGE, COMPRESSED_ANSWER};
 
-/// The maximum size of an id or a version. Real ones are shorter.
-const MAX_ID_BYTES: usize = 1000;
+/// The maximum size of an id or a version. A host's id has up to 500 characters, of up to four bytes each.
+const MAX_ID_BYTES: usize = 2000;
 /// The maximum size of one name or value, also of a skipped one. The largest are pictures.
 const MAX_VALUE_BYTES: usize = 4 * 1024 * 1024;
 const MAX_JSON_DEPTH: usize = 100;
@@ -72,8 +72,6 @@ pub(super) struct Resource {
     pub(super) version: Option<String>,
     pub(super) created: Option<DateTime<Utc>>,
     pub(super) emails: Vec<String>,
-    /// Whether `emails` has an entry, even one with an empty address, as django-scim2 shows a user without any.
-    pub(super) has_email_entry: bool,
     /// The address that is marked as primary.
     pub(super) primary_email: Option<String>,
     /// All attributes, with [`BodySelection::Resources`].
@@ -92,7 +90,6 @@ impl Resource {
     }
 
     fn end_email(&mut self, (address, is_primary): (Option<String>, bool)) {
-        self.has_email_entry = true;
         if is_primary {
             self.primary_email = address;
         }

@@ -17,7 +17,7 @@ use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 
 /// The mark that stands for all attributes but [`MEMBERS_ATTRIBUTE`].
-const ALL_ATTRIBUTES: &str = "*";
+pub(super) const ALL_ATTRIBUTES: &str = "*";
 /// The mark that has a group's members replaced, or else read and corrected.
 pub(super) const MEMBERS_ATTRIBUTE: &str = "members";
 

@@ -42,7 +42,8 @@ pub(super) async fn refresh_groups(
             "select l.subject from postrider_identity.scim_links l
               where l.destination_id = $1 and l.subject = $2
                 and exists (select from postrider_identity.scim_links there
-                             where there.destination_id = $1 and there.subject = any (l.missing))"
+                             where there.destination_id = $1 and there.subject = any (l.missing)
+                               and 'id' <> all (there.doubted_attributes))"
         }
     };
     let mut groups: Vec<Uuid> =

@@ -1,8 +1,13 @@
-//! A destination that is restored or reinstalled may give an id to someone else, so a link can name a stranger. This file decides
-//! which subject a linked resource belongs to, by the attributes that the destination shows.
+//! A destination that is restored or reinstalled may give an id to someone else, so a link can name a stranger. But
+//! people also edit their own names and addresses there, and a link that is dropped for that leaves them their access
+//! for ever.
+//!
+//! This file decides whose a linked resource is, by its id and by the attributes that the destination shows. A link is
+//! kept on a proof, and dropped on evidence that the id is someone else's. All other links [stay in
+//! doubt](super::shared_ids).
 
 use sqlx::PgConnection;
-use uuid::Uuid;
+use uuid::{Uuid, Version};
 
 use super::body::Resource;
 use super::content::{DesiredResource, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, build_emails_attribute};
@@ -12,50 +17,46 @@ use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::identity::directory::{ProvisionedEmail, ProvisioningDirectory};
 
-/// A group's name counts as shortened only if this many letters and digits are left. A shorter one may be another name.
-const MIN_SHORTENED_NAME_CHARS: usize = 16;
-
 /// The evidence that a resource is still its subject's, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LinkProof {
-    /// A user with another name, who shows neither an `externalId` nor an address.
+    /// The resource has neither the subject's name nor an address of the subject.
     Nothing,
+    /// A user has the name but another address, or another link to the resource has the same proof.
+    Disputed,
+    /// A user has the name, and no address can be compared. Or a group has the name with other punctuation.
+    Name,
+    /// The id cannot be given out twice.
+    UniqueId,
     /// A user has the last name of an account that the host has removed. No more may be known about that account.
     RemovedName,
-    /// A user without an `externalId` has the name, and no address can be compared. Or such a group has a form of the name.
-    Name,
     /// The proof that would link an existing resource: a verified address, or a name if that suffices.
     Adoptable,
     ExternalId,
 }
 
-/// The attributes that a destination has shown for any resource of one kind. A resource without them may be a stranger's.
-#[derive(Default, Clone, Copy)]
-pub(super) struct ShownAttributes {
-    pub(super) has_external_ids: bool,
-    has_addresses: bool,
-    /// Whether the list lacks at least half of the linked resources. The few of a new installation do not tell what it can show.
-    pub(super) seems_reinstalled: bool,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LinkVerdict {
+    Proven,
+    InDoubt,
+    /// The id is someone else's.
+    Lost,
 }
 
-impl ShownAttributes {
-    pub(super) fn note(&mut self, resource: &Resource) {
-        self.has_external_ids |= resource.external_id.is_some();
-        self.has_addresses |= resource.has_email_entry || !resource.emails.is_empty();
-    }
-
-    /// Whether `proof` keeps a link at this destination.
-    pub(super) const fn accepts(self, proof: LinkProof) -> bool {
-        match proof {
-            LinkProof::Nothing => !self.has_external_ids && !self.has_addresses && !self.seems_reinstalled,
-            LinkProof::Name => !self.has_external_ids,
-            LinkProof::RemovedName | LinkProof::Adoptable | LinkProof::ExternalId => true,
+impl LinkProof {
+    /// If the destination shows `externalId` for other resources, the lack of one speaks against this resource.
+    pub(super) const fn verdict(self, shows_external_ids: bool) -> LinkVerdict {
+        match self {
+            Self::Nothing if shows_external_ids => LinkVerdict::Lost,
+            Self::Name if shows_external_ids => LinkVerdict::InDoubt,
+            Self::Nothing | Self::Disputed => LinkVerdict::InDoubt,
+            Self::Name | Self::UniqueId | Self::RemovedName | Self::Adoptable | Self::ExternalId => LinkVerdict::Proven,
         }
     }
 }
 
-/// The subject that a resource belongs to, with its state.
-pub(super) struct LinkOwner {
+/// A subject that a resource may belong to, with its state.
+pub(super) struct LinkCandidate {
     pub(super) subject: Subject,
     pub(super) proof: LinkProof,
     /// `None` if the host has removed the subject.
@@ -72,27 +73,37 @@ pub(super) struct LinkJudge<'a> {
 }
 
 impl LinkJudge<'_> {
-    /// The one among `linked` with the strongest proof for `resource`. `None` if it is a stranger's, or if two have the same proof.
-    pub(super) async fn find_owner(
+    /// Those among `linked` that `resource` may belong to. The links of the others are lost. If one has a stronger
+    /// proof than all others, it is the only candidate.
+    pub(super) async fn find_candidates(
         self,
         connection: &mut PgConnection,
         linked: &[Subject],
         remote_id: &str,
         resource: &Resource,
-    ) -> Result<Option<LinkOwner>, sqlx::Error> {
+    ) -> Result<Vec<LinkCandidate>, sqlx::Error> {
         let mut candidates = Vec::new();
         for &subject in linked {
             let (content, link) = read_subject_state(connection, self.directory, self.destination, subject).await?;
             let Some(link) = link.filter(|link| link.remote_id == remote_id) else { continue };
             if let Some(proof) = self.find_proof(connection, subject, content.as_ref(), &link, resource).await? {
-                candidates.push(LinkOwner { subject, proof, content, link });
+                candidates.push(LinkCandidate { subject, proof, content, link });
             }
         }
-        candidates.sort_by_key(|candidate| candidate.proof);
-        let strongest = candidates.pop();
-        Ok(strongest.filter(|strongest| candidates.iter().all(|other| other.proof < strongest.proof)))
+
+        let strongest = candidates.iter().map(|candidate| candidate.proof).max();
+        if let Some(strongest) = strongest.filter(|strongest| *strongest >= LinkProof::Name) {
+            candidates.retain(|candidate| candidate.proof == strongest);
+        }
+        if candidates.len() > 1 {
+            for candidate in &mut candidates {
+                candidate.proof = candidate.proof.min(LinkProof::Disputed);
+            }
+        }
+        Ok(candidates)
     }
 
+    /// `None` if the resource has the `externalId` of someone else.
     async fn find_proof(
         self,
         connection: &mut PgConnection,
@@ -101,9 +112,11 @@ impl LinkJudge<'_> {
         link: &ResourceLink,
         resource: &Resource,
     ) -> Result<Option<LinkProof>, sqlx::Error> {
-        let Some(theirs) = resource.external_id.as_deref() else {
-            return Ok(proof_by_attributes(subject, content, link, resource, self.links_by_name));
-        };
+        let has_unique_id = is_unique_id(&link.remote_id);
+        let by_attributes = proof_by_attributes(subject, content, link, resource, self.links_by_name);
+        let proof = if has_unique_id { by_attributes.max(LinkProof::UniqueId) } else { by_attributes };
+        let Some(theirs) = resource.external_id.as_deref() else { return Ok(Some(proof)) };
+
         if content.is_some_and(|content| content.external_id() == theirs)
             || link.was_sent(EXTERNAL_ID_ATTRIBUTE, theirs)
         {
@@ -118,10 +131,12 @@ impl LinkJudge<'_> {
                 return Ok(None);
             }
         }
+
         // A resource that was taken over has the former provider's id until its first delivery.
-        let proof = proof_by_attributes(subject, content, link, resource, self.links_by_name);
         let is_unsent = !link.content.contains_key(EXTERNAL_ID_ATTRIBUTE);
-        Ok(proof.filter(|proof| *proof == LinkProof::Adoptable || (*proof == LinkProof::RemovedName && is_unsent)))
+        let is_proven =
+            has_unique_id || proof == LinkProof::Adoptable || (proof == LinkProof::RemovedName && is_unsent);
+        Ok(is_proven.then_some(proof))
     }
 
     /// The subjects of this kind that `external_id` would stand for, as Postrider's id or as the host's.
@@ -140,6 +155,11 @@ impl LinkJudge<'_> {
     }
 }
 
+/// Whether `remote_id` is a UUID, with or without hyphens. One that is made of a name passes to the name's next holder.
+fn is_unique_id(remote_id: &str) -> bool {
+    Uuid::try_parse(remote_id).is_ok_and(|id| !matches!(id.get_version(), Some(Version::Md5 | Version::Sha1)))
+}
+
 /// Judges by name and addresses. Those that were last sent count too, because a change or a deletion may still wait.
 fn proof_by_attributes(
     subject: Subject,
@@ -147,30 +167,30 @@ fn proof_by_attributes(
     link: &ResourceLink,
     resource: &Resource,
     links_by_name: bool,
-) -> Option<LinkProof> {
+) -> LinkProof {
     let name = resource.name(subject).unwrap_or_default();
     let has_name = content.is_some_and(|content| content.name().to_lowercase() == name.to_lowercase())
         || link.was_sent(subject.name_attribute(), name)
         || link.was_sent(subject.name_attribute(), name.to_lowercase());
     if let Subject::Group(_) = subject {
-        if has_name {
-            return Some(LinkProof::Adoptable);
-        }
-        return content.is_some_and(|content| is_form_of_name(name, content.name())).then_some(LinkProof::Name);
+        return match content {
+            _ if has_name => LinkProof::Adoptable,
+            Some(content) if has_same_letters(name, content.name()) => LinkProof::Name,
+            _ => LinkProof::Nothing,
+        };
     }
+
     if has_address(content, link, name, resource) || (has_name && links_by_name) {
-        return Some(LinkProof::Adoptable);
+        return LinkProof::Adoptable;
     }
-    if has_name && content.is_none() {
-        return Some(LinkProof::RemovedName);
+    if !has_name {
+        return LinkProof::Nothing;
     }
-    let were_addresses_sent = content.is_some_and(|content| {
-        content.addresses().next().is_some() && content.was_attribute_sent(EMAILS_ATTRIBUTE, link)
-    });
-    if has_name && (resource.emails.is_empty() || !were_addresses_sent) {
-        return Some(LinkProof::Name);
-    }
-    resource.emails.is_empty().then_some(LinkProof::Nothing)
+
+    let Some(content) = content else { return LinkProof::RemovedName };
+    let were_addresses_sent =
+        content.addresses().next().is_some() && content.was_attribute_sent(EMAILS_ATTRIBUTE, link);
+    if were_addresses_sent && !resource.emails.is_empty() { LinkProof::Disputed } else { LinkProof::Name }
 }
 
 /// Whether the user has a verified address of the account, or one that requests name. Of a removed account, only the
@@ -188,9 +208,9 @@ fn has_address(content: Option<&DesiredResource>, link: &ResourceLink, name: &st
         || content.addresses().any(|ours| resource.emails.iter().any(|theirs| theirs.eq_ignore_ascii_case(ours)))
 }
 
-/// Whether a destination may have made `theirs` of `ours`, by changing its punctuation or by cutting off its end.
-fn is_form_of_name(theirs: &str, ours: &str) -> bool {
-    let letters = |name: &str| name.to_lowercase().chars().filter(|one| one.is_alphanumeric()).collect::<Vec<char>>();
-    let (theirs, ours) = (letters(theirs), letters(ours));
-    !theirs.is_empty() && ours.starts_with(&theirs) && theirs.len() >= ours.len().min(MIN_SHORTENED_NAME_CHARS)
+/// Whether two names differ only in case and punctuation, which some destinations rewrite.
+fn has_same_letters(theirs: &str, ours: &str) -> bool {
+    let letters = |name: &str| name.to_lowercase().replace(|one: char| !one.is_alphanumeric(), "");
+    let theirs = letters(theirs);
+    !theirs.is_empty() && theirs == letters(ours)
 }

@@ -14,7 +14,7 @@ use super::paging::PagingState;
 use super::remote_ids::RemoteIds;
 use super::revocation::Progress;
 use super::subject::Subject;
-use crate::identity::directory::ids::{AccountId, DestinationId};
+use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 
 /// The attributes that identify a resource. These digests outlast an invalidation, because a comparison must still recognize
 /// the resource while a change of them waits for a retry.
@@ -129,20 +129,6 @@ impl ResourceLink {
     }
 }
 
-pub(super) async fn count_links(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    kind: &str,
-) -> Result<i64, sqlx::Error> {
-    sqlx::query_scalar(
-        "select count(*) from postrider_identity.scim_links l where l.destination_id = $1 and l.kind = $2",
-    )
-    .bind(destination)
-    .bind(kind)
-    .fetch_one(connection)
-    .await
-}
-
 /// Whether the destination is known to have any account or group.
 pub(super) async fn has_links(connection: &mut PgConnection, destination: DestinationId) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar("select exists (select from postrider_identity.scim_links l where l.destination_id = $1)")
@@ -211,20 +197,29 @@ pub(super) struct ResolvedMembers {
     pub(super) are_doubted: bool,
 }
 
+/// An account whose link is [in doubt](super::shared_ids) counts as missing, unless `group` is known to have its id
+/// already. So no request gives the group to a stranger.
 pub(super) async fn resolve_members(
     connection: &mut PgConnection,
     destination: DestinationId,
+    group: GroupId,
     accounts: &[AccountId],
 ) -> Result<ResolvedMembers, sqlx::Error> {
     sqlx::query_as(
         "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), '') as there,
                 coalesce(array_agg(account.id) filter (where l.subject is null), '{}') as missing,
-                bool_or(l.doubted_attributes <> '{}') is true as are_doubted
+                bool_or(l.doubted_attributes <> '{}' and 'id' <> all (l.doubted_attributes)) is true as are_doubted
            from unnest($2::uuid[]) account (id)
-           left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id",
+           left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id
+            and ('id' <> all (l.doubted_attributes)
+                 or exists (select from postrider_identity.scim_links g
+                             where g.destination_id = $1 and g.subject = $3
+                               and l.remote_id = any (g.members) and l.remote_id <> all (g.doubted_members)
+                               and g.unread_members is null and 'members' <> all (g.doubted_attributes)))",
     )
     .bind(destination)
     .bind(accounts)
+    .bind(group)
     .persistent(false)
     .fetch_one(connection)
     .await

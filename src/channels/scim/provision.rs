@@ -328,9 +328,9 @@ pub(super) async fn read_subject_state(
             None => None,
         },
         Subject::Group(group) => match directory.group(connection, destination, group).await? {
-            Some(group) => {
-                let members = resolve_members(connection, destination, &group.members).await?;
-                Some(DesiredResource::from_group(subject, group.name, members))
+            Some(wanted) => {
+                let members = resolve_members(connection, destination, group, &wanted.members).await?;
+                Some(DesiredResource::from_group(subject, wanted.name, members))
             }
             None => None,
         },

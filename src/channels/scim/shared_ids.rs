@@ -1,31 +1,69 @@
 //! A change for one subject would reach another if both were linked to the same remote id. So a new link deletes the others to
 //! its id. No unique index enforces that, because earlier releases have stored such links, and still do during an upgrade. An
 //! attempt that meets them asks the destination whose resource it is.
+//!
+//! If nothing shows whose it is, the link is kept in doubt, with the dirty mark `id`. Each attempt then reads the
+//! resource again, and fails without a change until it finds a proof. A revocation that fails so names who may still
+//! have access.
 
 use postrider_actors::{Lease, Outcome, Reason};
 use sqlx::{Connection, PgConnection};
 
 use super::body::{BodySelection, Resource};
-use super::dirty::mark_memberships_dirty;
-use super::link_proof::LinkJudge;
-use super::links::{delete_link, subjects_by_remote_id};
+use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE};
+use super::dirty::{ALL_ATTRIBUTES, mark_memberships_dirty};
+use super::link_proof::{LinkJudge, LinkVerdict};
+use super::links::{ResourceLink, delete_link, subjects_by_remote_id};
 use super::provision::{DesiredAndLink, Provisioner, StepResult, is_gone, read_error_outcome};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
+use crate::model::error_kinds::{ACCESS_REMAINS, UNPROVEN_LINK};
 
-/// Deletes the links of this kind to `remote_id`, except that of `owner`. Returns whether there were any.
+/// The dirty mark of a link that is in doubt. Statements name it too.
+pub(super) const ID_ATTRIBUTE: &str = "id";
+
+fn has_mark(link: &ResourceLink, attribute: &str) -> bool {
+    link.dirty.attributes.iter().any(|marked| marked == attribute)
+}
+
+/// Puts a link in doubt. The attempt that finds a proof sends all attributes. An attempt reads no list, so the mark
+/// `externalId` tells it that the destination shows one for other resources.
+pub(super) async fn mark_in_doubt(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+    remote_id: &str,
+    shows_external_ids: bool,
+) -> Result<(), sqlx::Error> {
+    let mut marks = vec![ID_ATTRIBUTE, ALL_ATTRIBUTES];
+    marks.extend(shows_external_ids.then_some(EXTERNAL_ID_ATTRIBUTE));
+
+    sqlx::query(
+        "update postrider_identity.scim_links l set doubted_attributes = l.doubted_attributes || $4
+          where l.destination_id = $1 and l.subject = $2 and l.remote_id = $3 and not l.doubted_attributes @> $4",
+    )
+    .bind(destination)
+    .bind(subject.id())
+    .bind(remote_id)
+    .bind(marks)
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+/// Deletes the links of this kind to `remote_id`, except those of `kept`. Returns whether there were any.
 /// A `lease` fences this, for an attempt whose own link is fenced too.
 pub(super) async fn unlink_others(
     connection: &mut PgConnection,
     destination: DestinationId,
     kind: Subject,
     remote_id: &str,
-    owner: Option<Subject>,
+    kept: &[Subject],
     lease: Option<&Lease>,
 ) -> Result<bool, sqlx::Error> {
     let linked = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
-    let others: Vec<Subject> = linked.into_values().flatten().filter(|subject| Some(*subject) != owner).collect();
+    let others: Vec<Subject> = linked.into_values().flatten().filter(|subject| !kept.contains(subject)).collect();
     if others.is_empty() {
         return Ok(false);
     }
@@ -74,15 +112,39 @@ async fn find_shared_members(
     Ok(shared)
 }
 
+/// The remote ids that would keep their access if `resource` were the subject's and stayed as it is.
+fn find_unrevoked(content: Option<&DesiredResource>, link: &ResourceLink, resource: &Resource) -> RemoteIds {
+    match content {
+        Some(group) if matches!(group.subject, Subject::Group(_)) => {
+            link.members.iter().chain(link.dirty.members.iter()).filter(|id| !group.members.contains(id)).collect()
+        }
+        Some(user) if !user.is_disabled() => RemoteIds::default(),
+        _ if resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["false"] => RemoteIds::default(),
+        _ => [link.remote_id.as_str()].into_iter().collect(),
+    }
+}
+
 impl Provisioner<'_> {
-    /// Leaves at most one link to each id that a request about `subject` would name. Returns whether `state` is out of date now.
+    /// Settles whose each id is that a request about `subject` would name, and fails if the subject's own link stays in
+    /// doubt. Returns whether `state` is out of date now.
     pub(super) async fn resolve_shared_ids(&mut self, subject: Subject, state: &DesiredAndLink) -> StepResult<bool> {
         let (content, link) = state;
         let destination = self.destination.id;
-        let own = link.as_ref().filter(|link| link.is_shared);
+        let own = link.as_ref().filter(|link| link.is_shared || has_mark(link, ID_ATTRIBUTE));
         if let Some(link) = own {
-            self.keep_owners_link(subject, &link.remote_id).await?;
+            match self.read_linked_resource(subject, &link.remote_id).await? {
+                // The next request finds the resource gone too. With its link, a deletion needs no search.
+                None if !link.is_shared => {}
+                remote => {
+                    let in_doubt = self.settle_links(subject, &link.remote_id, remote.as_ref()).await?;
+                    if let Some(remote) = remote.filter(|_| in_doubt.contains(&subject)) {
+                        let unrevoked = find_unrevoked(content.as_ref(), link, &remote);
+                        return Err(self.fail_in_doubt(subject, &unrevoked).await);
+                    }
+                }
+            }
         }
+
         // Check a group that seems up to date too. The ids stay the same if one of two members with one id leaves.
         let members = match content {
             Some(content) if !content.members.is_empty() => self
@@ -95,13 +157,14 @@ impl Provisioner<'_> {
             _ => Vec::new(),
         };
         for remote_id in &members {
-            self.keep_owners_link(Subject::ANY_USER, remote_id).await?;
+            let remote = self.read_linked_resource(Subject::ANY_USER, remote_id).await?;
+            self.settle_links(Subject::ANY_USER, remote_id, remote.as_ref()).await?;
         }
         Ok(own.is_some() || !members.is_empty())
     }
 
     /// `None` if the resource is gone. A refusal ends the attempt, because it does not tell whose the resource is.
-    async fn read_shared_resource(&self, kind: Subject, remote_id: &str) -> StepResult<Option<Resource>> {
+    async fn read_linked_resource(&self, kind: Subject, remote_id: &str) -> StepResult<Option<Resource>> {
         let response = self.peer.read(kind, remote_id, BodySelection::Resources).await?;
         if is_gone(&response) {
             return Ok(None);
@@ -113,26 +176,72 @@ impl Provisioner<'_> {
         Ok(Some(resource))
     }
 
-    /// Reads a resource, and deletes the links of all subjects but the one that it belongs to.
-    async fn keep_owners_link(&mut self, kind: Subject, remote_id: &str) -> StepResult<()> {
-        let remote = self.read_shared_resource(kind, remote_id).await?;
+    /// Deletes the links to `remote` that are lost, and marks those that are in doubt. Returns the subjects of the
+    /// latter.
+    async fn settle_links(
+        &mut self,
+        kind: Subject,
+        remote_id: &str,
+        remote: Option<&Resource>,
+    ) -> StepResult<Vec<Subject>> {
         let destination = self.destination.id;
         let judge = LinkJudge { directory: self.directory, destination, links_by_name: self.links_by_name };
-        let unlink = self.reads.with_connection(async |connection| {
+        let settle = self.reads.with_connection(async |connection| {
             let mut linked = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
             let linked = linked.remove(remote_id).unwrap_or_default();
-            let owner = match &remote {
-                Some(remote) => judge.find_owner(connection, &linked, remote_id, remote).await?,
-                None => None,
+            let candidates = match remote {
+                Some(remote) => judge.find_candidates(connection, &linked, remote_id, remote).await?,
+                None => Vec::new(),
             };
-            unlink_others(connection, destination, kind, remote_id, owner.map(|owner| owner.subject), None).await
+
+            let mut kept = Vec::new();
+            let mut in_doubt = Vec::new();
+            for candidate in candidates {
+                let shows_external_ids = has_mark(&candidate.link, EXTERNAL_ID_ATTRIBUTE);
+                match candidate.proof.verdict(shows_external_ids) {
+                    LinkVerdict::Lost => continue,
+                    LinkVerdict::InDoubt => {
+                        mark_in_doubt(connection, destination, candidate.subject, remote_id, shows_external_ids)
+                            .await?;
+                        in_doubt.push(candidate.subject);
+                    }
+                    LinkVerdict::Proven => {}
+                }
+                kept.push(candidate.subject);
+            }
+            Ok((unlink_others(connection, destination, kind, remote_id, &kept, None).await?, in_doubt))
         });
-        let has_unlinked =
-            self.reads.with_visibility_checks(super::REQUIRED_TABLES, unlink).await.map_err(read_error_outcome)?;
+        let (has_unlinked, in_doubt) =
+            self.reads.with_visibility_checks(super::REQUIRED_TABLES, settle).await.map_err(read_error_outcome)?;
+
         self.has_progressed |= has_unlinked;
-        if let Subject::User(_) = kind {
+        if matches!(kind, Subject::User(_)) && (has_unlinked || in_doubt.is_empty()) {
             self.reassigned.push(remote_id.to_owned());
         }
-        Ok(())
+        Ok(in_doubt)
+    }
+
+    /// The outcome for a subject whose link is in doubt. Notes the `unrevoked` ids in that link, where operators read
+    /// them.
+    async fn fail_in_doubt(&mut self, subject: Subject, unrevoked: &RemoteIds) -> Outcome {
+        // The subject may only be the holder of a name that the delivery needs.
+        if unrevoked.is_empty() || self.visited.first() != Some(&subject) {
+            return Outcome::failed(Reason::declared(&UNPROVEN_LINK));
+        }
+
+        self.is_revocation = true;
+        let noted = self.reads.with_connection(async |connection| {
+            sqlx::query(
+                "update postrider_identity.scim_links l
+                    set keeps_access = array(select distinct unnest(l.keeps_access || string_to_array($3, E'\\n')))
+                  where l.destination_id = $1 and l.subject = $2",
+            )
+            .bind(self.destination.id)
+            .bind(subject.id())
+            .bind(unrevoked.lines())
+            .execute(connection)
+            .await
+        });
+        noted.await.map_or_else(read_error_outcome, |_| Outcome::failed(Reason::declared(&ACCESS_REMAINS)))
     }
 }

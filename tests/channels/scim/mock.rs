@@ -49,6 +49,8 @@ pub struct Profile {
     pub shares_group_names: bool,
     /// Whether a user's id is made of her `externalId`, so that she gets it again.
     pub repeats_ids: bool,
+    /// Whether new resources get UUIDs instead of numbers.
+    pub gives_uuids: bool,
     /// The only Accept header that a DELETE may have.
     pub delete_accepts: &'static str,
     /// Whether a group shows its members.
@@ -93,6 +95,7 @@ pub const PLAIN: Profile = Profile {
     no_user: "400 Bad Request",
     shares_group_names: false,
     repeats_ids: false,
+    gives_uuids: false,
     delete_accepts: "application/scim+json",
     shows_members: true,
     strips_disabled: false,
@@ -422,7 +425,11 @@ impl Mock {
         }
         state.last_id += 1;
         let repeated = body["externalId"].as_str().filter(|_| self.profile.repeats_ids && endpoint == "Users");
-        let id = repeated.map_or_else(|| state.last_id.to_string(), |id| id.replace('-', ""));
+        let id = match repeated {
+            Some(id) => id.replace('-', ""),
+            None if self.profile.gives_uuids => uuid::Uuid::now_v7().to_string(),
+            None => state.last_id.to_string(),
+        };
         let mut created = body.as_object().unwrap().clone();
         assert!(!is_set(created.remove("password").as_ref()) || endpoint == "Users");
         created.insert("id".into(), json!(id));

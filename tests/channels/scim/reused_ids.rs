@@ -20,10 +20,10 @@ use support::eventually;
 use support::outbound::Captured;
 
 const WITH_PUT: Profile = Profile { declares_patch: Some(false), methods: &["PUT"], ..PLAIN };
-const WITHOUT_EXTERNAL_IDS: Profile =
+pub const WITHOUT_EXTERNAL_IDS: Profile =
     Profile { rewrites: |_, answer| remove_all(&mut answer.1, "externalId"), ..PLAIN };
-const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
-const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
+pub const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
+pub const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
 
 struct Restored {
     site: Imitated,
@@ -65,7 +65,7 @@ async fn count_shared_ids(site: &Imitated) -> i64 {
 }
 
 /// Reads the destination, repairs it, and returns the differences without the gaps.
-async fn repair(site: &Imitated) -> Vec<String> {
+pub async fn repair(site: &Imitated) -> Vec<String> {
     let comparison = site.world.compare(site.destination).await;
     site.world.repair(&comparison).await;
     site.world.deliver().await;
@@ -262,13 +262,11 @@ async fn a_sync_does_not_delete_a_stranger_whom_the_list_lacks() {
     assert!(!site.mock.named("root").is_null());
 }
 
-/// No resource of the new installation shows an `externalId`.
+/// No resource of the new installation shows an `externalId`, so each might be the linked one under another name.
 #[tokio::test]
 async fn a_sync_after_a_reinstall_leaves_the_first_user_and_group_alone() {
     let with_empty_address = json!({ "userName": "root", "externalId": null, "emails": [{ "value": "" }] });
-    for (root, first) in
-        [(stranger("root"), "Restore ada"), (with_empty_address, "Restore ada"), (stranger("ada"), "Conflict ada")]
-    {
+    for root in [stranger("root"), with_empty_address, stranger("ada")] {
         let site = Imitated::new(PLAIN).await;
         let (world, mock) = (&site.world, &site.mock);
         let empty = mock.back_up();
@@ -281,13 +279,8 @@ async fn a_sync_after_a_reinstall_leaves_the_first_user_and_group_alone() {
         mock.put("Groups", &json!({ "displayName": "Admins", "members": [{ "value": "1" }] }));
         let firsts = || [mock.resources("Users").remove(0), mock.resources("Groups").remove(0)];
         let before = firsts();
-        let found = repair(&site).await;
-        assert!(
-            [first, "Restore Staff", "Unmanaged Admins"].iter().all(|line| found.iter().any(|one| one == line)),
-            "{found:?}"
-        );
+        assert_eq!(repair(&site).await, ["Conflict Staff id", "Conflict ada id"]);
         assert_eq!(firsts(), before);
-        assert_eq!(mock.members("Staff").len(), usize::from(first == "Restore ada"));
     }
 }
 
@@ -334,22 +327,24 @@ async fn without_external_ids_a_sync_keeps_the_links_of_changes_that_still_wait(
 }
 
 #[tokio::test]
-async fn a_user_who_is_renamed_at_the_destination_stays_linked_by_any_proof_or_if_it_shows_none() {
+async fn a_user_who_is_renamed_at_the_destination_stays_linked_by_any_proof() {
     let showing_neither = Profile {
         rewrites: |_, answer| {
             remove_all(&mut answer.1, "externalId");
             remove_all(&mut answer.1, "emails");
         },
+        gives_uuids: true,
         ..PLAIN
     };
     for (profile, address) in [(PLAIN, "other"), (WITHOUT_EXTERNAL_IDS, "ada"), (showing_neither, "other")] {
         let site = Imitated::new(profile).await;
         site.world.account("ada").await;
         site.world.deliver().await;
+        let id = site.mock.named("ada")["id"].clone();
         site.mock.set("ada", "emails", json!([{ "value": format!("{address}@a.example") }]));
         site.mock.set("ada", "userName", json!("countess"));
         repair(&site).await;
-        assert_eq!((&site.mock.named("ada")["id"], site.mock.resources("Users").len()), (&json!("1"), 1));
+        assert_eq!((&site.mock.named("ada")["id"], site.mock.resources("Users").len()), (&id, 1));
     }
 }
 
@@ -393,12 +388,12 @@ async fn a_sync_reports_a_deletion_that_nothing_proves_and_cancels_only_one_whos
     world.purge(ben).await;
     world.purge(eve).await;
     let found = found(&world.compare(site.destination).await);
-    assert!(found.iter().any(|line| line == "Unmanaged ben"), "{found:?}");
+    assert!(found.iter().any(|line| line == "Conflict ben id"), "{found:?}");
     assert!(!found.iter().any(|line| line.starts_with("Delete")), "{found:?}");
     repair(&site).await;
     let failed = world.rows().await.into_iter().filter(|row| row.status == "failed");
     let failed: Vec<_> = failed.map(|row| (row.subject, row.last_error)).collect();
-    assert_eq!(failed, [(Some(ben.to_string()), Some("unconfirmed_deletion".to_owned()))]);
+    assert_eq!(failed, [(Some(ben.to_string()), Some("access_remains".to_owned()))]);
 }
 
 #[tokio::test]
@@ -509,12 +504,14 @@ async fn a_sync_after_a_reinstall_leaves_a_first_user_alone_who_shows_only_a_nam
     mock.restore(empty);
     mock.put("Users", &json!({ "userName": "root" }));
     let root = mock.named("root");
-    assert_eq!(repair(&site).await, ["Restore ada", "Restore ben", "Unmanaged root"]);
+    assert_eq!(repair(&site).await, ["Conflict ada id", "Restore ben"]);
+    // Ben's user shows that the destination keeps an `externalId`.
+    assert_eq!(repair(&site).await, ["Restore ada", "Unmanaged root"]);
     assert_eq!(mock.named("root"), root);
 }
 
 #[tokio::test]
-async fn without_external_ids_a_group_stays_linked_if_its_name_is_shortened_or_respelled() {
+async fn without_external_ids_a_respelled_group_is_proven_and_a_shortened_one_is_in_doubt() {
     let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
     let names =
         [("Night Shift", "night-shift"), ("Research and Development", "Research and Develop"), ("Admins EU", "Admins")];
@@ -527,7 +524,8 @@ async fn without_external_ids_a_group_stays_linked_if_its_name_is_shortened_or_r
     }
     let mut found = repair(&site).await;
     found.retain(|line| !line.starts_with("Update"));
-    assert_eq!(found, ["Restore Admins EU", "Unmanaged Admins"]);
+    assert_eq!(found, ["Conflict Admins EU id", "Conflict Research and Development id"]);
+    assert_eq!(site.mock.resources("Groups").len(), 3);
 }
 
 #[tokio::test]

@@ -2,7 +2,8 @@
 //! through the directory and decides about each account and group.
 //!
 //! A resource is never taken for deleted because a list lacks it. It is asked for by its id first. Nor is it taken
-//! for its subject's because of its id: a link is lost without [a proof](crate::channels::scim::link_proof).
+//! for its subject's because of its id: each link [is judged](crate::channels::scim::link_proof). One that stays in
+//! doubt is reported as a conflict.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,17 +13,18 @@ use uuid::Uuid;
 use super::attributes::AttributeComparer;
 use super::error::CompareError;
 use super::memberships::MembershipComparer;
-use super::report::{Action, Comparison, ComparisonProgress, Difference, Gap};
+use super::report::{Action, Comparison, ComparisonProgress, Difference, DoubtedLink, Gap};
 use super::unlinked::{UnlinkedResource, UnlinkedResources};
 use crate::channels::scim::body::{BodySelection, Resource};
 use crate::channels::scim::conflicts::subject_by_external_id;
 use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, Ownership, digest_of};
-use crate::channels::scim::link_proof::{LinkJudge, LinkOwner, LinkProof, ShownAttributes};
-use crate::channels::scim::links::{ResourceLink, count_links, subjects_by_remote_id};
+use crate::channels::scim::link_proof::{LinkCandidate, LinkJudge, LinkProof, LinkVerdict};
+use crate::channels::scim::links::{ResourceLink, subjects_by_remote_id};
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::paging::{ListError, PagingState};
 use crate::channels::scim::peer::ScimPeer;
 use crate::channels::scim::provision::{DesiredAndLink, is_gone, read_subject_state};
+use crate::channels::scim::shared_ids::ID_ATTRIBUTE;
 use crate::channels::scim::subject::Subject;
 use crate::channels::scim::synchronise::SubjectSource;
 use crate::identity::directory::ProvisioningDirectory;
@@ -39,8 +41,6 @@ pub(super) struct Comparer<'a> {
     /// The users, then the groups.
     pub(super) lists: [RemoteListing; 2],
     attributes: AttributeComparer,
-    /// The subjects whose link is lost for certain: the resource is gone, or is another subject's.
-    certainly_lost: HashSet<Subject>,
     pub(super) memberships: MembershipComparer,
     pub(super) comparison: Comparison,
 }
@@ -51,14 +51,13 @@ pub(super) struct RemoteListing {
     /// By remote id.
     names: HashMap<Box<str>, Box<str>>,
     unlinked: UnlinkedResources,
-    shown: ShownAttributes,
+    shows_external_ids: bool,
     may_be_incomplete: bool,
 }
 
-/// A link that holds only if the rest of the list shows no better proof for others.
-struct WeakLink {
-    subject: Subject,
-    proof: LinkProof,
+/// The links to a resource, if their verdict depends on whether the rest of the list shows an `externalId`.
+struct WeakLinks {
+    proofs: Vec<(Subject, LinkProof)>,
     resource: UnlinkedResource,
 }
 
@@ -66,6 +65,11 @@ impl RemoteListing {
     /// The name of a resource, or its id if it was not listed.
     pub(super) fn name_of(&self, remote_id: &str) -> String {
         self.names.get(remote_id).map_or(remote_id, |name| name).to_owned()
+    }
+
+    fn add_unlinked(&mut self, resource: UnlinkedResource) {
+        let name = self.name_of(&resource.id);
+        self.unlinked.add(&name, resource);
     }
 }
 
@@ -95,7 +99,6 @@ impl<'a> Comparer<'a> {
             progress,
             lists: Default::default(),
             attributes: AttributeComparer::default(),
-            certainly_lost: HashSet::new(),
             memberships: MembershipComparer::default(),
             comparison,
         }
@@ -110,6 +113,7 @@ impl<'a> Comparer<'a> {
         let mut unmanaged = Vec::new();
         for (kind, source) in KINDS.into_iter().zip([SubjectSource::Accounts, SubjectSource::Groups]) {
             self.compare_subjects(source).await?;
+            self.report_doubted_links(kind).await?;
             // The members of a large group need the memory that this frees.
             unmanaged.push((kind, std::mem::take(&mut self.lists[list_index(kind)].unlinked).into_unmanaged()));
         }
@@ -124,8 +128,6 @@ impl<'a> Comparer<'a> {
     async fn read_list(&mut self, kind: Subject) -> Result<(), CompareError> {
         let mut paging = PagingState::default();
         let mut weak_links = Vec::new();
-        let all_links = count_links(self.connection, self.peer.id, kind.kind()).await?;
-        let mut listed_links = 0;
         while !paging.is_complete {
             let names = &self.lists[list_index(kind)].names;
             let page = match paging.next_page(&self.peer, kind, None, |id| names.contains_key(id)).await {
@@ -139,66 +141,83 @@ impl<'a> Comparer<'a> {
             let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
             let mut linked = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
             for (id, resource) in page {
-                let name = resource.name(kind).unwrap_or(&id);
-                self.lists[list_index(kind)].names.insert(id.as_str().into(), name.into());
-                self.lists[list_index(kind)].shown.note(&resource);
                 let linked = linked.remove(&id).unwrap_or_default();
-                listed_links += linked.len() as i64;
-                let Some(LinkOwner { subject, proof, content, link }) =
-                    self.find_owner(&linked, &id, &resource).await?
-                else {
-                    self.lists[list_index(kind)].unlinked.add(name, UnlinkedResource::new(&id, &resource));
-                    continue;
-                };
-                if proof < LinkProof::Adoptable {
-                    weak_links.push(WeakLink { subject, proof, resource: UnlinkedResource::new(&id, &resource) });
-                }
-                if let Some(content) = content {
-                    self.compare_linked(&content, &link, &resource);
+                match self.check_resource(kind, &id, &resource, &linked).await? {
+                    Some(weak) if weak.proofs.is_empty() => self.lists[list_index(kind)].add_unlinked(weak.resource),
+                    weak => weak_links.extend(weak),
                 }
             }
             self.report_progress();
         }
-        self.lists[list_index(kind)].shown.seems_reinstalled = all_links > 1 && listed_links * 2 <= all_links;
-        self.judge_weak_links(kind, weak_links);
+        for weak in weak_links {
+            // Another subject may have a proof for a resource whose link is in doubt.
+            if !self.judge_weak_links(kind, &weak) {
+                self.lists[list_index(kind)].add_unlinked(weak.resource);
+            }
+        }
+
         let RemoteListing { names, unlinked, may_be_incomplete, .. } = &mut self.lists[list_index(kind)];
         names.iter().for_each(|(id, name)| unlinked.detect_duplicate_name(id, name));
         *may_be_incomplete = paging.has_changed;
         Ok(())
     }
 
-    /// The one among `linked` that `resource` belongs to. The links of the others are lost.
-    async fn find_owner(
+    /// Notes a resource, and compares it with the one among `linked` that it belongs to. The links of those that it
+    /// cannot belong to are lost.
+    async fn check_resource(
         &mut self,
-        linked: &[Subject],
+        kind: Subject,
         id: &str,
         resource: &Resource,
-    ) -> Result<Option<LinkOwner>, sqlx::Error> {
+        linked: &[Subject],
+    ) -> Result<Option<WeakLinks>, sqlx::Error> {
+        let list = &mut self.lists[list_index(kind)];
+        list.names.insert(id.into(), resource.name(kind).unwrap_or(id).into());
+        list.shows_external_ids |= resource.external_id.is_some();
+
         let judge =
             LinkJudge { directory: self.directory, destination: self.peer.id, links_by_name: self.links_by_name };
-        let owner = judge.find_owner(self.connection, linked, id, resource).await?;
-        for &subject in linked.iter().filter(|subject| owner.as_ref().is_none_or(|owner| owner.subject != **subject)) {
+        let candidates = judge.find_candidates(self.connection, linked, id, resource).await?;
+        for &subject in linked.iter().filter(|subject| candidates.iter().all(|one| one.subject != **subject)) {
             self.note_lost_link(subject, id);
-            if owner.as_ref().is_some_and(|owner| owner.proof >= LinkProof::Adoptable) {
-                self.certainly_lost.insert(subject);
+        }
+
+        for LinkCandidate { proof, content, link, .. } in &candidates {
+            if let Some(content) = content.as_ref().filter(|_| *proof >= LinkProof::Name) {
+                self.compare_linked(content, link, resource);
             }
         }
-        Ok(owner)
+        if candidates.iter().any(|candidate| candidate.proof > LinkProof::Name) {
+            return Ok(None);
+        }
+        let proofs = candidates.iter().map(|candidate| (candidate.subject, candidate.proof)).collect();
+        Ok(Some(WeakLinks { proofs, resource: UnlinkedResource::new(id, resource) }))
     }
 
-    fn judge_weak_links(&mut self, kind: Subject, weak_links: Vec<WeakLink>) {
-        let shown = self.lists[list_index(kind)].shown;
-        for WeakLink { subject, resource, .. } in weak_links.into_iter().filter(|weak| !shown.accepts(weak.proof)) {
-            self.note_lost_link(subject, &resource.id);
-            self.memberships.forget_user(&resource.id);
-            let list = &mut self.lists[list_index(kind)];
-            let name = list.name_of(&resource.id);
-            list.unlinked.add(&name, resource);
+    /// Returns whether one of the links is proven.
+    fn judge_weak_links(&mut self, kind: Subject, WeakLinks { proofs, resource }: &WeakLinks) -> bool {
+        let shows_external_ids = self.lists[list_index(kind)].shows_external_ids;
+        for &(subject, proof) in proofs {
+            match proof.verdict(shows_external_ids) {
+                LinkVerdict::Proven => return true,
+                LinkVerdict::Lost => self.note_lost_link(subject, &resource.id),
+                LinkVerdict::InDoubt => {
+                    let doubted = DoubtedLink { remote_id: resource.id.to_string(), shows_external_ids };
+                    self.comparison.equal_accounts.remove(&subject.id());
+                    self.comparison.doubted_links.insert(subject, doubted);
+                }
+            }
         }
+
+        if let Subject::User(_) = kind {
+            self.memberships.forget_user(&resource.id);
+        }
+        false
     }
 
     fn note_lost_link(&mut self, subject: Subject, id: &str) {
         self.comparison.equal_accounts.remove(&subject.id());
+        self.comparison.doubted_links.remove(&subject);
         self.comparison.lost_links.insert(subject, id.to_owned());
     }
 
@@ -254,29 +273,27 @@ impl<'a> Comparer<'a> {
         }
     }
 
-    /// The remote id of a removed subject's resource. Without one, it notes why nothing is deleted.
+    /// The remote id of a removed subject's resource. `None` if the resource is gone, or if its link is in doubt.
     async fn find_to_delete(&mut self, subject: Subject, link: ResourceLink) -> Result<Option<String>, CompareError> {
         if !self.lists[list_index(subject)].names.contains_key(link.remote_id.as_str()) {
             self.fetch_and_compare(subject, &link.remote_id).await?;
         }
+        if self.comparison.doubted_links.contains_key(&subject) {
+            self.comparison.compared += 1;
+            return Ok(None);
+        }
         if !self.is_link_lost(subject, &link.remote_id) {
             return Ok(Some(link.remote_id));
         }
+
         let list = &mut self.lists[list_index(subject)];
         let own_id = digest_of(&subject.id().to_string().into());
         let sent_id = link.last_digest(EXTERNAL_ID_ATTRIBUTE);
         if let Some(moved) = list.unlinked.take_by_external_id(sent_id.unwrap_or(&own_id)) {
             return Ok(Some(moved.id.into()));
         }
-        if !self.certainly_lost.contains(&subject) {
-            tracing::warn!(
-                kind = subject.kind(),
-                subject = %subject.id(),
-                "nothing proves that the destination's id still belongs to a removed account or group, so it is not \
-                 deleted; look for it among the `unmanaged` lines, and delete it at the destination"
-            );
-        } else if sent_id.is_some() || !list.shown.has_external_ids {
-            // Otherwise the deletion stays, because only it may know the host's id to search for.
+        // Otherwise the deletion stays, because only it may know the host's id to search for.
+        if sent_id.is_some() || !list.shows_external_ids {
             self.comparison.needless_deletions.insert(subject.id());
         }
         Ok(None)
@@ -290,12 +307,21 @@ impl<'a> Comparer<'a> {
     ) -> Result<Option<Difference>, CompareError> {
         let subject = content.subject;
         let Some(link) = link else { return self.compare_unlinked(content, Action::Create).await.map(Some) };
-        if !self.is_link_lost(subject, &link.remote_id) && !self.attributes.has_checked(subject) {
+        let is_unproven =
+            self.is_link_lost(subject, &link.remote_id) || self.comparison.doubted_links.contains_key(&subject);
+        if !is_unproven && !self.attributes.has_checked(subject) {
             self.fetch_and_compare(subject, &link.remote_id).await?;
+        }
+        if self.comparison.doubted_links.contains_key(&subject) {
+            if !self.has_unlinked_resource(content) {
+                return Ok(None);
+            }
+            self.note_lost_link(subject, &link.remote_id);
         }
         if self.is_link_lost(subject, &link.remote_id) {
             return self.compare_unlinked(content, Action::Restore).await.map(Some);
         }
+
         let mut difference = Difference::from_desired(Action::Update, content, Some(link.remote_id.clone()));
         difference.attributes = self.attributes.take_differing(subject);
         if let Subject::Group(_) = subject {
@@ -313,7 +339,6 @@ impl<'a> Comparer<'a> {
         let request_error = |outcome| list_error(subject, ListError::Request(outcome));
         let response = self.peer.read(subject, id, BodySelection::Resources).await.map_err(request_error)?;
         if is_gone(&response) {
-            self.certainly_lost.insert(subject);
             self.note_lost_link(subject, id);
             return Ok(());
         }
@@ -323,14 +348,56 @@ impl<'a> Comparer<'a> {
         }
         let list = &mut self.lists[list_index(subject)];
         list.may_be_incomplete |= !list.names.contains_key(id);
-        list.names.entry(id.into()).or_insert_with(|| resource.name(subject).unwrap_or(id).into());
-        list.shown.note(&resource);
-        let shown = list.shown;
+
         let mut linked = subjects_by_remote_id(self.connection, self.peer.id, subject.kind(), &[id]).await?;
-        match self.find_owner(&linked.remove(id).unwrap_or_default(), id, &resource).await? {
-            Some(owner) if !shown.accepts(owner.proof) => self.note_lost_link(owner.subject, id),
-            Some(LinkOwner { content: Some(content), link, .. }) => self.compare_linked(&content, &link, &resource),
-            Some(_) | None => {}
+        if let Some(weak) = self.check_resource(subject, id, &resource, &linked.remove(id).unwrap_or_default()).await? {
+            self.judge_weak_links(subject, &weak);
+        }
+        Ok(())
+    }
+
+    /// Whether a resource without a proven link is the subject's own.
+    fn has_unlinked_resource(&mut self, content: &DesiredResource) -> bool {
+        let Some(Some(found)) = self.lists[list_index(content.subject)].unlinked.find(content) else { return false };
+        content.ownership(found.external_id.as_deref(), &found.emails, found.shares_name, self.links_by_name)
+            == Ownership::Own
+    }
+
+    /// Reports each link of this kind that is still in doubt as a conflict. It is lost if another subject gets the
+    /// resource.
+    async fn report_doubted_links(&mut self, kind: Subject) -> Result<(), CompareError> {
+        let Comparison { doubted_links, differences, .. } = &self.comparison;
+        let mut doubted: Vec<(Subject, String)> = doubted_links
+            .iter()
+            .filter(|(subject, _)| subject.kind() == kind.kind())
+            .map(|(subject, link)| (*subject, link.remote_id.clone()))
+            .collect();
+        if doubted.is_empty() {
+            return Ok(());
+        }
+        doubted.sort_unstable_by_key(|(subject, _)| subject.id());
+        let claimed: HashSet<String> = differences
+            .iter()
+            .filter(|one| one.kind == kind.kind() && matches!(one.action, Action::Link | Action::TakeOver))
+            .filter_map(|one| one.remote_id.clone())
+            .collect();
+
+        for (subject, remote_id) in doubted {
+            let (content, _) = self.read_state(subject).await?;
+            if !claimed.contains(&remote_id) {
+                let name_there = self.lists[list_index(kind)].name_of(&remote_id);
+                let name = content.map_or(name_there, |content| content.name().to_owned());
+                let mut difference = Difference::new(Action::Conflict, subject, name, Some(remote_id));
+                difference.attributes.push(ID_ATTRIBUTE.to_owned());
+                self.comparison.differences.push(difference);
+                continue;
+            }
+
+            self.note_lost_link(subject, &remote_id);
+            if let Some(content) = content {
+                let difference = self.compare_unlinked(&content, Action::Restore).await?;
+                self.comparison.differences.push(difference);
+            }
         }
         Ok(())
     }

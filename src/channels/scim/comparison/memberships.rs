@@ -1,12 +1,16 @@
 //! Compares the members of a group with those that it has at the destination.
+//!
+//! If the members cannot be read, the link may be wrong about them: earlier releases trusted the answer to a whole
+//! list, which some destinations ignore. A repair then adds each member and removes each other linked user, all by
+//! name.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use uuid::Uuid;
 
 use super::comparer::{Comparer, list_index};
 use super::error::CompareError;
-use super::report::{Action, Difference, Gap};
+use super::report::{Action, Comparison, Difference, Gap};
 use crate::channels::scim::content::DesiredResource;
 use crate::channels::scim::dirty::MEMBERS_ATTRIBUTE;
 use crate::channels::scim::links::{ResolvedMembers, read_link, resolve_members};
@@ -15,35 +19,57 @@ use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
 use crate::identity::directory::ids::{AccountId, GroupId};
 
+/// The most users that a repair removes from a group without knowing that they are in it. Each sync repeats those
+/// requests.
+const MAX_BLIND_REMOVALS: usize = 300;
+
 /// The facts about users and about the destination that groups are judged by.
 #[derive(Default)]
 pub(super) struct MembershipComparer {
-    /// The remote ids of users whom the host has disabled. Some destinations take them out of their groups, so their
-    /// absence is no difference. They are added when they are enabled again.
-    disabled: HashSet<String>,
+    /// Whether the host has disabled each linked user, by remote id. Some destinations take a disabled user out of her
+    /// groups, so her absence is no difference. She is added when she is enabled again.
+    is_disabled: HashMap<Box<str>, bool>,
     /// The indices in the list of differences of accounts whose link is missing or lost.
     unlinked: HashMap<Uuid, usize>,
     /// Whether any group has shown a member, or a search has found one.
     has_seen_members: bool,
-    /// The groups that have shown none and were taken for empty, with their names.
-    seemingly_empty: HashMap<Uuid, String>,
+    /// The groups that have shown no member.
+    unseen: Vec<UnseenGroup>,
+}
+
+/// A group that is empty at the destination, or whose members cannot be read.
+struct UnseenGroup {
+    /// The group's difference, without details.
+    difference: Difference,
+    is_refused: bool,
+    /// Whether the read was refused, or the group should have members.
+    may_lack_members: bool,
+    /// The linked users who do not belong in it. `None` if they are too many.
+    non_members: Option<RemoteIds>,
 }
 
 impl MembershipComparer {
     pub(super) fn note_user(&mut self, content: &DesiredResource, remote_id: &str) {
-        if content.is_disabled() {
-            self.disabled.insert(remote_id.to_owned());
-        }
+        self.is_disabled.insert(remote_id.into(), content.is_disabled());
     }
 
-    /// Undoes [`Self::note_user`] for a resource that has turned out to be someone else's.
+    /// Undoes [`Self::note_user`] for a resource that may be someone else's.
     pub(super) fn forget_user(&mut self, remote_id: &str) {
-        self.disabled.remove(remote_id);
+        self.is_disabled.remove(remote_id);
     }
 
     pub(super) fn note_unlinked(&mut self, content: &DesiredResource, difference: &Difference, index: usize) {
         self.unlinked.insert(content.subject.id(), index);
-        difference.remote_id.iter().for_each(|remote_id| self.note_user(content, remote_id));
+        if let (Action::Link | Action::TakeOver, Some(remote_id)) = (difference.action, &difference.remote_id) {
+            self.note_user(content, remote_id);
+        }
+    }
+
+    /// The linked users who are not among `wanted`. `None` if they are too many to remove blindly.
+    fn non_members(&self, wanted: &RemoteIds) -> Option<RemoteIds> {
+        let linked = self.is_disabled.keys().map(AsRef::as_ref);
+        let others: RemoteIds = linked.filter(|id| !wanted.contains(id)).take(MAX_BLIND_REMOVALS + 1).collect();
+        (!others.has_more_than(MAX_BLIND_REMOVALS)).then_some(others)
     }
 
     /// The remote ids that a group will have after the repair, and the names of its members that are yet to be created.
@@ -73,61 +99,92 @@ impl Comparer<'_> {
         let read = read_all_members(&self.peer, remote_id).await;
         let (list, remote, has_changed) =
             read.map_err(|error| CompareError::from_list_error("members of a group", error))?;
-        let name = difference.name.clone();
         self.memberships.has_seen_members |= !remote.is_empty();
-        match list {
-            MemberListStatus::Refused => {
-                self.comparison.gaps.push(Gap::Members { group: name });
-                difference.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
-                return Ok(());
-            }
-            // The search may also be empty because the destination does not know the filter.
-            _ if remote.is_empty() => _ = self.memberships.seemingly_empty.insert(group.id(), name),
-            _ if has_changed => self.comparison.gaps.push(Gap::ChangingMembers { group: name }),
-            _ => {}
+        if has_changed && !remote.is_empty() {
+            self.comparison.gaps.push(Gap::ChangingMembers { group: difference.name.clone() });
         }
+
         // The reading may have taken a while, so ask the host again.
-        let Some(members) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
+        let Some((members, doubted)) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
         let (wanted, created) = self.memberships.members_after_repair(&members, &self.comparison.differences);
         drop(members);
-        let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
-        let disabled = &self.memberships.disabled;
-        let joining: Vec<&str> = wanted.iter().filter(|id| !remote.contains(id) && !disabled.contains(*id)).collect();
+        let is_lacking = |id: &&str| !remote.contains(id) && self.memberships.is_disabled.get(*id) != Some(&true);
+        let joining: Vec<&str> = wanted.iter().filter(is_lacking).collect();
         // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.
-        let leaving: Vec<&str> = remote.iter().filter(|id| !wanted.contains(id)).collect();
+        let leaving: Vec<&str> = remote.iter().filter(|id| !wanted.contains(id) && !doubted.contains(id)).collect();
+        // A user whom the repair creates may get an id that the link still counts as a member.
+        let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
+        let lost: Vec<&str> = sent.iter().filter(is_lacking).collect();
+
+        // A search may also be empty because the destination does not know the filter.
+        let is_refused = list == MemberListStatus::Refused;
+        if is_refused || !self.memberships.has_seen_members {
+            self.memberships.unseen.push(UnseenGroup {
+                difference: Difference::new(Action::Update, group, difference.name.clone(), Some(remote_id.to_owned())),
+                is_refused,
+                may_lack_members: is_refused || !joining.is_empty() || !created.is_empty(),
+                non_members: self.memberships.non_members(&wanted),
+            });
+        }
+
         let users = &self.lists[list_index(Subject::ANY_USER)];
         difference.joining = joining.iter().map(|id| users.name_of(id)).chain(created).collect();
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
-        // A user whom the repair creates may get an id that the link still counts as a member.
-        let lost = sent.iter().filter(|id| !remote.contains(id) && !disabled.contains(*id));
         difference.members = Some(joining.into_iter().chain(leaving).chain(lost).collect());
         Ok(())
     }
 
-    /// The members of a group. One whose link is lost counts as missing, because the id in that link may be another member's.
-    async fn read_wanted_members(&mut self, group: GroupId) -> Result<Option<ResolvedMembers>, sqlx::Error> {
-        let Some(group) = self.directory.group(self.connection, self.peer.id, group).await? else { return Ok(None) };
-        let is_lost = |account: &AccountId| self.comparison.lost_links.contains_key(&Subject::User(*account));
-        let (lost, others): (Vec<AccountId>, Vec<AccountId>) = group.members.into_iter().partition(is_lost);
-        let mut members = resolve_members(self.connection, self.peer.id, &others).await?;
-        members.missing.extend(lost.into_iter().map(|account| account.0));
-        Ok(Some(members))
+    /// The members of a group, and apart from them the remote ids of those whose link is in doubt. A member whose link
+    /// is lost counts as missing, because the id in that link may be another member's.
+    async fn read_wanted_members(&mut self, id: GroupId) -> Result<Option<(ResolvedMembers, RemoteIds)>, sqlx::Error> {
+        let Some(group) = self.directory.group(self.connection, self.peer.id, id).await? else { return Ok(None) };
+        let Comparison { lost_links, doubted_links, .. } = &self.comparison;
+        let doubted_link = |account: &AccountId| doubted_links.get(&Subject::User(*account));
+        let doubted = group.members.iter().filter_map(doubted_link).map(|link| link.remote_id.as_str()).collect();
+
+        let is_unproven =
+            |account: &AccountId| lost_links.contains_key(&Subject::User(*account)) || doubted_link(account).is_some();
+        let (unproven, others): (Vec<AccountId>, Vec<AccountId>) = group.members.into_iter().partition(is_unproven);
+        let mut members = resolve_members(self.connection, self.peer.id, id, &others).await?;
+        members.missing.extend(unproven.into_iter().map(|account| account.0));
+        Ok(Some((members, doubted)))
     }
 
-    /// If no group has shown a member, the destination may never show any. Those that seemed to lack theirs are then sent
-    /// whole.
+    /// Plans the repair of the groups whose members could not be read. If no group has shown a member, that may be all
+    /// of them.
     pub(super) fn report_hidden_members(&mut self) {
-        let MembershipComparer { has_seen_members: false, seemingly_empty, .. } = &self.memberships else { return };
-        for difference in &mut self.comparison.differences {
-            if difference.id.is_some_and(|id| seemingly_empty.contains_key(&id)) && !difference.joining.is_empty() {
-                (difference.joining, difference.members) = (Vec::new(), None);
-                difference.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
+        let mut unseen = std::mem::take(&mut self.memberships.unseen);
+        unseen.retain(|group| group.is_refused || !self.memberships.has_seen_members);
+        unseen.sort_unstable_by(|one, other| one.difference.name.cmp(&other.difference.name));
+        // If no group should have members, nothing suggests that the destination hides any, and no sync would end the
+        // requests.
+        let seems_to_hide = unseen.iter().any(|group| group.may_lack_members);
+
+        let Comparison { differences, gaps, .. } = &mut self.comparison;
+        let groups = differences.iter().enumerate().filter(|(_, one)| one.kind == Subject::ANY_GROUP.kind());
+        let indices: HashMap<Option<Uuid>, usize> = groups.map(|(index, one)| (one.id, index)).collect();
+        let mut unchecked = Vec::new();
+        for UnseenGroup { difference, may_lack_members, non_members, .. } in unseen {
+            gaps.push(Gap::Members { group: difference.name.clone() });
+            let removed = non_members.filter(|others| seems_to_hide || others.is_empty());
+            if removed.is_none() {
+                unchecked.push(difference.name.clone());
             }
+            if !may_lack_members && removed.as_ref().is_none_or(RemoteIds::is_empty) {
+                continue;
+            }
+
+            let index = indices.get(&difference.id).copied().unwrap_or_else(|| {
+                differences.push(difference);
+                differences.len() - 1
+            });
+            let planned = &mut differences[index];
+            planned.joining.clear();
+            planned.members = removed;
+            planned.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
         }
-        let mut names: Vec<&String> = seemingly_empty.values().collect();
-        names.sort_unstable();
-        self.comparison.gaps.extend(names.into_iter().map(|name| Gap::Members { group: name.clone() }));
+        gaps.extend((!unchecked.is_empty()).then_some(Gap::FormerMembers { groups: unchecked }));
     }
 }

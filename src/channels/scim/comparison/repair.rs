@@ -6,10 +6,11 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::error::CompareError;
-use super::report::{Action, Comparison, Difference, Repaired};
+use super::report::{Action, Comparison, Difference, DoubtedLink, Repaired};
 use crate::channels::scim::content::enabled_user_digests;
 use crate::channels::scim::dirty::mark_dirty;
 use crate::channels::scim::links::{ResourceLink, delete_link, insert_if_absent};
+use crate::channels::scim::shared_ids::mark_in_doubt;
 use crate::channels::scim::subject::Subject;
 use crate::channels::scim::synchronise::synchronise_except;
 use crate::channels::scim::{Destinations, Scim, Synchronised};
@@ -39,7 +40,7 @@ impl Scim {
         progress: &mut (dyn FnMut(Repaired) + Send),
     ) -> Result<Repaired, CompareError> {
         let (id, mut taken_over) = (comparison.destination, 0);
-        delete_lost_links(connection, comparison).await?;
+        withdraw_links(connection, comparison).await?;
         for batch in comparison.differences.chunks(BATCH_SIZE) {
             taken_over += correct_links(connection, comparison, batch).await?;
             progress(Repaired { taken_over, ..Repaired::default() });
@@ -54,17 +55,23 @@ impl Scim {
     }
 }
 
-/// This comes before any new link, which may need the id of a lost one. Without a link, an account's groups wait for the account
-/// instead of naming its former id.
-async fn delete_lost_links(connection: &mut PgConnection, comparison: &Comparison) -> Result<(), CompareError> {
-    let mut lost: Vec<(&Subject, &String)> = comparison.lost_links.iter().collect();
+/// Deletes the lost links, and marks those in doubt. This comes before any new link, which may need the id of a lost
+/// one. Without a link, an account's groups wait for the account instead of naming its former id.
+async fn withdraw_links(connection: &mut PgConnection, comparison: &Comparison) -> Result<(), CompareError> {
+    let Comparison { destination, lost_links, doubted_links, .. } = comparison;
+    let mut subjects: Vec<&Subject> = lost_links.keys().chain(doubted_links.keys()).collect();
     // All statements lock links in this order.
-    lost.sort_unstable_by_key(|(subject, _)| (matches!(subject, Subject::Group(_)), subject.id()));
-    for batch in lost.chunks(BATCH_SIZE) {
+    subjects.sort_unstable_by_key(|subject| (matches!(subject, Subject::Group(_)), subject.id()));
+
+    for batch in subjects.chunks(BATCH_SIZE) {
         let mut transaction = connection.begin().await?;
-        lock_destination(&mut transaction, comparison.destination).await?;
-        for (subject, remote_id) in batch {
-            delete_link(&mut transaction, comparison.destination, **subject, remote_id, None).await?;
+        lock_destination(&mut transaction, *destination).await?;
+        for &&subject in batch {
+            if let Some(remote_id) = lost_links.get(&subject) {
+                delete_link(&mut transaction, *destination, subject, remote_id, None).await?;
+            } else if let Some(DoubtedLink { remote_id, shows_external_ids }) = doubted_links.get(&subject) {
+                mark_in_doubt(&mut transaction, *destination, subject, remote_id, *shows_external_ids).await?;
+            }
         }
         transaction.commit().await?;
     }
@@ -94,6 +101,9 @@ async fn correct_links(
                     && difference.action == Action::TakeOver
                 {
                     taken_over.push(subject.id());
+                }
+                if let Some(members) = &difference.members {
+                    mark_dirty(&mut transaction, id, subject, &[], members).await?;
                 }
             }
             // The resource has another id by now.

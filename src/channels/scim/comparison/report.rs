@@ -31,11 +31,20 @@ pub struct Comparison {
     /// The remote id in each link whose resource is gone or is someone else's.
     #[serde(skip)]
     pub(super) lost_links: HashMap<Subject, String>,
+    /// The links that nothing proves or refutes.
+    #[serde(skip)]
+    pub(super) doubted_links: HashMap<Subject, DoubtedLink>,
     /// The removed subjects whose resource is known to be gone, so that their deletions have nothing left to do.
     #[serde(skip)]
     pub(super) needless_deletions: HashSet<Uuid>,
     #[serde(skip)]
     pub(super) takeover_by: Option<Operator>,
+}
+
+pub(super) struct DoubtedLink {
+    pub(super) remote_id: String,
+    /// Whether the destination shows an `externalId` for other resources of this kind.
+    pub(super) shows_external_ids: bool,
 }
 
 impl Comparison {
@@ -47,6 +56,7 @@ impl Comparison {
             gaps: Vec::new(),
             equal_accounts: HashSet::new(),
             lost_links: HashMap::new(),
+            doubted_links: HashMap::new(),
             needless_deletions: HashSet::new(),
             takeover_by,
         }
@@ -81,13 +91,14 @@ pub struct Difference {
     pub name: String,
     /// The destination's id of the resource, or of the one that holds the name.
     pub remote_id: Option<String>,
-    /// The names of the attributes that differ.
+    /// The names of the attributes that differ. A conflict about a link has `id`.
     pub attributes: Vec<String>,
     /// The names of the members that a group lacks there.
     pub joining: Vec<String>,
     /// The names of its members there who do not belong.
     pub leaving: Vec<String>,
-    /// The remote ids of both, and of the members that the link has and the destination lacks.
+    /// The remote ids of both, and of the members that the link has and the destination lacks. If the members cannot be
+    /// read, those of the linked users who do not belong.
     #[serde(skip)]
     pub(super) members: Option<RemoteIds>,
     /// Whether the user to link is enabled there.
@@ -115,8 +126,9 @@ impl Difference {
         Self::new(action, content.subject, content.name().to_owned(), remote_id)
     }
 
-    pub(super) const fn has_details(&self) -> bool {
-        !self.attributes.is_empty() || !self.joining.is_empty() || !self.leaving.is_empty()
+    pub(super) fn has_details(&self) -> bool {
+        let has_members = self.members.as_ref().is_some_and(|members| !members.is_empty());
+        has_members || !self.attributes.is_empty() || !self.joining.is_empty() || !self.leaving.is_empty()
     }
 }
 
@@ -149,8 +161,9 @@ pub enum Action {
     TakeOver,
     /// Leaves a resource with the subject's name alone, which a takeover would link. The destination may refuse the subject.
     Foreign,
-    /// Leaves a resource with the subject's name alone, because nothing proves that it is the subject's. The destination
-    /// may refuse the subject.
+    /// Leaves a resource with the subject's name or link alone, because nothing proves that it is the subject's.
+    /// Without a link, the destination may refuse the subject. A link is kept, but nothing is sent by it until there is
+    /// a proof.
     Conflict,
     /// Leaves a resource alone that belongs to no account or group here.
     Unmanaged,
@@ -175,6 +188,12 @@ pub enum Gap {
         /// The group's name.
         group: String,
     },
+    /// Groups whose members cannot be read may still have users who have left. A repair does not remove those, so an
+    /// operator must check the groups at the destination.
+    FormerMembers {
+        /// The names of the groups.
+        groups: Vec<String>,
+    },
     /// The search for a group's members changed while it was read, so it may have skipped some.
     ChangingMembers {
         /// The group's name.
@@ -197,6 +216,13 @@ impl fmt::Display for Gap {
                 write!(f, "{attribute} of {count} {kind}{plural}: the destination shows it for none")
             }
             Self::Members { group } => write!(f, "the members of {group}: the destination does not show them"),
+            Self::FormerMembers { groups } => {
+                write!(
+                    f,
+                    "former members of {}: they may remain, so check by hand at the destination",
+                    groups.join(", ")
+                )
+            }
             Self::ChangingMembers { group } => write!(f, "some members of {group}: they changed while they were read"),
             Self::Unmanaged { kind } => write!(f, "some unmanaged {kind}s: their list changed or was incomplete"),
             Self::Groups => f.write_str("unmanaged groups: the destination lists no groups"),

@@ -74,4 +74,11 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     let partly = sync(&["--read"]).await;
     assert!(partly.stdout.contains("wiki: compared 5") && partly.stderr.contains("cannot read app"), "{partly:?}");
     assert_eq!(partly.code, Some(2));
+
+    world.database.execute("update postrider_identity.scim_destinations set secret = 'file:app'").await;
+    let id = mock.named("eve")["id"].as_str().unwrap().to_owned();
+    mock.put("Users", &json!({ "id": id, "userName": "eve" }));
+    let in_doubt = format!("conflict   user   eve: its id {id} may be someone else's by now, so nothing is sent\n");
+    let dry = sync(&["app", "--dry-run"]).await;
+    assert!(dry.stdout.contains(&in_doubt) && dry.stderr.contains("in conflict: 1"), "{dry:?}");
 }

@@ -1,6 +1,8 @@
 //! Reading a destination, and repairing what differs there.
 
 mod command;
+mod doubts;
+mod hidden_members;
 mod seeded;
 
 use std::num::NonZeroU32;
@@ -127,6 +129,18 @@ async fn one_repair_removes_the_ids_that_a_group_has_kept_of_deleted_users() {
         );
         assert_eq!(found(&world.compare(site.destination).await), [""; 0]);
     }
+}
+
+#[tokio::test]
+async fn a_user_with_the_longest_id_of_a_host_is_recognized() {
+    let site = Imitated::new(PLAIN).await;
+    let put = "select postrider.put_account(repeat($1, 500), 'ada', null), postrider.put_account('2', 'ben', null)";
+    sqlx::query(put).bind("\u{1d11e}").execute(site.world.pool()).await.unwrap();
+    site.world.sync(site.destination).await;
+    site.world.deliver().await;
+
+    assert_eq!(site.mock.named("ada")["externalId"].as_str().unwrap().len(), 2000);
+    assert_eq!(found(&site.world.compare(site.destination).await), [""; 0]);
 }
 
 #[tokio::test]

@@ -3,16 +3,17 @@
 
 use std::sync::Arc;
 
-use postrider::channels::scim::Action;
+use postrider::channels::scim::{Action, Comparison};
 use postrider::identity::directory::ProvisioningDirectory;
 use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory, delete_group, rename_group};
 use serde_json::{Value, json};
 
 use crate::scim::fixture::ScimFixture;
 use crate::scim::front::{Behind, Front, Lost};
-use crate::scim::mock::Mock;
+use crate::scim::mock::{Mock, Profile};
 use crate::scim::profiles::{PROFILES, WithMailNickname};
 use crate::scim::quirks::{HABITS, NO_EXTERNAL_IDS};
+use crate::scim::reused_ids::WITHOUT_EXTERNAL_IDS;
 use crate::scim::server::{Everything, ScimServer};
 use support::{SeededRng, sized};
 
@@ -64,7 +65,7 @@ impl Server {
     }
 
     /// Makes one change as an administrator of the destination would.
-    async fn tamper(&self, rng: &mut SeededRng, shows_external_ids: bool) {
+    async fn tamper(&self, rng: &mut SeededRng) {
         let (endpoint, name) = if rng.percent_chance(50) { ("Users", "userName") } else { ("Groups", "displayName") };
         let (word, kind) = (format!("x{}", rng.next_serial()), rng.below(6));
         let Some(mut one) = pick(rng, &self.parted(endpoint).await.0).filter(|_| kind > 0) else {
@@ -72,8 +73,6 @@ impl Server {
         };
         match (kind, endpoint) {
             (1, _) => return self.delete(endpoint, one["id"].as_str().unwrap()).await,
-            // Nothing would tell the result from a stranger with a reused id, as docs/scim-sync.md says.
-            (2, "Groups") | (3, "Users") if !shows_external_ids => return,
             (2, _) => one[name] = json!(word),
             (3, "Users") => one["emails"] = json!([{ "value": format!("{word}@b.example"), "primary": true }]),
             (_, "Users") => one["active"] = json!(one["active"] != true),
@@ -196,6 +195,41 @@ impl Destination {
         [users, self.server.parted("Groups").await.1]
     }
 
+    /// Repairs a destination whose links are in doubt, which must not change their resources. Then its administrator
+    /// does as the manual says. The mock hides each `externalId` but stores it, so that tells whose a resource really
+    /// is.
+    async fn settle_doubts(&self, world: &ScimFixture, comparison: &Comparison, seed: u64) {
+        let Server::Imitated(mock) = &self.server else { panic!("a mock") };
+        let in_doubt = || -> Vec<(&str, Value)> {
+            let conflicts = comparison.differences.iter().filter(|one| one.action == Action::Conflict);
+            let linked = conflicts.map(|conflict| {
+                let endpoint = if conflict.kind == "user" { "Users" } else { "Groups" };
+                let resource = mock.resources(endpoint).into_iter().find(|one| one["id"] == json!(conflict.remote_id));
+                (endpoint, resource.unwrap())
+            });
+            linked.collect()
+        };
+        let before = in_doubt();
+        world.repair(comparison).await;
+        world.settled_or_blocked().await;
+        assert_eq!(in_doubt(), before, "seed {seed}");
+
+        let here = world.everything().await;
+        for (endpoint, mut resource) in before {
+            let id = resource["externalId"].as_str().unwrap().to_owned();
+            if let Some((name, _, emails)) = here.users.get(&id) {
+                resource["userName"] = json!(name);
+                resource["emails"] = json!([{ "value": emails[0] }]);
+            } else if let Some((name, _)) = here.groups.get(&id) {
+                resource["displayName"] = json!(name);
+            } else {
+                mock.delete(endpoint, resource["id"].as_str().unwrap());
+                continue;
+            }
+            mock.put(endpoint, &resource);
+        }
+    }
+
     /// A disabled member may be absent from her groups.
     async fn assert_equals(&self, world: &ScimFixture, context: &str) {
         let there = Everything::of(&self.server.parted("Users").await.0, &self.server.parted("Groups").await.0);
@@ -227,9 +261,9 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
     for _ in 0..sized(2, 4) {
         // A group fails if a new member was deleted at the destination, and its later changes wait for the sync.
         world.settled_or_blocked().await;
-        for Destination { name, server, front, .. } in &destinations {
+        for Destination { server, front, .. } in &destinations {
             for _ in 0..3 {
-                server.tamper(tampering, *name != NO_EXTERNAL_IDS).await;
+                server.tamper(tampering).await;
             }
             front.fault(
                 tampering.below(6) as usize,
@@ -246,6 +280,11 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
     let mut strangers = Vec::new();
     for destination in &destinations {
         strangers.push(destination.strangers().await);
+        // With numbers as ids, nothing tells some of the changes from a stranger who has got the id.
+        if destination.name == NO_EXTERNAL_IDS {
+            destination.settle_doubts(&world, &world.compare(destination.id).await, seed).await;
+        }
+
         // It hits the comparison or the repair.
         destination.front.fault(tampering.below(12) as usize, Lost::Answer);
         let comparison = scim.compare(connection, destination.id, None, &mut |_| ()).await;
@@ -301,6 +340,17 @@ async fn after_one_sync_a_server_with_any_habit_equals_the_host() {
         let habits = HABITS.iter().step_by(sized(6, 1));
         let servers = habits.map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile).into())));
         run(seed, servers.collect(), Arc::new(ReferenceDirectory)).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn without_external_ids_one_sync_repairs_all_that_is_not_in_doubt() {
+    let with_uuids = Profile { gives_uuids: true, ..WITHOUT_EXTERNAL_IDS };
+    for seed in seeds(sized(2, 20)) {
+        let profiles = [(NO_EXTERNAL_IDS, WITHOUT_EXTERNAL_IDS), ("UUIDs, and no external ids", with_uuids)];
+        let servers = profiles.map(|(name, profile)| (name, Server::Imitated(Mock::new(profile).into())));
+        run(seed, servers.into(), Arc::new(ReferenceDirectory)).await;
     }
 }
 

@@ -45,7 +45,7 @@ impl SyncReport {
             (
                 Action::Conflict,
                 "in conflict",
-                "at the destination, give each user the account's verified address, or rename the user or group",
+                "at the destination, give each one that is yours its name and verified address, and rename the others",
             ),
         ];
         next.into_iter().filter_map(|(action, which, next)| {
@@ -56,7 +56,11 @@ impl SyncReport {
 }
 
 fn format_difference(difference: &Difference) -> String {
-    let Difference { action, kind, name, attributes, joining, leaving, .. } = difference;
+    let Difference { action, kind, name, remote_id, attributes, joining, leaving, .. } = difference;
+    if let (Action::Conflict, Some(id), false) = (action, remote_id, attributes.is_empty()) {
+        return format!("conflict   {kind:<5}  {name}: its id {id} may be someone else's by now, so nothing is sent");
+    }
+
     let (verb, why) = match action {
         Action::Create => ("create", None),
         Action::Restore => ("restore", Some("deleted at the destination")),
