@@ -48,7 +48,8 @@ pub mod diagnosis {
     pub use crate::queue::inspect::problems::single::diagnose;
     pub use crate::queue::inspect::receipt::{StoredReceipt, read_receipt};
     pub use crate::status::{
-        Headline, Incident, IncidentReason, StatusReport, listed_event_type, read_status, total_deliveries,
+        AccessWarning, Headline, Incident, IncidentReason, RemainingAccess, StatusReport, listed_event_type,
+        read_access_warnings, read_status, total_deliveries,
     };
 }
 

@@ -3,6 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 
+use super::AccessWarning;
 use crate::model::diagnosis::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, Severity, to_sentence};
 use crate::model::names;
 use crate::model::policy::MAIL_CHANNELS;
@@ -21,7 +22,10 @@ pub struct Headline {
 }
 
 impl Headline {
-    pub(crate) fn from_snapshot(QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot) -> Self {
+    pub(crate) fn from_snapshot(
+        QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot,
+        access: &[AccessWarning],
+    ) -> Self {
         let mut clauses = Vec::new();
         for (channel, singular, plural) in LOGIN_CRITICAL_CHANNELS {
             let Some(verdict) = verdicts.get(channel) else { continue };
@@ -76,6 +80,12 @@ impl Headline {
                 clauses.push((Severity::Warning, clause));
             }
         }
+        // The headline also reaches logs and monitors, so it names nobody.
+        if !access.is_empty() {
+            let clause = "users may still have access at a SCIM destination, because a delivery has failed";
+            clauses.push((Severity::Warning, clause.to_owned()));
+        }
+
         clauses.sort_by_key(|(severity, _)| *severity);
         let severity = clauses.first().map_or(Severity::Notice, |(severity, _)| *severity);
         // Good news would get the colour of the bad, and distract from it.

@@ -1,6 +1,7 @@
 //! Arranges what is wrong now for an operator: a headline, then one incident for each relay, customer or other receiver, the
 //! most urgent first. The admin page and `postrider deliveries summary` both show this.
 
+mod access;
 mod headline;
 pub mod history;
 mod nouns;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
 
+pub use self::access::{AccessWarning, RemainingAccess, read_access_warnings};
 pub use self::headline::Headline;
 #[cfg(feature = "http")]
 pub(crate) use self::headline::{format_delivered_ratio, success_label};
@@ -24,6 +26,7 @@ use crate::channels::holds::is_mail;
 use crate::channels::name_receivers;
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
+use crate::model::names;
 use crate::queue::{Counted, Problem, ProblemState, QueueSnapshot, ReplicaTrouble};
 
 /// If more owners than this share an error, they are not told apart.
@@ -42,6 +45,8 @@ pub struct StatusReport {
     pub recent: DateTime<Utc>,
     /// Whether resets and logouts are being delivered.
     pub headline: Headline,
+    /// Who may still have access at a SCIM destination, however old the failure is.
+    pub access: Vec<AccessWarning>,
     /// The most urgent first.
     pub incidents: Vec<Incident>,
     /// Old failures that hold nothing up.
@@ -111,6 +116,9 @@ pub fn read_status<'a>(
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
         }
+        let has_scim = channel.is_none_or(|channel| channel == names::SCIM);
+        let access = if has_scim { read_access_warnings(connection, owner).await? } else { Vec::new() };
+
         let (old, current) = problems.into_iter().partition(Problem::is_stale);
         let replicas = snapshot
             .context
@@ -124,7 +132,8 @@ pub fn read_status<'a>(
         Ok(StatusReport {
             now,
             recent,
-            headline: Headline::from_snapshot(&snapshot),
+            headline: Headline::from_snapshot(&snapshot, &access),
+            access,
             incidents,
             old,
             replicas,

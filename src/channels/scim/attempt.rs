@@ -6,21 +6,20 @@ use std::time::Duration;
 
 use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
-use sqlx::PgConnection;
-use uuid::Uuid;
 
 use super::authorization::OAuthClients;
 use super::content::is_enabled;
-use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
+use super::destinations::{ScimDestination, read_with_method};
 use super::dirty::{HandledMarkCounts, mark_memberships_dirty};
+use super::failed_revocations::ordering_effect;
 use super::group_refresh::refresh_groups;
 use super::links::{RemoteObservation, store_observations};
 use super::method::MethodChoice;
 use super::order::StoredPayload;
-use super::other_directory::needs_other_tables;
 use super::peer::{RequestPurpose, ScimPeer};
-use super::provision::{DesiredAndLink, Provisioner, read_error_outcome, read_subject_state};
+use super::provision::{Provisioner, read_error_outcome};
 use super::quirks::QuirkCache;
+use super::send_decision::{SendDecision, decide_send, destination_id};
 use super::shared_ids::unlink_others;
 use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
@@ -32,11 +31,7 @@ use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::error_kinds::UP_TO_DATE;
 use crate::outbound::oauth::TokenError;
 use crate::outbound::{Destination, DestinationError, HttpsClient};
-use crate::queue::{Effect, Reads, newer_waits};
-
-/// A delivery that is older than this is sent even if a newer one is pending. Otherwise a subject that changes all the
-/// time would never be sent.
-const MAX_SUPERSEDABLE_AGE: Duration = Duration::from_secs(600);
+use crate::queue::{Effect, Reads};
 
 /// A delivery whose authorization was refused this often waits without counting further attempts, so that it follows
 /// soon after the token was replaced.
@@ -90,12 +85,14 @@ impl ScimSender {
                 Ok(decision) => decision,
                 Err(error) => return defer_for_overload(error).into(),
             };
-        let (destination, method, state) = match decision {
-            Ok(SendDecision::Send(destination, method, state)) => (destination, method, state),
+        let (destination, method, state, earlier_failures) = match decision {
+            Ok(SendDecision::Send { destination, method, state, earlier_failures }) => {
+                (destination, method, state, earlier_failures)
+            }
             Ok(SendDecision::OtherDirectory) => {
                 return defer_to_other_directory(reads, lease, directory.tables()).into();
             }
-            Ok(SendDecision::End(outcome)) => return outcome.into(),
+            Ok(SendDecision::End(attempted)) => return attempted,
             Err(error) => return read_error_outcome(error).into(),
         };
         let id = destination.id;
@@ -176,6 +173,7 @@ impl ScimSender {
             newly_linked,
             reassigned,
             may_be_disabled,
+            is_revocation,
             peer,
             ..
         } = provisioner;
@@ -191,8 +189,10 @@ impl ScimSender {
         let has_succeeded = outcome == Outcome::Succeeded;
         // An earlier attempt may have sent the change.
         let is_unsent = has_succeeded && lease.attempt == 1 && !peer.has_sent_request.into_inner();
-        let ended =
-            |effect| if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } };
+        let ended = |refresh| {
+            let effect = Effect::chain(refresh, ordering_effect(lease, outcome, is_revocation, earlier_failures));
+            if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
+        };
         let enabled = observations.iter().find_map(|observation| match observation {
             RemoteObservation::Linked(of, link) if *of == subject && is_enabled(link) => Some(link.remote_id.as_str()),
             _ => None,
@@ -200,9 +200,10 @@ impl ScimSender {
         // A user who was lost or disabled there may have left her groups.
         let mut dirty: Vec<&str> = lost.iter().map(String::as_str).collect();
         dirty.extend(enabled.filter(|_| may_be_disabled));
-        // Groups wait for a member whose link is dirty.
+        // Groups wait for a member whose link is dirty. They would wait in vain after a failed revocation.
+        let is_finished = has_succeeded || (is_revocation && matches!(outcome, Outcome::Failed { .. }));
         let handled =
-            if has_succeeded || matches!(subject, Subject::Group(_)) { handled } else { HandledMarkCounts::default() };
+            if is_finished || matches!(subject, Subject::Group(_)) { handled } else { HandledMarkCounts::default() };
         let concerns_groups = match subject {
             _ if !reassigned.is_empty() => true,
             // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
@@ -311,45 +312,6 @@ pub(super) enum PeerSetupError {
 
 fn is_conflict(reason: Reason) -> bool {
     reason == Reason::Uniqueness || matches!(reason, Reason::Code(status) if status.get() == 409)
-}
-
-/// An owner that is not a UUID gives the nil id, which no destination has.
-fn destination_id(lease: &Lease) -> DestinationId {
-    DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default())
-}
-
-enum SendDecision {
-    /// Send to this destination. Also has the wanted state and the link, so that they are read only once.
-    Send(ScimDestination, ChangeMethod, Box<DesiredAndLink>),
-    /// The subject is in other tables than this process reads.
-    OtherDirectory,
-    End(Outcome),
-}
-
-/// Decides whether to send now.
-async fn decide_send(
-    connection: &mut PgConnection,
-    directory: &dyn ProvisioningDirectory,
-    reads: &Reads,
-    lease: &Lease,
-    subject: Subject,
-) -> Result<SendDecision, sqlx::Error> {
-    let id = destination_id(lease);
-    let Some((destination, method)) = read_with_method(&mut *connection, id).await? else {
-        return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }));
-    };
-    // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
-    // changed the resource without noting it.
-    let state = read_subject_state(&mut *connection, directory, id, subject).await?;
-    let (wanted, _) = &state;
-    if needs_other_tables(connection, directory, reads, lease, id, subject, wanted.is_some()).await? {
-        return Ok(SendDecision::OtherDirectory);
-    }
-    let may_be_superseded = lease.attempt == 1 && lease.age < MAX_SUPERSEDABLE_AGE && state.1.is_some();
-    if may_be_superseded && newer_waits(connection, &lease.delivery).await? {
-        return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }));
-    }
-    Ok(SendDecision::Send(destination, method, Box::new(state)))
 }
 
 /// The proof of a 404 triples the requests, and a later attempt would have to repeat them all. So it triples `timeout` too.

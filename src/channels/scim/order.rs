@@ -45,13 +45,28 @@ pub(crate) async fn new_deliveries(
         let owner = id.to_string();
         for subject in subjects {
             let about = subject.id().to_string();
-            let is_shared = !shared.is_empty() && shared.contains(&(owner.clone(), about.clone()));
-            let key = if is_shared { owner.clone() } else { format!("{owner}/{about}") };
+            let key = ordering_key(&owner, &about, &shared);
             let delivery = NewDelivery::new(&owner, base_url, &ScimPayload { subject: *subject })?;
             deliveries.push(with_directory_mark(delivery.about(about)?.ordered_by(key)?, tables)?);
         }
     }
     Ok(deliveries)
+}
+
+/// The key of the next delivery about `subject`. Call it in the transaction that adds the delivery to the key.
+pub(super) async fn find_ordering_key(
+    connection: &mut PgConnection,
+    destination: ScimDestination,
+    subject: Subject,
+) -> Result<String, sqlx::Error> {
+    let owner = destination.id.to_string();
+    let shared = find_legacy_key_subjects(connection, &[destination], &[subject]).await?;
+    Ok(ordering_key(&owner, &subject.id().to_string(), &shared))
+}
+
+fn ordering_key(owner: &str, subject: &str, shared: &HashSet<(String, String)>) -> String {
+    let is_shared = !shared.is_empty() && shared.contains(&(owner.to_owned(), subject.to_owned()));
+    if is_shared { owner.to_owned() } else { format!("{owner}/{subject}") }
 }
 
 /// Finds the destinations and subjects whose next delivery must share the destination's key, as pairs of ids.

@@ -8,6 +8,7 @@ use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::dirty::mark_all_dirty;
+use super::failed_revocations::filter_detached;
 use super::links::{last_deliveries_without_link, list_linked_subjects, read_delivery_subjects};
 use super::other_directory::filter_unknown_subjects;
 use super::provision::read_subject_state;
@@ -57,7 +58,8 @@ pub enum SynchroniseError {
 
 /// Compares all accounts and groups with the links of `destination` and records a delivery for each that differs. Then
 /// it cancels the destination's deliveries from before that wait or have failed, because the new ones replace them. It
-/// keeps the last one about a subject that is gone here and was never known to be there.
+/// keeps the last one about a subject that is gone here and was never known to be there. It also keeps a failed change
+/// that takes access away, until the new delivery has a result.
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
 /// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare) does.
@@ -145,6 +147,16 @@ pub(super) async fn synchronise_except(
             progress(done);
         }
     }
+
+    // A failed revocation is the only sign that access remains, so only the result of a newer delivery ends it.
+    let mut undecided = HashSet::new();
+    for detached in filter_detached(connection, destination, &before).await? {
+        if detached.keeps_access || (!detached.has_link && !replaced.contains(&detached.subject)) {
+            undecided.insert(detached.id);
+        }
+    }
+    before.retain(|id| !undecided.contains(id));
+
     // Nothing replaces the deletion of a resource whose id was never noted.
     let unlinked = last_deliveries_without_link(connection, destination, &before).await?;
     let kept: HashSet<Uuid> =

@@ -238,7 +238,7 @@ channel_kinds! {
     WAITING_TO_SIGN = "waiting_to_sign" in [Logout, Ssf]: Service [Routine],
         "the replica is busy signing other tokens; if this lasts, give it more cores and worker threads, or a \
          shorter RSA key";
-    EARLIER_EVENT = "earlier_event" in [Ssf]: Peer [Routine],
+    EARLIER_EVENT = "earlier_event" in [Ssf, Scim]: Peer [Routine],
         "an event that was recorded earlier must reach the receiver first";
     WEBHOOK_KEY_ERROR = "webhook_key" in [Webhook]: Service [],
         "no webhook key of this replica opens the endpoint's secret or headers; add the --webhook-key \

@@ -3,6 +3,7 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::{Connection, PgConnection};
+use uuid::Uuid;
 
 use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::pooler::statement;
@@ -61,4 +62,23 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
         cancel_and_unblock(&mut transaction, older, Some(Reason::Superseded), SuccessorAges::Continue).await?;
     transaction.commit().await?;
     Ok(cancelled.len() as u64)
+}
+
+/// Cancels those of `ids` that wait behind the head of their key, or have failed and left it. Call it in a transaction.
+/// It waits for no lock: it skips a locked delivery, and postpones the update of a locked key.
+pub(crate) async fn supersede_by_ids(transaction: &mut PgConnection, ids: &[Uuid]) -> Result<(), sqlx::Error> {
+    if ids.is_empty() {
+        return Ok(());
+    }
+
+    let idle = select_ids(
+        "select d.id from postrider.deliveries d
+          -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+          where d.id = any ($1)
+            and (d.status = 'pending' and not d.claimable and not d.parked and d.claim_token is null
+                 or d.status = 'failed' and d.ordering_key is null) is true
+          order by d.id
+            for no key update skip locked",
+    );
+    cancel_and_unblock(transaction, idle.bind(ids), Some(Reason::Superseded), SuccessorAges::Continue).await.map(drop)
 }

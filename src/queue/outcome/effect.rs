@@ -108,6 +108,22 @@ impl Effect {
         Self { is_built_in: true, ..Self::new(apply) }
     }
 
+    /// Joins two [built-in](Self::built_in) effects, either of which may be missing.
+    pub(crate) fn chain(first: Option<Self>, second: Option<Self>) -> Option<Self> {
+        let both = match (first, second) {
+            (Some(first), Some(second)) => [first, second],
+            (first, second) => return first.or(second),
+        };
+
+        Some(Self::built_in(move |connection| {
+            let [first, second] = both.clone();
+            Box::pin(async move {
+                first.apply(connection).await?;
+                second.apply(connection).await
+            })
+        }))
+    }
+
     pub(super) fn can_share_transaction(&self, other: &Self) -> bool {
         self.is_built_in
             && self.closure.as_ref().zip(other.closure.as_ref()).is_some_and(|(own, other)| Arc::ptr_eq(own, other))

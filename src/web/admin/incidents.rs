@@ -10,7 +10,7 @@ use super::view::{due_time_view, time_view};
 use crate::model::diagnosis::{Remedy, Severity, to_sentence};
 use crate::queue::ProblemState;
 use crate::queue::messages::format_timestamp;
-use crate::status::{Incident, IncidentReason, StatusReport, total_deliveries};
+use crate::status::{AccessWarning, Incident, IncidentReason, RemainingAccess, StatusReport, total_deliveries};
 
 /// The incidents that fit a screen of 1,280 by 800 pixels. Further ones are folded.
 const MAX_VISIBLE_INCIDENTS: usize = 5;
@@ -43,9 +43,10 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
         }));
     }
     json!({
-        "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty()),
+        "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty() && status.access.is_empty()),
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,
         "critical": to_view(critical),
+        "access": status.access.iter().map(|warning| access_view(context, warning)).collect::<Value>(),
         "replicas": ailing,
         "recovered_replicas": recovered,
         "further_replicas": replicas.len().saturating_sub(MAX_LISTED_REPLICAS),
@@ -58,6 +59,20 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
         "old": to_view(&status.old),
         "old_count": total_deliveries(&status.old).to_string(),
         "cut": further.len().max(further_ordinary.len()).max(status.old.len()) > MAX_COLLAPSED_INCIDENTS,
+    })
+}
+
+fn access_view(context: &RequestContext, warning: &AccessWarning) -> Value {
+    let holder_view = |holder: &RemainingAccess| json!({ "who": context.mask(&holder.who), "delivery": holder.delivery, "error": holder.error });
+
+    json!({
+        "destination": context.mask(&warning.destination),
+        "owner": warning.owner,
+        "holders": warning.listed().iter().map(holder_view).collect::<Value>(),
+        "unlisted": warning.unlisted(),
+        "step": warning.next_step,
+        // Many user names are addresses.
+        "is_masked": warning.listed().iter().any(|holder| context.mask(&holder.who) != holder.who),
     })
 }
 

@@ -13,7 +13,7 @@ use super::openapi::RouteBuilder;
 use super::problem::ApiError;
 use crate::channels::name_receivers;
 use crate::queue::{self, ChannelOverview, Problem, QueueSnapshot, ReplicaReport};
-use crate::status::Headline;
+use crate::status::{Headline, read_access_warnings};
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route = RouteBuilder::new(
@@ -78,7 +78,8 @@ async fn summary(context: ApiContext) -> Result<Json<Summary>, ApiError> {
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
     let snapshot = QueueSnapshot::take(&mut connection, None, None).await?;
-    let (headline, mut problems) = (Headline::from_snapshot(&snapshot), snapshot.problems());
+    let headline = Headline::from_snapshot(&snapshot, &read_access_warnings(&mut connection, None).await?);
+    let mut problems = snapshot.problems();
     name_receivers(&mut connection, &mut problems).await?;
     let held_channels = held_channels(&context, &mut connection).await?;
     Ok(Json(Summary { headline, channels, held_channels, problems, replicas: snapshot.context.reports }))

@@ -1,10 +1,12 @@
 //! The channel scim end to end: reference domain, PostgreSQL, actors, and real or imitated servers behind TLS.
 
+mod backlog;
 mod checks;
 mod comparison;
 mod conflicts;
 mod destinations;
 mod django;
+mod failed_revocations;
 pub mod fixture;
 mod front;
 mod group_refresh;
@@ -21,6 +23,7 @@ mod provision;
 mod proxies;
 mod quirks;
 mod real_servers;
+mod remaining_access;
 mod response;
 mod reused_ids;
 mod revocations;

@@ -3,10 +3,10 @@
 use std::fmt::Write;
 
 use chrono::SecondsFormat;
-use postrider::channels::name_receivers;
+use postrider::channels::{Scim, name_receivers};
 use postrider::internal::diagnosis::{
-    Incident, IncidentReason, Remedy, SentAnnouncement, Severity, StatusReport, announcements_in_progress,
-    cause_filter, read_status, remedy_of,
+    AccessWarning, Incident, IncidentReason, RemainingAccess, Remedy, SentAnnouncement, Severity, StatusReport,
+    announcements_in_progress, cause_filter, read_access_warnings, read_status, remedy_of,
 };
 use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
 use serde::Serialize;
@@ -29,6 +29,18 @@ struct ProblemJson<'a> {
     problem: &'a Problem,
     /// The command that helps once the cause is gone.
     command: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    may_have_access: Vec<AccessJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct AccessJson<'a> {
+    #[serde(flatten)]
+    holder: &'a RemainingAccess,
+    destination: &'a str,
+    next_step: &'a str,
+    /// There may be more holders than the output has.
+    capped: bool,
 }
 
 pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result<String, Failure> {
@@ -43,7 +55,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     let status = read_status(connection, None, None).await.map_err(query_failure("looking for problems"))?;
     let announcements =
         announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
-    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() {
+    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && status.access.is_empty() {
         print_stderr(&status.headline.text);
         let is_healthy = faults.is_empty() && status.headline.severity == Severity::Notice;
         print_stderr(format!(
@@ -62,6 +74,10 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);
         blocks.splice(place..place, replicas.map(|(short, replica)| render_replica(Some(short), replica)));
     }
+    // Only an outage is more urgent than access that remains.
+    let place = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);
+    blocks.splice(place..place, status.access.iter().map(render_access_warning));
+
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
     blocks.extend(
@@ -69,6 +85,16 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     );
     blocks.extend(announcements.iter().map(render_announcement));
     Ok(blocks.join("\n"))
+}
+
+fn render_access_warning(warning: &AccessWarning) -> String {
+    let mut text = format!("scim: these may still have access at {}\n", escape_controls(&warning.destination));
+    for RemainingAccess { who, delivery, error, .. } in warning.listed() {
+        text += &wrap_indented("- ", &escape_controls(&format!("{who}: {delivery} failed with {error}")));
+    }
+    text.extend(warning.unlisted().map(|more| format!("  {more}; --json lists up to 1,000\n")));
+
+    text + &wrap_indented("next: ", warning.next_step)
 }
 
 fn render_announcement(SentAnnouncement { id, subject, created_by, .. }: &SentAnnouncement) -> String {
@@ -88,12 +114,35 @@ async fn render_json(connection: &mut PgConnection) -> Result<String, Failure> {
     // Scripts rely on a channel in each element of the array, and a replica has none.
     let unhealthy = queue::replicas_in_trouble(connection).await.map_err(query_failure("reading the replicas"))?;
     unhealthy.iter().for_each(|replica| print_stderr(render_replica(None, replica).trim_end()));
-    to_json(
-        &problems
-            .iter()
-            .map(|problem| ProblemJson { problem, command: suggest_command_for_json(problem, &problems) })
-            .collect::<Vec<_>>(),
-    )
+
+    let access = read_access_warnings(connection, None).await.map_err(query_failure("looking for remaining access"))?;
+    let problems = problems.iter().map(|problem| ProblemJson {
+        problem,
+        command: suggest_command_for_json(problem, &problems),
+        may_have_access: access_of_problem(problem, &access),
+    });
+    to_json(&problems.collect::<Vec<_>>())
+}
+
+/// The access that remains because of the failures that `problem` counts.
+fn access_of_problem<'a>(problem: &Problem, warnings: &'a [AccessWarning]) -> Vec<AccessJson<'a>> {
+    if problem.state != ProblemState::Failed || problem.channel != Scim::channel_name().as_str() {
+        return Vec::new();
+    }
+
+    let mut access = Vec::new();
+    for warning in warnings.iter().filter(|warning| problem.owner.as_ref().is_none_or(|owner| *owner == warning.owner))
+    {
+        let holders =
+            warning.holders.iter().filter(|holder| problem.error.as_ref().is_none_or(|error| *error == holder.error));
+        access.extend(holders.map(|holder| AccessJson {
+            holder,
+            destination: &warning.destination,
+            next_step: warning.next_step,
+            capped: warning.is_truncated,
+        }));
+    }
+    access
 }
 
 /// Scripts expect a command for every problem, also if none helps.

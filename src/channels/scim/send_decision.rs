@@ -1,0 +1,72 @@
+//! Decides at the start of an attempt whether the delivery is sent now.
+
+use postrider_actors::{Attempted, Lease, Outcome, Reason};
+use sqlx::PgConnection;
+use uuid::Uuid;
+
+use super::backlog::Backlog;
+use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
+use super::failed_revocations::{is_retried_without_order, rejoin_order};
+use super::other_directory::needs_other_tables;
+use super::provision::{DesiredAndLink, read_subject_state};
+use super::subject::Subject;
+use crate::identity::directory::ProvisioningDirectory;
+use crate::identity::directory::ids::DestinationId;
+use crate::queue::{Effect, Reads};
+
+pub(super) enum SendDecision {
+    Send {
+        destination: ScimDestination,
+        method: ChangeMethod,
+        /// The wanted state and the link, so that they are read only once.
+        state: Box<DesiredAndLink>,
+        /// The subject's failed revocations, which this delivery tries again.
+        earlier_failures: Vec<Uuid>,
+    },
+    /// The subject is in other tables than this process reads.
+    OtherDirectory,
+    End(Attempted<Effect>),
+}
+
+/// An owner that is not a UUID gives the nil id, which no destination has.
+pub(super) fn destination_id(lease: &Lease) -> DestinationId {
+    DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default())
+}
+
+/// Decides whether to send now, and cancels the waiting deliveries that newer ones replace.
+pub(super) async fn decide_send(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    reads: &Reads,
+    lease: &Lease,
+    subject: Subject,
+) -> Result<SendDecision, sqlx::Error> {
+    let id = destination_id(lease);
+    let Some((destination, method)) = read_with_method(&mut *connection, id).await? else {
+        return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into()));
+    };
+    if is_retried_without_order(lease) {
+        return Ok(SendDecision::End(rejoin_order(lease, destination, subject)));
+    }
+
+    let state = read_subject_state(&mut *connection, directory, id, subject).await?;
+    let (wanted, link) = &state;
+    if needs_other_tables(connection, directory, reads, lease, id, subject, wanted.is_some()).await? {
+        return Ok(SendDecision::OtherDirectory);
+    }
+
+    // A first sync creates many users, so a creation saves this statement. The user's next delivery reads the backlog.
+    let is_first_attempt = lease.attempt == 1;
+    let creates_user = matches!(subject, Subject::User(_)) && wanted.is_some() && link.is_none() && is_first_attempt;
+    let backlog = if creates_user { Backlog::default() } else { Backlog::read(connection, &lease.delivery).await? };
+    backlog.cancel_replaced(connection).await?;
+
+    // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
+    // changed the resource without noting it. Send a delivery that has waited behind another one, or a subject that
+    // changes all the time would never be sent.
+    if backlog.has_newer && link.is_some() && is_first_attempt && !backlog.has_waited {
+        return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }.into()));
+    }
+
+    Ok(SendDecision::Send { destination, method, state: Box::new(state), earlier_failures: backlog.failures })
+}
