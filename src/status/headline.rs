@@ -80,7 +80,7 @@ impl Headline {
                 clauses.push((Severity::Warning, clause));
             }
         }
-        // The headline also reaches logs and monitors, so it names nobody.
+        // The headline also reaches logs and monitors, so it has no names.
         if !access.is_empty() {
             let clause = "users may still have access at a SCIM destination, because a delivery has failed";
             clauses.push((Severity::Warning, clause.to_owned()));

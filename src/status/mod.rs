@@ -45,7 +45,7 @@ pub struct StatusReport {
     pub recent: DateTime<Utc>,
     /// Whether resets and logouts are being delivered.
     pub headline: Headline,
-    /// Who may still have access at a SCIM destination, however old the failure is.
+    /// The users who may still have access at a SCIM destination, however old the failure is.
     pub access: Vec<AccessWarning>,
     /// The most urgent first.
     pub incidents: Vec<Incident>,

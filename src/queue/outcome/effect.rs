@@ -108,7 +108,7 @@ impl Effect {
         Self { is_built_in: true, ..Self::new(apply) }
     }
 
-    /// Joins two [built-in](Self::built_in) effects, either of which may be missing.
+    /// Joins two [built-in](Self::built_in) effects. Either may be missing.
     pub(crate) fn chain(first: Option<Self>, second: Option<Self>) -> Option<Self> {
         let both = match (first, second) {
             (Some(first), Some(second)) => [first, second],

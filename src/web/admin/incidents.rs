@@ -63,7 +63,10 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
 }
 
 fn access_view(context: &RequestContext, warning: &AccessWarning) -> Value {
-    let holder_view = |holder: &RemainingAccess| json!({ "who": context.mask(&holder.who), "delivery": holder.delivery, "error": holder.error });
+    let holder_view = |holder: &RemainingAccess| {
+        let who = context.mask(&holder.who);
+        json!({ "who": who, "delivery": holder.delivery, "error": holder.error })
+    };
 
     json!({
         "destination": context.mask(&warning.destination),
