@@ -290,7 +290,7 @@ impl ScimSender {
         let authorization =
             self.oauth_clients.resolve(&*self.secrets, &destination.secret).map_err(PeerSetupError::Secret)?;
         Ok(ScimPeer {
-            needed_404_proof: Arc::default(),
+            needed_proof: Arc::default(),
             proven_missing: Mutex::default(),
             client: &self.client,
             id: destination.id,
@@ -314,7 +314,7 @@ fn is_conflict(reason: Reason) -> bool {
     reason == Reason::Uniqueness || matches!(reason, Reason::Code(status) if status.get() == 409)
 }
 
-/// The proof of a 404 triples the requests, and a later attempt would have to repeat them all. So it triples `timeout` too.
+/// A proof can triple the requests, and a later attempt would have to repeat them all. So it triples `timeout` too.
 async fn reconcile_with_timeout(
     timeout: Duration,
     provisioner: &mut Provisioner<'_>,
@@ -323,7 +323,7 @@ async fn reconcile_with_timeout(
     running: Option<&RunningAttempt>,
 ) -> Outcome {
     let reads = provisioner.reads;
-    let needed_proof = Arc::clone(&provisioner.peer.needed_404_proof);
+    let needed_proof = Arc::clone(&provisioner.peer.needed_proof);
     let out_of_time = async {
         sleep_by_attempt_clock(timeout, running).await;
         let Some(running) = running.filter(|_| needed_proof.load(Ordering::Relaxed)) else { return };

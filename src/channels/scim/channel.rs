@@ -38,7 +38,7 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 /// The channel `scim`. Deliveries are in order for each account and group at each destination, and fail after 24 h.
 ///
 /// A change that a destination refuses holds back later changes of the same account or group until an operator retries or
-/// cancels it. It holds back nothing else. A failed change that takes access away holds back nothing at all.
+/// cancels it. It holds back nothing else. A refused change that takes access away holds back nothing at all.
 pub struct Scim {
     pub(super) directory: Arc<dyn ProvisioningDirectory>,
     pub(super) sender: Option<Arc<ScimSender>>,

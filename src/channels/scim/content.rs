@@ -48,6 +48,8 @@ pub(super) struct DesiredResource {
     pub(super) members: RemoteIds,
     /// The group's members that the destination lacks.
     pub(super) missing: Vec<Uuid>,
+    /// See [`ResolvedMembers::unproven`].
+    pub(super) unproven_members: RemoteIds,
     /// See [`ResolvedMembers::are_doubted`].
     pub(super) has_dirty_members: bool,
 }
@@ -72,8 +74,9 @@ impl DesiredResource {
 
     pub(super) fn from_group(subject: Subject, name: String, members: ResolvedMembers) -> Self {
         let attributes = Map::from_iter([("displayName".to_owned(), name.into())]);
-        let ResolvedMembers { there: members, missing, are_doubted: has_dirty_members } = members;
-        Self { members, missing, has_dirty_members, ..Self::new(subject, attributes) }
+        let ResolvedMembers { there: members, missing, unproven: unproven_members, are_doubted: has_dirty_members } =
+            members;
+        Self { members, missing, unproven_members, has_dirty_members, ..Self::new(subject, attributes) }
     }
 
     /// Stands for a subject that the host has removed. A user who cannot be deleted is disabled.
@@ -91,6 +94,7 @@ impl DesiredResource {
             primary_email_only: false,
             members: RemoteIds::default(),
             missing: Vec::new(),
+            unproven_members: RemoteIds::default(),
             has_dirty_members: false,
         }
     }
@@ -205,8 +209,14 @@ impl DesiredResource {
 
     /// Whether a group differs from the last request only by members who joined.
     pub(super) fn only_adds_members(&self, link: &ResourceLink) -> bool {
-        let mut may_be_there = link.members.iter().chain(link.dirty.members.iter()).chain(link.keeps_access.iter());
-        self.are_attributes_in_sync(link) && may_be_there.all(|id| self.members.contains(id))
+        self.are_attributes_in_sync(link) && self.leavers(link).is_empty()
+    }
+
+    /// The remote ids of the users who may be in the group at the destination, and do not belong there.
+    pub(super) fn leavers(&self, link: &ResourceLink) -> RemoteIds {
+        let has_left = |id: &str| !self.members.contains(id) && !self.unproven_members.contains(id);
+        let may_be_there = [&link.members, &link.dirty.members, &link.keeps_access];
+        may_be_there.into_iter().fold(RemoteIds::default(), |leavers, ids| leavers.union(&ids.filter(has_left)))
     }
 
     /// The link to store once the attributes have been sent. A group's members are as they were.

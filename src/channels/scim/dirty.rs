@@ -18,6 +18,9 @@ use crate::identity::directory::ids::DestinationId;
 
 /// The mark that stands for all attributes but [`MEMBERS_ATTRIBUTE`].
 pub(super) const ALL_ATTRIBUTES: &str = "*";
+/// The mark of a link that is [in doubt](super::shared_ids). Statements name it too. The attempt that finds a proof
+/// sends all attributes.
+pub(super) const ID_ATTRIBUTE: &str = "id";
 /// The mark that has a group's members replaced, or else read and corrected.
 pub(super) const MEMBERS_ATTRIBUTE: &str = "members";
 
@@ -68,7 +71,7 @@ impl ResourceLink {
         let dirty = std::mem::take(&mut self.dirty.attributes);
         // The names stay, so that an attribute that the host has dropped is still removed.
         for (name, digest) in self.content.iter_mut() {
-            if dirty.iter().any(|dirty| dirty == name || dirty == ALL_ATTRIBUTES) {
+            if dirty.iter().any(|dirty| dirty == name || dirty == ALL_ATTRIBUTES || dirty == ID_ATTRIBUTE) {
                 invalidate_digest(name, digest);
             }
         }

@@ -16,8 +16,11 @@ use super::order::find_ordering_key;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
-use crate::model::error_kinds::{EARLIER_EVENT, UNCONFIRMED_DELETION};
+use crate::model::error_kinds::{EARLIER_EVENT, UNCONFIRMED_DELETION, UNPROVEN_LINK};
 use crate::queue::{Effect, TEST_SUBJECT, attach_to_ordering_key, detach_from_ordering_key, supersede_by_ids};
+
+/// These failures leave their key in any case. A link in doubt must not keep a later revocation from being reported.
+const DETACHED_ERRORS: [Reason; 2] = [Reason::declared(&UNCONFIRMED_DELETION), Reason::declared(&UNPROVEN_LINK)];
 
 /// The effect of an outcome on the subject's order and on its `earlier_failures`. Most outcomes have none.
 pub(super) fn ordering_effect(
@@ -27,7 +30,7 @@ pub(super) fn ordering_effect(
     earlier_failures: Vec<Uuid>,
 ) -> Option<Effect> {
     let must_detach = match outcome {
-        Outcome::Failed { reason } if is_revocation || reason == Reason::declared(&UNCONFIRMED_DELETION) => true,
+        Outcome::Failed { reason } if is_revocation || DETACHED_ERRORS.contains(&reason) => true,
         Outcome::Succeeded if !earlier_failures.is_empty() => false,
         _ => return None,
     };

@@ -156,7 +156,7 @@ impl LinkJudge<'_> {
 }
 
 /// Whether `remote_id` is a UUID, with or without hyphens. One that is made of a name passes to the name's next holder.
-fn is_unique_id(remote_id: &str) -> bool {
+pub(super) fn is_unique_id(remote_id: &str) -> bool {
     Uuid::try_parse(remote_id).is_ok_and(|id| !matches!(id.get_version(), Some(Version::Md5 | Version::Sha1)))
 }
 

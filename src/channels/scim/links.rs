@@ -193,6 +193,9 @@ pub(super) struct ResolvedMembers {
     pub(super) there: RemoteIds,
     /// The accounts that it lacks.
     pub(super) missing: Vec<Uuid>,
+    /// The remote ids of those that count as missing because their link is in doubt. No request names them.
+    #[sqlx(try_from = "String")]
+    pub(super) unproven: RemoteIds,
     /// Whether one of them is about to be sent again, which may show that the destination has lost it.
     pub(super) are_doubted: bool,
 }
@@ -208,6 +211,9 @@ pub(super) async fn resolve_members(
     sqlx::query_as(
         "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), '') as there,
                 coalesce(array_agg(account.id) filter (where l.subject is null), '{}') as missing,
+                coalesce(string_agg(case when l.subject is null then
+                             (select u.remote_id || E'\\n' from postrider_identity.scim_links u
+                               where u.destination_id = $1 and u.subject = account.id) end, ''), '') as unproven,
                 bool_or(l.doubted_attributes <> '{}' and 'id' <> all (l.doubted_attributes)) is true as are_doubted
            from unnest($2::uuid[]) account (id)
            left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id

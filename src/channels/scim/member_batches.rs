@@ -5,7 +5,6 @@
 //! each request are noted, so an interrupted change goes on from there.
 
 use std::mem::replace;
-use std::time::Instant;
 
 use postrider_actors::Outcome;
 use serde_json::json;
@@ -68,8 +67,8 @@ pub(super) struct MemberBatches {
     refused: Vec<String>,
     /// The members of the request that is being sent.
     in_flight: Vec<String>,
-    /// Whether a 404 has been explained already.
-    was_probed: bool,
+    /// Whether the destination has shown that it knows PATCH, or was asked already.
+    is_patch_known: bool,
 }
 
 impl MemberBatches {
@@ -84,7 +83,7 @@ impl MemberBatches {
             cursor: String::new(),
             refused: Vec::new(),
             in_flight: Vec::new(),
-            was_probed: false,
+            is_patch_known: false,
         }
     }
 
@@ -144,6 +143,7 @@ impl Provisioner<'_> {
 
             if response.outcome() == Outcome::Succeeded {
                 update.link.etag = response.etag();
+                self.member_sync.iter_mut().for_each(|batches| batches.is_patch_known = true);
             } else if is_refused {
                 // A refused member explains the refusals of larger requests, so later attempts need not keep them small.
                 self.peer.update_quirks(DestinationQuirks::reset_member_limits);
@@ -182,34 +182,38 @@ impl Provisioner<'_> {
     /// Whether `response` means that the destination takes no PATCH of a group. If the group is gone, this ends the
     /// update.
     ///
-    /// A 404 may be about the group, the method or one member: Microsoft Entra ID sends it if a member has left already.
-    /// A PATCH that names no member tells these apart.
+    /// A 404 may be about the group, the method or one member: Microsoft Entra ID sends it if a member has left
+    /// already. A destination that is not known to take PATCH may refuse the method with any status. A PATCH that names
+    /// no member tells these apart.
     pub(super) async fn lacks_group_patch(&mut self, update: &mut Update, response: &ScimResponse) -> StepResult<bool> {
-        if response.status() != 405 {
-            let mut batches = self.member_sync.iter_mut();
-            if !is_gone(response) || batches.any(|batches| replace(&mut batches.was_probed, true)) {
-                return Ok(false);
-            }
-
-            let Update { content, link, .. } = &mut *update;
-            let name = replace_operation(content.subject.name_attribute(), content.name().into());
-            let request = build_patch(vec![name]).to_string();
-            let probe = self.send_change(Method::PATCH, content.subject, link, None, request).await?;
-            match probe.outcome() {
-                Outcome::Succeeded => link.etag = probe.etag(),
-                outcome if !is_refusal(outcome) => return Err(outcome),
-                _ => {}
-            }
-            if !is_gone(&probe) {
-                return Ok(false);
-            }
-
-            if self.fetch_resource(content.subject, &link.remote_id).await?.is_none() {
-                update.is_gone = true;
-                return Err(response.outcome());
-            }
+        let may_be_about_method = match response.status() {
+            405 => return Ok(true),
+            404 | 410 => true,
+            400 | 403 | 415 | 422 => !self.method.is_patch() && is_refusal(response.outcome()),
+            _ => false,
+        };
+        if !may_be_about_method || self.member_sync.iter_mut().any(|batches| replace(&mut batches.is_patch_known, true))
+        {
+            return Ok(false);
         }
-        self.peer.update_quirks(|quirks| quirks.group_patch_refused_at = Some(Instant::now()));
+
+        let Update { content, link, .. } = &mut *update;
+        let name = replace_operation(content.subject.name_attribute(), content.name().into());
+        let request = build_patch(vec![name]).to_string();
+        let probe = self.send_change(Method::PATCH, content.subject, link, None, request).await?;
+        match probe.outcome() {
+            Outcome::Succeeded => link.etag = probe.etag(),
+            outcome if !is_refusal(outcome) => return Err(outcome),
+            _ => {}
+        }
+        if probe.outcome() != response.outcome() && !(is_gone(&probe) && is_gone(response)) {
+            return Ok(false);
+        }
+
+        if is_gone(&probe) && self.fetch_resource(content.subject, &link.remote_id).await?.is_none() {
+            update.is_gone = true;
+            return Err(response.outcome());
+        }
         Ok(true)
     }
 }

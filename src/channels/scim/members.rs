@@ -16,6 +16,7 @@ use super::member_batches::MemberChange;
 use super::member_list::{MemberListStatus, is_refusal, read_all_members, read_members};
 use super::paging::{ListError, PagingState};
 use super::provision::{Provisioner, StepResult, is_gone, read_error_outcome};
+use super::quirks::DestinationQuirks;
 use super::remote_ids::RemoteIds;
 use super::response::ScimResponse;
 use super::revocation::Target;
@@ -52,7 +53,9 @@ impl Provisioner<'_> {
         let is_small = is_small(&update.content.members);
         let are_others_unknown = match update.link.unread_members {
             Some(_) => !self.read_members(update).await?,
-            None if self.is_retry && is_small => !self.find_unnoted_changes(update).await?,
+            None if is_small && (self.is_retry || update.has_unanswered_joiner()) => {
+                !self.find_unnoted_changes(update).await?
+            }
             None => false,
         };
 
@@ -60,7 +63,7 @@ impl Provisioner<'_> {
         let mut added = self.add_members(update).await;
 
         // Only a whole list can remove members whom Postrider does not know.
-        if are_others_unknown && added.is_ok() {
+        if are_others_unknown && added.is_ok() && update.content.unproven_members.is_empty() {
             added = self.replace_unknown_members(update).await;
         }
         combine(unfinished, added)
@@ -88,7 +91,7 @@ impl Provisioner<'_> {
             link.unread_members = match read {
                 Ok(MemberListStatus::Partial) => Some(Json(paging)),
                 Ok(MemberListStatus::Complete) if !link.members.is_empty() => None,
-                // A search also finds nobody if the destination does not know its filter.
+                // A search is also empty if the destination does not know its filter.
                 Ok(_) => {
                     link.members = link.members.union(&before);
                     link.dirty.members = link.dirty.members.union(&link.members);
@@ -116,6 +119,7 @@ impl Provisioner<'_> {
 
     /// Looks for changes that an earlier attempt has made without noting them. Returns whether the group shows any members.
     async fn find_unnoted_changes(&mut self, update: &mut Update) -> StepResult<bool> {
+        self.peer.allow_time_for_proof();
         let Update { content, link, .. } = update;
         let response = self.peer.read(content.subject, &link.remote_id, BodySelection::Members).await?;
         if response.asks_for_pause() {
@@ -166,6 +170,12 @@ impl Provisioner<'_> {
                 return self.add_without_names(update, lacks_patch, response.outcome()).await;
             }
 
+            // Some destinations that need PUT fail at a PATCH.
+            if response.status() == 500 && self.is_retry && !self.method.is_patch() {
+                let is_added = self.add_refused_member(update, &first, response.outcome()).await?;
+                return if is_added { Ok(()) } else { Err(response.outcome()) };
+            }
+
             let refused = match self.judge_joining(update, &first, &response, &mut shown).await? {
                 Joining::Done => None,
                 Joining::Refused(outcome) if take(&mut may_send_list) => {
@@ -186,7 +196,7 @@ impl Provisioner<'_> {
     }
 
     /// Judges the `response` to an addition. The status of a refusal does not say whether it is about the request or the
-    /// user `id`, so the destination is asked what it has. Its members are read once, into `shown`.
+    /// user `id`, so the destination is asked what it has. The group's members are read once, into `shown`.
     async fn judge_joining(
         &mut self,
         update: &Update,
@@ -197,8 +207,6 @@ impl Provisioner<'_> {
         match response.status() {
             200..=299 => return self.peer.ensure_scim_answered(response).await.map(|()| Joining::Done),
             400 | 404 | 409 | 410 | 413 | 422 => {}
-            // Some destinations that need PUT forbid a PATCH.
-            403 | 415 if !self.method.is_patch() && is_refusal(response.outcome()) => {}
             _ => return Err(response.outcome()),
         }
 
@@ -263,6 +271,9 @@ impl Provisioner<'_> {
 
             if response.outcome() == Outcome::Succeeded && !is_ignored {
                 self.peer.ensure_scim_answered(&response).await?;
+                if lacks_patch {
+                    self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
+                }
                 update.note_joiners_sent();
                 self.note_link(update);
                 return Ok(());
@@ -301,7 +312,7 @@ impl Provisioner<'_> {
         patch.into_iter().chain(put)
     }
 
-    /// Sends all members with one request. The response is a success or a final refusal.
+    /// Sends all members with one request. The response is a success, a final refusal or a second 500.
     async fn send_member_list(&mut self, update: &mut Update, method: Method) -> StepResult<ScimResponse> {
         let Update { content, link, .. } = update;
         let body = match method {
@@ -312,20 +323,26 @@ impl Provisioner<'_> {
 
         match response.outcome() {
             Outcome::Succeeded => link.etag = response.etag(),
+            _ if response.status() == 500 && self.is_retry => {}
             outcome if !is_refusal(outcome) => return Err(outcome),
             _ => {}
         }
         Ok(response)
     }
 
-    /// The members that the group shows, or that a search finds. An empty list proves nothing, because some destinations
-    /// never show members.
-    pub(super) async fn find_shown_members(&self, link: &ResourceLink) -> StepResult<Option<RemoteIds>> {
+    /// The members that the group shows, or that a search finds. An empty list proves nothing, because some
+    /// destinations never show members.
+    async fn find_shown_members(&self, link: &ResourceLink) -> StepResult<Option<RemoteIds>> {
+        Ok(self.list_members(link).await?.filter(|members| !members.is_empty()))
+    }
+
+    /// Reads the group, and searches for its users if it shows none. `None` if neither gives a whole list.
+    pub(super) async fn list_members(&self, link: &ResourceLink) -> StepResult<Option<RemoteIds>> {
         // A very large group must leave the attempt time to go on.
         let time = self.peer.client.total_timeout() / 4;
 
         match tokio::time::timeout(time, read_all_members(&self.peer, &link.remote_id)).await {
-            Ok(Ok((MemberListStatus::Complete, members, false))) if !members.is_empty() => Ok(Some(members)),
+            Ok(Ok((MemberListStatus::Complete, members, false))) => Ok(Some(members)),
             Ok(Err(ListError::Request(retry @ Outcome::Retry { .. }))) if !self.is_retry => Err(retry),
             _ => Ok(None),
         }

@@ -49,8 +49,8 @@ pub(super) struct ScimPeer<'a> {
     pub(super) quirk_cache: &'a QuirkCache,
     /// Set by the first request.
     pub(super) has_sent_request: AtomicBool,
-    /// A 404 has needed proof, which takes further requests.
-    pub(super) needed_404_proof: Arc<AtomicBool>,
+    /// The attempt has needed proof of a 404 or of a revocation, which takes further requests.
+    pub(super) needed_proof: Arc<AtomicBool>,
     /// The id of the resource whose 404 the last request has proven.
     pub(super) proven_missing: Mutex<Option<String>>,
     /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt, because
@@ -275,6 +275,11 @@ impl ScimPeer<'_> {
         if may_be_proxy && !self.is_alive().await? { Err(NOT_SCIM_RETRY) } else { Ok(()) }
     }
 
+    /// Gives the attempt more time. A destination that is fast enough for a change must not fail at its proof.
+    pub(super) fn allow_time_for_proof(&self) {
+        self.needed_proof.store(true, Ordering::Relaxed);
+    }
+
     /// Lets a 404 to the next read of this resource stand without proof, because the destination has confirmed its deletion.
     pub(super) fn expect_missing(&self, id: &str) {
         *self.proven_missing.locked() = Some(id.to_owned());
@@ -302,7 +307,7 @@ impl ScimPeer<'_> {
         if response.status() != 404 || response.is_empty_list() || is_proven {
             return Ok(response);
         }
-        self.needed_404_proof.store(true, Ordering::Relaxed);
+        self.allow_time_for_proof();
         if !self.is_alive().await? {
             return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
         }

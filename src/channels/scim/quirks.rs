@@ -42,6 +42,11 @@ impl DestinationQuirks {
         self.group_patch_refused_at.is_some_and(|refused| refused.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL)
     }
 
+    /// Call it when a PUT has worked right after the refusal of PATCH. A refusal alone may come from an outage.
+    pub(super) fn prefer_put_for_groups(&mut self) {
+        self.group_patch_refused_at = Some(Instant::now());
+    }
+
     /// Forgets which changes of members were refused.
     pub(super) fn reset_member_limits(&mut self) {
         let Self { max_additions, max_removals, .. } = Self::default();

@@ -15,7 +15,7 @@ use super::content::{ACTIVE_ATTRIBUTE, digest_of};
 use crate::channels::origin::host_directory_mark;
 use crate::model::sqlstate::has_code;
 
-/// The latest failures that are read, as many as the summary counts.
+/// The most failures that are read, as many as the summary counts. Failed revocations come first, and then the latest.
 const MAX_FAILURES: i64 = 10_000;
 /// The most users and groups in a result.
 const MAX_HOLDERS: usize = 1000;
@@ -96,7 +96,7 @@ pub(crate) async fn find_access_holders(
         }
     };
     doubts.extend(if_readable(read_unsent_revocations(connection, &failures).await)?.unwrap_or_default());
-    let is_truncated = doubts.len() > MAX_HOLDERS;
+    let is_truncated = doubts.len() > MAX_HOLDERS || failures.len() as i64 >= MAX_FAILURES;
     doubts.truncate(MAX_HOLDERS);
 
     // Both statements can find the same access, and a subject can have two failures.
@@ -170,7 +170,7 @@ async fn read_failures(connection: &mut PgConnection, owner: Option<&str>) -> Re
            from (select d.id, d.owner, d.subject, d.last_error, d.payload, d.ordering_key, d.metadata
                    from postrider.deliveries d
                   where d.channel = 'scim' and d.status = 'failed' and ($1::text is null or d.owner = $1)
-                  order by d.status_since desc
+                  order by d.ordering_key is null desc, d.status_since desc
                   limit $2) d
           -- A test message is about no account.
           where d.owner ~ $4 and d.subject ~ $4",

@@ -10,8 +10,8 @@ use postrider_actors::{Lease, Outcome, Reason};
 use sqlx::{Connection, PgConnection};
 
 use super::body::{BodySelection, Resource};
-use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE};
-use super::dirty::{ALL_ATTRIBUTES, mark_memberships_dirty};
+use super::content::{ACTIVE_ATTRIBUTE, DesiredResource};
+use super::dirty::{ID_ATTRIBUTE, mark_memberships_dirty};
 use super::link_proof::{LinkJudge, LinkVerdict};
 use super::links::{ResourceLink, delete_link, subjects_by_remote_id};
 use super::provision::{DesiredAndLink, Provisioner, StepResult, is_gone, read_error_outcome};
@@ -20,15 +20,14 @@ use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{ACCESS_REMAINS, UNPROVEN_LINK};
 
-/// The dirty mark of a link that is in doubt. Statements name it too.
-pub(super) const ID_ATTRIBUTE: &str = "id";
+/// An attempt reads no list, so this mark tells it that the destination shows an `externalId` for other resources.
+const SHOWS_EXTERNAL_IDS_MARK: &str = "others have externalId";
 
 fn has_mark(link: &ResourceLink, attribute: &str) -> bool {
     link.dirty.attributes.iter().any(|marked| marked == attribute)
 }
 
-/// Puts a link in doubt. The attempt that finds a proof sends all attributes. An attempt reads no list, so the mark
-/// `externalId` tells it that the destination shows one for other resources.
+/// Puts a link in doubt. The marks name no attribute that is sent, so a replica of 0.10.0 sends nothing for them.
 pub(super) async fn mark_in_doubt(
     connection: &mut PgConnection,
     destination: DestinationId,
@@ -36,8 +35,8 @@ pub(super) async fn mark_in_doubt(
     remote_id: &str,
     shows_external_ids: bool,
 ) -> Result<(), sqlx::Error> {
-    let mut marks = vec![ID_ATTRIBUTE, ALL_ATTRIBUTES];
-    marks.extend(shows_external_ids.then_some(EXTERNAL_ID_ATTRIBUTE));
+    let mut marks = vec![ID_ATTRIBUTE];
+    marks.extend(shows_external_ids.then_some(SHOWS_EXTERNAL_IDS_MARK));
 
     sqlx::query(
         "update postrider_identity.scim_links l set doubted_attributes = l.doubted_attributes || $4
@@ -115,9 +114,7 @@ async fn find_shared_members(
 /// The remote ids that would keep their access if `resource` were the subject's and stayed as it is.
 fn find_unrevoked(content: Option<&DesiredResource>, link: &ResourceLink, resource: &Resource) -> RemoteIds {
     match content {
-        Some(group) if matches!(group.subject, Subject::Group(_)) => {
-            link.members.iter().chain(link.dirty.members.iter()).filter(|id| !group.members.contains(id)).collect()
-        }
+        Some(group) if matches!(group.subject, Subject::Group(_)) => group.leavers(link),
         Some(user) if !user.is_disabled() => RemoteIds::default(),
         _ if resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["false"] => RemoteIds::default(),
         _ => [link.remote_id.as_str()].into_iter().collect(),
@@ -139,7 +136,7 @@ impl Provisioner<'_> {
                     let in_doubt = self.settle_links(subject, &link.remote_id, remote.as_ref()).await?;
                     if let Some(remote) = remote.filter(|_| in_doubt.contains(&subject)) {
                         let unrevoked = find_unrevoked(content.as_ref(), link, &remote);
-                        return Err(self.fail_in_doubt(subject, &unrevoked).await);
+                        return Err(self.fail_in_doubt(subject, &unrevoked, content.is_none()).await);
                     }
                 }
             }
@@ -197,7 +194,7 @@ impl Provisioner<'_> {
             let mut kept = Vec::new();
             let mut in_doubt = Vec::new();
             for candidate in candidates {
-                let shows_external_ids = has_mark(&candidate.link, EXTERNAL_ID_ATTRIBUTE);
+                let shows_external_ids = has_mark(&candidate.link, SHOWS_EXTERNAL_IDS_MARK);
                 match candidate.proof.verdict(shows_external_ids) {
                     LinkVerdict::Lost => continue,
                     LinkVerdict::InDoubt => {
@@ -223,25 +220,24 @@ impl Provisioner<'_> {
 
     /// The outcome for a subject whose link is in doubt. Notes the `unrevoked` ids in that link, where operators read
     /// them.
-    async fn fail_in_doubt(&mut self, subject: Subject, unrevoked: &RemoteIds) -> Outcome {
+    async fn fail_in_doubt(&mut self, subject: Subject, unrevoked: &RemoteIds, is_deletion: bool) -> Outcome {
         // The subject may only be the holder of a name that the delivery needs.
-        if unrevoked.is_empty() || self.visited.first() != Some(&subject) {
-            return Outcome::failed(Reason::declared(&UNPROVEN_LINK));
-        }
+        self.is_revocation |= !unrevoked.is_empty() && self.visited.first() == Some(&subject);
+        let error = if self.is_revocation { &ACCESS_REMAINS } else { &UNPROVEN_LINK };
 
-        self.is_revocation = true;
         let noted = self.reads.with_connection(async |connection| {
             sqlx::query(
                 "update postrider_identity.scim_links l
-                    set keeps_access = array(select distinct unnest(l.keeps_access || string_to_array($3, E'\\n')))
+                    set keeps_access = string_to_array($3, E'\\n'), revocation = jsonb_build_object('is_deletion', $4)
                   where l.destination_id = $1 and l.subject = $2",
             )
             .bind(self.destination.id)
             .bind(subject.id())
             .bind(unrevoked.lines())
+            .bind(is_deletion)
             .execute(connection)
             .await
         });
-        noted.await.map_or_else(read_error_outcome, |_| Outcome::failed(Reason::declared(&ACCESS_REMAINS)))
+        noted.await.map_or_else(read_error_outcome, |_| Outcome::failed(Reason::declared(error)))
     }
 }

@@ -43,6 +43,11 @@ impl Update {
         self.content.members.filter(|id| !self.link.members.contains(id) || self.link.dirty.members.contains(id))
     }
 
+    /// Whether an earlier attempt may have added a member without getting a response.
+    pub(super) fn has_unanswered_joiner(&self) -> bool {
+        self.link.dirty.members.iter().any(|id| self.content.members.contains(id) && !self.link.members.contains(id))
+    }
+
     /// Notes that a whole list of members was accepted. Leavers stay in the link until their revocation has succeeded.
     pub(super) fn note_joiners_sent(&mut self) {
         self.link.members = self.link.members.union(&self.content.members);
@@ -96,7 +101,7 @@ impl Provisioner<'_> {
         };
         let attributes = self.update_attributes(update).await;
 
-        if take(&mut update.was_read_again) && attributes.is_ok() {
+        if take(&mut update.was_read_again) && members.is_none() && attributes.is_ok() {
             update.link.unread_members = Some(Default::default());
             return self.update_members(update).await;
         }

@@ -458,6 +458,87 @@ async fn a_proxys_200_ends_no_access_whenever_the_route_comes_back() {
 }
 
 #[tokio::test]
+async fn an_empty_list_is_no_evidence_where_only_a_search_shows_members() {
+    for (head, end) in [("403 Forbidden", "failed access_remains"), ("400 Bad Request", "succeeded")] {
+        let site = Site::new(Profile { user_filters: &["externalId", "groups.value"], ..HIDDEN_MEMBERS }).await;
+        let ([ada, ..], staff) = site.staff().await;
+        let ignores_lists = end != "succeeded";
+        site.take_up(move |request, _| match operation(request).0 {
+            "remove" => Some(reply(head, "")),
+            _ => (ignores_lists && sends_whole_list(request)).then(|| reply(NO_CONTENT, "")),
+        });
+
+        site.world.leave(staff, ada).await;
+        site.deliver().await;
+
+        assert_eq!(
+            (site.last_end().await, site.mock.members("Staff").len()),
+            (end.into(), 1 + usize::from(ignores_lists))
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_deletion_outlasts_errors_that_pass() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+    let mut errors = 0..3;
+    site.take_up(move |request, _| {
+        (request.method == "DELETE" && errors.next().is_some()).then(|| reply("500 Internal Server Error", ""))
+    });
+
+    site.world.purge(eve).await;
+    site.deliver().await;
+
+    assert_eq!((site.mock.named("eve"), site.last_end().await), (Value::Null, "succeeded".into()));
+}
+
+#[tokio::test]
+async fn a_refused_deletion_fails_although_the_external_id_was_changed_there() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+    site.mock.set("eve", "externalId", json!("other"));
+    site.answer(|request| request.method == "DELETE", "403 Forbidden");
+
+    site.world.purge(eve).await;
+    site.deliver().await;
+
+    assert_eq!(site.last_end().await, "failed access_remains");
+}
+
+#[tokio::test]
+async fn members_go_by_put_where_an_undeclared_patch_always_fails() {
+    for (profile, head) in [(HIDDEN_MEMBERS, "400 Bad Request"), (PLAIN, "500 Internal Server Error")] {
+        let site = Site::new(Profile { declares_patch: None, ..profile }).await;
+        site.answer(is_patch, head);
+        let ([ada, ..], staff) = site.staff().await;
+
+        site.world.leave(staff, ada).await;
+        site.deliver().await;
+
+        assert_eq!(
+            (site.mock.members("Staff"), site.last_end().await),
+            (vec!["ben".into()], "succeeded".into()),
+            "{head}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_slow_destination_gets_time_for_the_read() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], staff) = site.staff().await;
+    site.world.leave(staff, ada).await;
+    site.front.takes(Duration::from_millis(1300));
+
+    let subsystem = site.world.start_within(Duration::from_secs(3)).await;
+    site.world.settled().await;
+    subsystem.shut_down().await;
+
+    assert_eq!(site.last_end().await, "succeeded");
+}
+
+#[tokio::test]
 async fn a_web_page_confirms_no_other_change_either() {
     let played = Played::new(&[("", "200 OK", "<h1>Welcome</h1>")]).await.linked("7", None, true).await;
     assert!(matches!(played.attempt().await, Outcome::Retry { reason, .. } if reason.to_string() == "not_scim"));

@@ -19,7 +19,7 @@ pub(in crate::channels::scim) enum Target {
 }
 
 impl Target {
-    /// The requests that can end this access, in the order in which they are tried. A pinned `method` rules some out.
+    /// The requests that can end this access, from the first to try to the last. A pinned `method` rules some out.
     pub(super) fn forms(self, method: ChangeMethod) -> Vec<Form> {
         use Form::*;
 
@@ -57,7 +57,7 @@ pub(in crate::channels::scim) enum Form {
     Delete,
     /// A PATCH of `active` alone, which no other attribute can spoil.
     Active,
-    /// The same with the attribute's name in the value. Some destinations know only this form.
+    /// A PATCH of `active` that has the attribute's name in the value. Some destinations know only this form.
     ActiveWithoutPath,
     /// A PATCH that removes `members[value eq "…"]`.
     MemberFilter,
@@ -94,7 +94,7 @@ pub(in crate::channels::scim) enum Answer {
     ServerError,
 }
 
-/// What the destination shows since the last request that it accepted.
+/// The state that the destination has shown since the last request that it accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// The resource no longer exists.
@@ -103,6 +103,16 @@ pub(super) enum Evidence {
     Remains,
     /// SCIM answers, but hides `active` or the members, or refuses the read.
     Hidden,
+}
+
+/// A place where a destination shows access.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Source {
+    Response,
+    Read,
+    /// The search for a group's users, at a destination that shows every group as empty.
+    Search,
 }
 
 /// How far a revocation has come. The link stores it between attempts.
@@ -119,8 +129,10 @@ pub(in crate::channels::scim) struct Progress {
     pub(super) was_repeated: bool,
     /// Whether the destination has refused a request that it knows.
     pub(super) was_refused: bool,
-    /// Whether the destination has shown the access. It then has to show its end too.
-    pub(super) was_shown: bool,
+    /// Where the destination has shown the access. It then has to show its end too.
+    pub(super) shown_by: Option<Source>,
+    /// The error of a refusal that may pass. The revocation then ends with a retry, and not with a failure.
+    pub(super) passing_error: Option<String>,
     /// Whether the last read has failed.
     pub(super) has_failed_read: bool,
     /// The remote ids for which an earlier delivery has tried every form.
@@ -144,22 +156,23 @@ pub(super) fn decide(forms: &[Form], progress: &Progress, evidence: Option<Evide
     let Some((form, answer)) = progress.last else {
         return forms.first().copied().map_or(Step::Fail, Step::Send);
     };
-    let next = forms.iter().copied().skip_while(|earlier| *earlier != form).skip(1).find(|next| match answer {
-        Answer::NoPatch => *next == Form::Put,
-        Answer::ServerError => !next.erases(),
-        _ => true,
-    });
+    let mut later = forms.iter().copied().skip_while(|earlier| *earlier != form).skip(1);
+    let next = later.find(|next| answer != Answer::NoPatch || *next == Form::Put);
 
     // A destination that will not remove a member by name may accept a whole list, and keep that member all the same.
     let is_whole_list = matches!(form, Form::MemberList | Form::Put) && forms.contains(&Form::MemberFilter);
     let is_credible = matches!(answer, Answer::Accepted | Answer::NotFound) && !(is_whole_list && progress.was_refused);
-    let is_worth_waiting = progress.may_lag && (answer == Answer::Accepted || next.is_none_or(Form::erases));
+    let is_worth_waiting = match answer {
+        Answer::Accepted => progress.may_lag,
+        // The backoff since the first 500 was the wait. If this is an outage, the next form fails without harm now.
+        Answer::ServerError => false,
+        _ => progress.may_lag && next.is_none_or(Form::erases),
+    };
 
     match (answer, evidence, next) {
         (Answer::Pending, ..) => Step::Send(form),
         (_, Some(Evidence::Gone | Evidence::Revoked), _) => Step::Succeed,
-        (Answer::Unsupported | Answer::NoPatch | Answer::ServerError, _, Some(next)) => Step::Send(next),
-        (Answer::ServerError, _, None) => Step::Fail,
+        (Answer::Unsupported | Answer::NoPatch, _, Some(next)) => Step::Send(next),
         (_, None, _) => Step::Read,
         _ if progress.is_unproven && !progress.was_repeated => Step::Repeat(form),
         (_, Some(Evidence::Hidden), _) if is_credible => Step::Succeed,
@@ -207,7 +220,15 @@ mod tests {
         assert_eq!(step(MEMBERS, &lost_response, Some(Remains)), Step::Wait);
         assert_eq!(step(Target::DisabledUser, &waited, Some(Remains)), Step::Send(Put));
         assert_eq!(step(Target::DisabledUser, &refused, Some(Remains)), Step::Send(Active));
-        assert_eq!(step(Target::DisabledUser, &after(ActiveWithoutPath, ServerError), None), Step::Fail);
+    }
+
+    #[test]
+    fn a_second_500_leads_to_the_next_form_only_if_a_read_works() {
+        let failed = Progress { may_lag: true, ..after(MemberFilter, ServerError) };
+
+        assert_eq!(step(MEMBERS, &failed, None), Step::Read);
+        assert_eq!(step(MEMBERS, &failed, Some(Revoked)), Step::Succeed);
+        assert_eq!(step(MEMBERS, &failed, Some(Remains)), Step::Send(MemberValue));
     }
 
     #[test]

@@ -3,9 +3,10 @@
 use postrider_actors::{Outcome, Reason};
 
 use super::Revocation;
-use super::decision::{Answer, Evidence, Form};
+use super::decision::{Answer, Evidence, Form, Source};
 use crate::channels::scim::body::{BodyError, BodySelection, ParsedBody};
 use crate::channels::scim::content::EXTERNAL_ID_ATTRIBUTE;
+use crate::channels::scim::link_proof::is_unique_id;
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::members::is_small;
 use crate::channels::scim::peer::NOT_SCIM_RETRY;
@@ -36,34 +37,37 @@ impl Provisioner<'_> {
         let Some(body) = response.resource_with_id(&update.link.remote_id) else { return Ok(()) };
 
         if !revocation.target.is_members() {
-            revocation.evidence = body.is_active.map(|is_active| judge_active(update, is_active));
+            revocation.evidence = body.is_active.map(judge_active);
         } else if !body.members.is_empty() {
             revocation.evidence = Some(self.judge_members(update, Some(body.members.clone().into())).await?);
+        }
+
+        if revocation.evidence == Some(Evidence::Remains) {
+            update.link.revocation.shown_by.get_or_insert(Source::Response);
         }
         Ok(())
     }
 
     pub(super) async fn read_evidence(&mut self, update: &mut Update, revocation: &mut Revocation) -> StepResult<()> {
-        let read = self.read_resource(update).await?;
-
-        let progress = &update.link.revocation;
-        let was_accepted = matches!(progress.last, Some((_, Answer::Accepted | Answer::NotFound)));
-        let evidence = match read {
+        let was_shown = update.link.revocation.shown_by.is_some();
+        let evidence = match self.read_resource(update).await? {
             Read::Gone => Evidence::Gone,
-            Read::Refused if progress.was_shown => Evidence::Remains,
-            read if revocation.target.is_members() => {
-                let shown = match read {
-                    Read::Resource(body) if progress.was_shown || !body.members.is_empty() => Some(body.members.into()),
-                    // A leaver who is refused may have left already, and only a search can show that here.
-                    _ if !was_accepted => self.find_shown_members(&update.link).await?,
-                    _ => None,
-                };
-                self.judge_members(update, shown).await?
-            }
+            read if revocation.target.is_members() => match self.find_members(update, read).await? {
+                None if was_shown => Evidence::Remains,
+                shown => self.judge_members(update, shown).await?,
+            },
+            Read::Refused if was_shown => Evidence::Remains,
             Read::Refused => Evidence::Hidden,
-            Read::Resource(body) if revocation.target.is_deletion() => judge_deleted(update, revocation, &body),
-            // Some destinations leave out a value that is false.
-            Read::Resource(body) => body.is_active.map_or(Evidence::Hidden, |active| judge_active(update, active)),
+            Read::Resource(body) => {
+                if body.is_active == Some(true) {
+                    update.link.revocation.shown_by = Some(Source::Read);
+                }
+                match revocation.target.is_deletion() {
+                    true => judge_deleted(update, revocation, &body),
+                    // Some destinations leave out a value that is false.
+                    false => body.is_active.map_or(Evidence::Hidden, judge_active),
+                }
+            }
         };
 
         revocation.evidence = Some(evidence);
@@ -71,21 +75,44 @@ impl Provisioner<'_> {
         Ok(())
     }
 
+    /// The members that a group has at the destination, if it shows them. Some destinations show every group as empty,
+    /// so an empty list counts only from a source that has shown members before.
+    async fn find_members(&mut self, update: &mut Update, read: Read) -> StepResult<Option<RemoteIds>> {
+        let progress = &update.link.revocation;
+        let shown_by = progress.shown_by;
+        let was_accepted = matches!(progress.last, Some((_, Answer::Accepted | Answer::NotFound)));
+
+        if let Read::Resource(body) = read {
+            let should_be_empty = shown_by == Some(Source::Response) && update.content.members.is_empty();
+            if !body.members.is_empty() || shown_by == Some(Source::Read) || should_be_empty {
+                update.link.revocation.shown_by = Some(Source::Read);
+                return Ok(Some(body.members.into()));
+            }
+        }
+
+        // A leaver who is refused may have left already, and only a search can show that here.
+        if was_accepted && shown_by.is_none() {
+            return Ok(None);
+        }
+        let found = self.list_members(&update.link).await?;
+        let found = found.filter(|members| !members.is_empty() || shown_by == Some(Source::Search));
+        if found.is_some() {
+            update.link.revocation.shown_by = Some(Source::Search);
+        }
+        Ok(found)
+    }
+
     /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A group
     /// can be too large for any attempt.
     async fn read_resource(&mut self, update: &mut Update) -> StepResult<Read> {
+        self.peer.allow_time_for_proof();
         let progress = &mut update.link.revocation;
         let is_last_try = progress.has_failed_read && self.peer.is_alive().await?;
         // The attempt may run out of time before there is a response.
         progress.has_failed_read = true;
         self.note_link(update);
 
-        let read = self.read_once(update);
-        let result = match is_last_try {
-            true => tokio::time::timeout(self.peer.client.total_timeout() / 2, read).await,
-            false => Ok(read.await),
-        };
-        let read = match result.unwrap_or(Err(Outcome::retry(Reason::Timeout))) {
+        let read = match self.read_once(update).await {
             Err(outcome) if is_last_try && is_about_the_read(outcome) => Read::Refused,
             Err(outcome) => {
                 update.link.revocation.has_failed_read = is_about_the_read(outcome);
@@ -144,7 +171,6 @@ impl Provisioner<'_> {
             link.members = link.members.filter(stays).union(&arrived).union(&remaining);
             link.dirty.members = link.dirty.members.without(&link.keeps_access);
             link.keeps_access = remaining;
-            link.revocation.was_shown = true;
         } else if may_be_emptied && is_small(&content.members) {
             link.dirty.members = link.dirty.members.union(&content.members);
         } else if answer == Answer::Refused && !link.revocation.is_unproven {
@@ -190,28 +216,30 @@ impl Provisioner<'_> {
     }
 }
 
-fn judge_active(update: &mut Update, is_active: bool) -> Evidence {
-    update.link.revocation.was_shown |= is_active;
+const fn judge_active(is_active: bool) -> Evidence {
     if is_active { Evidence::Remains } else { Evidence::Revoked }
 }
 
 /// Judges a resource that is still there after its deletion. Some destinations only disable a deleted user, and others
 /// give the id to the next resource.
-fn judge_deleted(update: &mut Update, revocation: &mut Revocation, body: &ParsedBody) -> Evidence {
+fn judge_deleted(update: &Update, revocation: &mut Revocation, body: &ParsedBody) -> Evidence {
     let subject = update.content.subject;
     let link = &update.link;
     let differs = |attribute, theirs: &str| {
         let was_sent = link.was_sent(attribute, theirs) || link.was_sent(attribute, theirs.to_lowercase());
-        link.last_digest(attribute).is_some() && !was_sent
+        link.last_digest(attribute).is_some() && !was_sent && !is_unique_id(&link.remote_id)
     };
 
+    let was_deleted = matches!(link.revocation.last, Some((Form::Delete, Answer::Accepted | Answer::NotFound)));
     match (&body.resource.external_id, body.resource.name(subject)) {
-        (Some(theirs), _) if differs(EXTERNAL_ID_ATTRIBUTE, theirs) => return Evidence::Gone,
+        (Some(theirs), _) if differs(EXTERNAL_ID_ATTRIBUTE, theirs) && was_deleted => return Evidence::Gone,
+        (Some(theirs), _) => revocation.may_be_stranger = differs(EXTERNAL_ID_ATTRIBUTE, theirs),
         (None, Some(name)) => revocation.may_be_stranger = differs(subject.name_attribute(), name),
-        _ => {}
+        (None, None) => {}
     }
+
     match (subject, body.is_active) {
-        (Subject::User(_), Some(is_active)) => judge_active(update, is_active),
+        (Subject::User(_), Some(is_active)) => judge_active(is_active),
         _ if matches!(link.revocation.last, Some((Form::Delete, _))) => Evidence::Remains,
         _ => Evidence::Hidden,
     }

@@ -16,7 +16,6 @@ pub(super) use self::decision::{Answer, Form, Progress, Target};
 use self::decision::{Evidence, Step, decide};
 use super::content::ACTIVE_ATTRIBUTE;
 use super::links::{RemoteObservation, ResourceLink};
-use super::member_list::is_refusal;
 use super::provision::{Provisioner, StepResult, ensure_success};
 use super::remote_ids::RemoteIds;
 use super::update::Update;
@@ -35,7 +34,7 @@ struct Revocation {
     evidence: Option<Evidence>,
     /// Whether the id of a deleted resource may have passed to a stranger, who must get no request.
     may_be_stranger: bool,
-    /// The first refusal, or else the first that a later attempt may not meet.
+    /// The first refusal in this attempt.
     refusal: Option<Outcome>,
 }
 
@@ -127,10 +126,8 @@ impl Provisioner<'_> {
 
     /// The outcome after the last form. If a refusal may pass, the next attempt begins with the first form again.
     fn give_up(&mut self, update: &mut Update, revocation: &Revocation) -> Outcome {
-        let refusal = revocation.refusal.map(|refusal| self.peer.retry_if_configured(refusal));
-        let passing = refusal.filter(|refusal| !is_refusal(*refusal));
-
         let link = &mut update.link;
+        let passing = link.revocation.passing_error.take().and_then(|error| error.parse().ok());
         link.revocation.last = None;
         link.revocation.was_refused = false;
         if passing.is_none() {
@@ -139,11 +136,15 @@ impl Provisioner<'_> {
         self.note_link(update);
         // An attempt that has progressed is repeated without a wait, and would send the same requests.
         self.has_progressed = false;
-        if let Some(outcome) = passing {
-            return outcome;
+        if let Some(reason) = passing {
+            // This adds the Retry-After of a status that the operator has named.
+            return match self.peer.retry_if_configured(Outcome::failed(reason)) {
+                retry @ Outcome::Retry { .. } => retry,
+                _ => Outcome::retry(reason),
+            };
         }
 
-        let reason = refusal.and_then(|refusal| match refusal {
+        let reason = revocation.refusal.and_then(|refusal| match refusal {
             Outcome::Failed { reason } | Outcome::Retry { reason, .. } => Some(reason),
             _ => None,
         });
@@ -161,14 +162,10 @@ impl Provisioner<'_> {
     }
 }
 
-/// The remote ids of the members who left, or the resource's own id if it is to be disabled or deleted.
+/// The remote ids of the members who left, or the own id of a disabled or deleted resource.
 fn find_access_to_end(Update { content, link, .. }: &Update, target: Target) -> RemoteIds {
     if target.is_members() {
-        let mut leavers = link.members.without(&content.members);
-        for others in [&link.dirty.members, &link.keeps_access] {
-            leavers = leavers.union(&others.without(&content.members));
-        }
-        return leavers;
+        return content.leavers(link);
     }
 
     let is_confirmed = content.is_attribute_in_sync(ACTIVE_ATTRIBUTE, link) && link.keeps_access.is_empty();
@@ -188,7 +185,7 @@ fn was_given_up(link: &ResourceLink) -> bool {
 fn forget_unproven_requests(update: &mut Update, target: Target) {
     let link = &mut update.link;
     if target.is_members() {
-        link.dirty.members = link.dirty.members.union(&link.keeps_access);
+        link.members = link.members.union(&link.keeps_access);
     }
     if let Some((Form::Change, _)) = link.revocation.last {
         *link = link.clone().invalidate_with_etag(None);

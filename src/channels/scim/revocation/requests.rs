@@ -10,6 +10,7 @@ use crate::channels::scim::links::RemoteObservation;
 use crate::channels::scim::member_batches::MemberChange;
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::provision::{Provisioner, StepResult};
+use crate::channels::scim::quirks::DestinationQuirks;
 use crate::channels::scim::response::ScimResponse;
 use crate::channels::scim::update::Update;
 use crate::outbound::Method;
@@ -38,7 +39,7 @@ impl Provisioner<'_> {
         revocation: &mut Revocation,
         form: Form,
     ) -> StepResult<()> {
-        update.link.revocation.last = Some((form, Answer::Pending));
+        let before = update.link.revocation.last.replace((form, Answer::Pending));
         self.note_link(update);
 
         let Sent { answer, success } = match form {
@@ -51,10 +52,16 @@ impl Provisioner<'_> {
             Form::MemberValue => self.send_removals(update, revocation, MemberChange::RemoveByValue).await?,
         };
 
+        let lacked_patch = matches!(before, Some((Form::MemberFilter, Answer::NoPatch)));
+        if lacked_patch && form == Form::Put && answer == Answer::Accepted {
+            self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
+        }
+
         let progress = &mut update.link.revocation;
         progress.last = Some((form, answer));
         // A deletion fails for a refusal of its own, and not for one of the forms that stand in for it.
-        progress.was_refused |= answer == Answer::Refused && (form == Form::Delete || !progress.is_deletion);
+        progress.was_refused |=
+            matches!(answer, Answer::Refused | Answer::ServerError) && (form == Form::Delete || !progress.is_deletion);
         if let Some(response) = success {
             self.take_evidence_from(&response, update, revocation).await?;
         }
@@ -133,12 +140,17 @@ impl Provisioner<'_> {
 
         let mut answers = Vec::new();
         let mut success = None;
-        while let Some((_, response)) = self.send_next_batch(update).await? {
+        while let Some((first, response)) = self.send_next_batch(update).await? {
             let has_worked = answers.iter().any(|answer| matches!(answer, Answer::Accepted | Answer::NotFound));
+            // A repair also removes users who may never have been members, and some destinations refuse that.
+            let is_guess = !update.link.members.contains(&first);
             let sent = match response.outcome() {
                 Outcome::Succeeded => accept(update, revocation, response),
-                _ if self.lacks_group_patch(update, &response).await? => Answer::NoPatch.into(),
-                _ if response.is_no_target() => {
+                outcome if self.lacks_group_patch(update, &response).await? => {
+                    self.sort_refusal(update, revocation, outcome)?;
+                    Answer::NoPatch.into()
+                }
+                outcome if response.is_no_target() || (is_guess && is_about_value(outcome)) => {
                     revocation.evidence = None;
                     Answer::NotFound.into()
                 }
@@ -194,11 +206,21 @@ impl Provisioner<'_> {
             self.observe(RemoteObservation::Linked(subject, link.invalidate_with_etag(None)));
             update.link = update.link.clone().invalidate_with_etag(None);
         }
-        let may_pass = |refusal| !is_refusal(self.peer.retry_if_configured(refusal));
-        if revocation.refusal.is_none_or(|first| !may_pass(first) && may_pass(outcome)) {
-            revocation.refusal = Some(outcome);
+        revocation.refusal.get_or_insert(outcome);
+        if let retry @ Outcome::Retry { reason, .. } = self.peer.retry_if_configured(outcome)
+            && !is_refusal(retry)
+        {
+            update.link.revocation.passing_error = Some(reason.to_string());
         }
         Ok(answer)
+    }
+}
+
+/// Whether `outcome` may only mean that the user is no member.
+fn is_about_value(outcome: Outcome) -> bool {
+    match outcome {
+        Outcome::Failed { reason: Reason::Code(status) } => matches!(status.get(), 400 | 409 | 422),
+        outcome => outcome == Outcome::failed(Reason::InvalidValue),
     }
 }
 

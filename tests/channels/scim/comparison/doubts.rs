@@ -1,6 +1,7 @@
 //! People edit their names and addresses at a destination that shows no `externalId`. A sync keeps their links.
 
-use postrider::identity::AccountId;
+use postrider::channels::scim::resend;
+use postrider::identity::{AccountId, ReferenceDirectory};
 use serde_json::{Value, json};
 
 use crate::scim::fixture::Imitated;
@@ -106,6 +107,39 @@ async fn leavers_whose_links_are_in_doubt_are_named_until_their_access_ends() {
     world.sync(site.destination).await;
     world.deliver().await;
     assert_eq!((mock.everything(), failures(&site).await), (world.everything().await, vec![]));
+}
+
+#[tokio::test]
+async fn a_user_who_leaves_after_the_doubt_has_begun_is_named_until_he_is_disabled_there() {
+    let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+    let ([_, ben, _], _) = site.staff().await;
+    edit_profile(&site, "ben", "ben");
+    repair(&site).await;
+
+    site.world.change(ben, DISABLE).await;
+    site.world.deliver().await;
+    assert_eq!(failures(&site).await, ["failed access_remains"]);
+    assert_eq!(keeping_access(&site).await, [site.mock.named("ben")["id"].clone()]);
+
+    site.mock.set("ben", "active", json!(false));
+    site.world.sync(site.destination).await;
+    site.world.deliver().await;
+    assert_eq!((failures(&site).await, keeping_access(&site).await), (vec!["failed unproven_link".into()], vec![]));
+}
+
+#[tokio::test]
+async fn a_member_in_doubt_stays_in_his_group_when_everything_is_sent_again() {
+    let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+    let world = &site.world;
+    site.staff().await;
+    edit_profile(&site, "ben", "ben");
+    repair(&site).await;
+
+    let connection = &mut world.database.connect().await;
+    resend(connection, &world.recorder, &ReferenceDirectory, site.destination, &mut |_| ()).await.unwrap();
+    world.deliver().await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
 }
 
 #[tokio::test]

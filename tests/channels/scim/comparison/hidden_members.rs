@@ -50,6 +50,25 @@ async fn a_repair_removes_each_linked_non_member_by_name_also_from_a_group_witho
 }
 
 #[tokio::test]
+async fn a_repair_reaches_a_leaver_behind_many_non_members_whom_the_destination_refuses() {
+    let site = Imitated::new(Profile { no_member: "400 Bad Request", ..HIDING }).await;
+    site.staff().await;
+    site.world
+        .database
+        .execute("select postrider.put_account(n::text, 'u' || n, null) from generate_series(1, 12) n")
+        .await;
+    site.world.deliver().await;
+    let mut members = site.users(&["ada", "ben"]);
+    // The mock lists its users in the order in which a repair removes them.
+    members.as_array_mut().unwrap().push(json!({ "value": site.mock.resources("Users").pop().unwrap()["id"] }));
+    site.mock.set("Staff", "members", members);
+
+    repair(&site).await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+}
+
+#[tokio::test]
 async fn a_group_with_too_many_non_members_must_be_checked_by_hand() {
     let site = Imitated::new(HIDING).await;
     site.staff().await;
