@@ -55,7 +55,7 @@ pub(super) async fn apply_to_endpoint(
     sqlx::query(apply).bind(customer).bind(endpoint).execute(transaction).await.map(drop)
 }
 
-/// Ends a customer's hold if no endpoint is part of it any more. A caller that releases a customer endpoint by endpoint
+/// Ends a customer's hold if no operator holds any of its endpoints. A caller that releases a customer endpoint by endpoint
 /// would otherwise leave its later endpoints held.
 pub(super) async fn end_with_last_endpoint(transaction: &mut PgConnection, customer: &str) -> Result<(), sqlx::Error> {
     // A release of the customer locks its row before those of its endpoints, so a wait here could deadlock.
@@ -64,7 +64,10 @@ pub(super) async fn end_with_last_endpoint(transaction: &mut PgConnection, custo
           where channel = 'webhook' and owner = (
                 select h.owner from postrider.delivery_holds h
                  where h.channel = 'webhook' and h.owner = $1
-                   and not exists (select from postrider.delivery_holds part where part.customer = $1)
+                   and not exists (select from postrider.webhook_endpoints e
+                                     join postrider.delivery_holds part
+                                       on part.channel = 'webhook' and part.owner = e.id::text
+                                    where e.owner = $1 and part.kind = 'operator')
                    for update of h skip locked)",
     );
     end.bind(customer).execute(transaction).await.map(drop)

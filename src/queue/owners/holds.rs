@@ -136,10 +136,11 @@ async fn store_holds(
           order by o.owner -- so that two replicas cannot deadlock
              on conflict (channel, owner) do update
             set kind = excluded.kind, held_by = excluded.held_by, is_probed = false,
-                held_since = pg_catalog.statement_timestamp(), tests = null,
-                paused_since = case when h.kind = 'customer' then h.held_since end,
-                paused_by = case when h.kind = 'customer' then h.held_by end
-          where h.is_probed or (excluded.kind = 'operator' and h.kind <> 'operator')
+                held_since = pg_catalog.statement_timestamp(), tests = null, customer = null,
+                paused_since = case when h.kind = 'customer' then h.held_since else h.paused_since end,
+                paused_by = case when h.kind = 'customer' then h.held_by else h.paused_by end
+          -- An endpoint that was held only with its customer gets a hold of its own, which outlives the customer's.
+          where h.is_probed or (excluded.kind = 'operator' and (h.kind <> 'operator' or h.customer is not null))
       returning h.owner",
     )
     .bind(channel.as_str())

@@ -203,6 +203,15 @@ async fn the_holds_of_a_customer_and_of_one_endpoint_outlive_each_other() {
     assert!(released.stderr.contains("because an operator holds its customer"), "{released:?}");
     assert_eq!(shop.kinds().await, "operator");
 
+    assert!(shop.hold(endpoint).await, "the hold of the endpoint is new, although its customer is held");
+    shop.release("acme").await;
+    assert_eq!(shop.kinds().await, "operator");
+
+    shop.hold("acme").await;
+    shop.release(shop.add().await).await;
+    shop.add().await;
+    assert_eq!(shop.kinds().await, "operator none operator", "the first endpoint keeps the customer's hold alive");
+
     // Scripts of earlier releases end all holds by the customer's name.
     shop.release("acme").await;
     shop.hold(endpoint).await;
