@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use postrider_actors::Reason;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -16,8 +16,8 @@ use super::exchange::{ExchangeError, Http1Connection, StreamingResponse, classif
 use super::reply::next_frame;
 use super::track_last_request;
 
-/// The longest wait for the body of a 5xx.
-const SERVER_ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait for the body of an error whose status says enough.
+const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct HttpConnection {
     /// `None` once the connection has ended, or a request was dropped halfway.
@@ -46,8 +46,8 @@ impl HttpConnection {
         self.inner.is_some()
     }
 
-    /// Sends a request once. A response whose body breaks off, or exceeds the read limit, counts as none. A 5xx
-    /// counts anyway, because its status says enough, and a proxy's error page can be large or slow.
+    /// Sends a request once. A response whose body breaks off, or exceeds the read limit, counts as none. A 5xx or
+    /// 429 counts anyway, because its status says enough, and a proxy's error page can be large or slow.
     pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Vec<u8>>, RequestError> {
         // The server may have closed a kept connection meanwhile.
         if self.is_used && !self.is_ready() {
@@ -65,8 +65,8 @@ impl HttpConnection {
         let (head, body) = response.into_parts();
         let mut bytes = Vec::new();
         let read = read_body(body, &mut connection, &mut bytes);
-        if head.status.is_server_error() {
-            let is_whole = timeout(SERVER_ERROR_BODY_TIMEOUT, read).await == Ok(Ok(()));
+        if head.status.is_server_error() || head.status == StatusCode::TOO_MANY_REQUESTS {
+            let is_whole = timeout(ERROR_BODY_TIMEOUT, read).await == Ok(Ok(()));
             self.inner = connection.filter(|_| is_whole);
         } else {
             read.await.map_err(RequestError::NoResponse)?;

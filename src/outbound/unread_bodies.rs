@@ -3,11 +3,10 @@
 //! A handler may send its head first and work afterwards, and many servers end it when the client hangs up. So a task
 //! reads the rest of the body, while the attempt ends with the head. Each such task needs a *place*, because it holds a
 //! socket and keeps a handler busy. An attempt that gets no place reads the body in its own slot. That slows the
-//! sending down, and cuts no handler off.
+//! sending down and counts as the receiver's latency, but it cuts no handler off.
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::num::NonZeroU32;
 use std::sync::{Arc, LazyLock, Mutex};
 
 use postrider_actors::Delivery;
@@ -36,7 +35,6 @@ tokio::task_local! {
 /// The bodies of one channel that are read after their attempts.
 pub(crate) struct UnreadBodies {
     tasks: TaskTracker,
-    owner_in_flight: Option<NonZeroU32>,
     /// Has only owners with a place.
     places_by_owner: Mutex<HashMap<String, u32>>,
 }
@@ -44,7 +42,6 @@ pub(crate) struct UnreadBodies {
 struct AttemptScope {
     bodies: Arc<UnreadBodies>,
     owner: String,
-    max_places: u32,
     /// A slot has room for one connection, so a later body of the same attempt replaces this one.
     without_place: Cell<Option<UnreadBody>>,
 }
@@ -56,9 +53,9 @@ struct Place {
 }
 
 impl UnreadBodies {
-    /// A shutdown waits for `tasks`. `owner_in_flight` is the channel's fixed limit on the concurrency of each owner.
-    pub(crate) fn new(tasks: TaskTracker, owner_in_flight: Option<NonZeroU32>) -> Arc<Self> {
-        Arc::new(Self { tasks, owner_in_flight, places_by_owner: Mutex::default() })
+    /// A shutdown waits for `tasks`.
+    pub(crate) fn new(tasks: TaskTracker) -> Arc<Self> {
+        Arc::new(Self { tasks, places_by_owner: Mutex::default() })
     }
 
     /// Runs an attempt of `delivery`, and also returns the body that got no place. The caller reads that before it
@@ -68,24 +65,10 @@ impl UnreadBodies {
         delivery: &Delivery,
         attempt: impl Future<Output = T>,
     ) -> (T, Option<UnreadBody>) {
-        let scope = AttemptScope {
-            bodies: Arc::clone(self),
-            owner: delivery.owner.clone(),
-            max_places: self.max_places(delivery),
-            without_place: Cell::new(None),
-        };
+        let scope =
+            AttemptScope { bodies: Arc::clone(self), owner: delivery.owner.clone(), without_place: Cell::new(None) };
 
         ATTEMPT.scope(scope, async { (attempt.await, ATTEMPT.with(|scope| scope.without_place.take())) }).await
-    }
-
-    /// A fixed limit counts leases, so it covers an open response only if the attempt keeps its lease. But the head
-    /// frees an ordering key, as long as the limit has room for the key's next request.
-    fn max_places(&self, delivery: &Delivery) -> u32 {
-        match self.owner_in_flight {
-            None => MAX_PLACES_PER_OWNER,
-            Some(limit) if delivery.ordering_key.is_some() => MAX_PLACES_PER_OWNER.min(limit.get() - 1),
-            Some(_) => 0,
-        }
     }
 }
 
@@ -110,7 +93,7 @@ impl AttemptScope {
     fn try_take_place(&self) -> Option<Place> {
         let mut places = self.bodies.places_by_owner.locked();
         let taken = places.get(&self.owner).copied().unwrap_or_default();
-        if taken >= self.max_places {
+        if taken >= MAX_PLACES_PER_OWNER {
             return None;
         }
 

@@ -150,24 +150,22 @@ async fn a_receiver_with_64_open_responses_keeps_the_next_attempt_in_its_slot() 
 }
 
 #[tokio::test]
-async fn a_fixed_limit_on_concurrency_counts_open_responses() {
-    for (is_ordered, succeeded) in [(false, 0), (true, 2)] {
-        Site::start(Some(3), patient_engine(), NEVER).await.assert_sending_pauses_at(is_ordered, 3, succeeded).await;
-    }
+async fn the_head_frees_the_slot_under_a_fixed_limit_too() {
+    Site::start(Some(1), patient_engine(), NEVER).await.assert_sending_pauses_at(false, 65, 64).await;
 }
 
 #[tokio::test]
 async fn a_body_that_outlasts_its_slot_is_no_timeout() {
     let site = Site::start(Some(1), EngineConfig { send_timeout: SKIPPED, ..patient_engine() }, NEVER).await;
-    let receiver = site.add("acme", false, vec![vec![head("200 OK"), Step::AwaitClose]]).await;
-    site.send("acme", 1).await;
-    receiver.all_said().await;
-    // The attempt reads the head during this query.
+    let receiver = site.add("acme", true, vec![vec![head("200 OK"), Step::AwaitClose]]).await;
+    site.send("acme", 65).await;
+    eventually(TIMEOUT, "all handlers begin", async || receiver.seen().len() == 65).await;
+    // The last attempt reads the head during this query.
     assert_eq!(site.count("status = 'pending'").await, 1);
 
     clock::skip(SKIPPED).await;
     site.wait_until_all_succeeded().await;
-    assert_eq!(site.count("attempt = 1").await, 1);
+    assert_eq!(site.count("attempt = 1").await, 65);
     timeout(TIMEOUT, receiver.client_gone()).await.unwrap();
 }
 
