@@ -78,7 +78,7 @@ schema: prerequisites
 
 ## Renew generated files: tests/scorecard.md, after a change of a rule or of a simulated world.
 scorecard: prerequisites
-	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program -- \
+	POSTRIDER_RENEW_SCORECARD=yes scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --workspace --lib --test program --test channels -- \
 		--include-ignored the_scorecard_is_up_to_date
 
 ## Renew generated files: docs/admin.png, after a change of the admin page's overview.

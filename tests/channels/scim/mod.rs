@@ -30,4 +30,5 @@ mod revocations;
 mod row_security;
 mod scimmy;
 mod server;
+mod simulation;
 mod synchronise;
