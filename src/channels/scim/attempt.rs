@@ -129,6 +129,7 @@ impl ScimSender {
             reassigned: Vec::new(),
             may_be_disabled,
             is_revocation: false,
+            is_sending_revocation: false,
         };
         // End the attempt before the engine does. The observations so far are then written, so that a slow destination is
         // brought up to date over several attempts.

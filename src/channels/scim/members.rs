@@ -53,8 +53,8 @@ impl Provisioner<'_> {
         let is_small = is_small(&update.content.members);
         let are_others_unknown = match update.link.unread_members {
             Some(_) => !self.read_members(update).await?,
-            None if is_small && (self.is_retry || update.has_unanswered_joiner()) => {
-                !self.find_unnoted_changes(update).await?
+            None if is_small && (self.is_retry || update.may_have_a_joiner_already()) => {
+                !self.find_unnoted_changes(update).await? && self.is_retry
             }
             None => false,
         };
@@ -205,7 +205,7 @@ impl Provisioner<'_> {
         shown: &mut Option<Option<RemoteIds>>,
     ) -> StepResult<Joining> {
         match response.status() {
-            200..=299 => return self.peer.ensure_scim_answered(response).await.map(|()| Joining::Done),
+            200..=299 => return Ok(Joining::Done),
             400 | 404 | 409 | 410 | 413 | 422 => {}
             _ => return Err(response.outcome()),
         }
@@ -270,7 +270,6 @@ impl Provisioner<'_> {
             let is_ignored = shown.is_some_and(|shown| update.joiners().iter().all(|id| !shown.contains(id)));
 
             if response.outcome() == Outcome::Succeeded && !is_ignored {
-                self.peer.ensure_scim_answered(&response).await?;
                 if lacks_patch {
                     self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
                 }

@@ -130,8 +130,15 @@ impl ScimPeer<'_> {
     }
 
     pub(super) async fn create(&self, subject: Subject, resource: &Value) -> ResponseResult {
-        self.send(Method::POST, &[subject.endpoint()], None, None, Some(resource.to_string()), BodySelection::Nothing)
-            .await
+        self.send(
+            Method::POST,
+            &[subject.endpoint()],
+            None,
+            None,
+            Some(resource.to_string().into()),
+            BodySelection::Nothing,
+        )
+        .await
     }
 
     /// Sends a PUT or PATCH that applies only if the resource still has the version `etag`.
@@ -141,7 +148,7 @@ impl ScimPeer<'_> {
         subject: Subject,
         id: &str,
         etag: Option<&str>,
-        body: String,
+        body: Bytes,
     ) -> ResponseResult {
         self.send(method, &[subject.endpoint(), id], None, etag, Some(body), BodySelection::Members).await
     }
@@ -268,11 +275,35 @@ impl ScimPeer<'_> {
         }
     }
 
-    /// Checks the successful `response` to a change. A proxy that has lost its route sends an empty 200 or a web page to
-    /// every request. Some destinations confirm a change in the same way, but answer a read with JSON.
-    pub(super) async fn ensure_scim_answered(&self, response: &ScimResponse) -> Result<(), Outcome> {
-        let may_be_proxy = response.status() != 204 && matches!(response.body, Err(BodyError::Invalid));
-        if may_be_proxy && !self.is_alive().await? { Err(NOT_SCIM_RETRY) } else { Ok(()) }
+    /// Like [`Self::write`], but makes sure that a success is the destination's own.
+    ///
+    /// A proxy that has lost its route sends an empty 200 or a web page to every request. Some destinations confirm a
+    /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the change
+    /// is sent again, unless the destination is known to confirm like this.
+    pub(super) async fn write_with_proof(
+        &self,
+        method: Method,
+        subject: Subject,
+        id: &str,
+        etag: Option<&str>,
+        body: Bytes,
+    ) -> ResponseResult {
+        let response = self.write(method.clone(), subject, id, etag, body.clone()).await?;
+        if !response.may_be_from_proxy() {
+            return Ok(response);
+        }
+
+        self.allow_time_for_proof();
+        if !self.is_alive().await? {
+            return Err(NOT_SCIM_RETRY);
+        }
+        if self.quirks().confirms_without_json {
+            return Ok(response);
+        }
+
+        let repeated = self.write(method, subject, id, etag, body).await?;
+        self.update_quirks(|quirks| quirks.confirms_without_json |= repeated.may_be_from_proxy());
+        Ok(repeated)
     }
 
     /// Gives the attempt more time. A destination that is fast enough for a change must not fail at its proof.
@@ -296,10 +327,9 @@ impl ScimPeer<'_> {
         path: &[&str],
         query: Option<&str>,
         etag: Option<&str>,
-        body: Option<String>,
+        body: Option<Bytes>,
         selection: BodySelection<'_>,
     ) -> ResponseResult {
-        let body = body.map(Bytes::from);
         let resource = path.get(1).copied();
         let is_proven =
             self.proven_missing.locked().take().is_some_and(|id| method == Method::GET && resource == Some(&id));

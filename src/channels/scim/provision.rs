@@ -83,6 +83,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) may_be_disabled: bool,
     /// Whether the delivery's subject is to lose access, or some of its members are.
     pub(super) is_revocation: bool,
+    /// Whether the current request belongs to a revocation, which checks its result by itself.
+    pub(super) is_sending_revocation: bool,
 }
 
 impl Provisioner<'_> {

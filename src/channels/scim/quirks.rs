@@ -15,6 +15,8 @@ const PATCH_SUPPORT_RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 pub(super) struct DestinationQuirks {
     /// It cannot search by `externalId`.
     pub(super) ignores_external_ids: bool,
+    /// It confirms a change with an empty 200, or with another body than JSON.
+    pub(super) confirms_without_json: bool,
     /// It cannot search for the users of a group.
     pub(super) lacks_member_search: bool,
     /// It refuses a request for a list that offers to use cursors.
@@ -59,6 +61,7 @@ impl Default for DestinationQuirks {
     fn default() -> Self {
         Self {
             ignores_external_ids: false,
+            confirms_without_json: false,
             lacks_member_search: false,
             refuses_cursors: false,
             patches_users: None,

@@ -61,6 +61,11 @@ impl ScimResponse {
         self.resource_with_id(id).filter(|body| !body.members.is_empty()).map(|body| body.members.clone().into())
     }
 
+    /// Whether this is a success without any sign of SCIM.
+    pub(super) fn may_be_from_proxy(&self) -> bool {
+        matches!(self.status(), 200..=299) && self.status() != 204 && matches!(self.body, Err(BodyError::Invalid))
+    }
+
     pub(super) fn shows_disabled_user(&self) -> bool {
         self.body.as_ref().is_ok_and(|body| body.is_active == Some(false))
     }

@@ -43,9 +43,9 @@ impl Update {
         self.content.members.filter(|id| !self.link.members.contains(id) || self.link.dirty.members.contains(id))
     }
 
-    /// Whether an earlier attempt may have added a member without getting a response.
-    pub(super) fn has_unanswered_joiner(&self) -> bool {
-        self.link.dirty.members.iter().any(|id| self.content.members.contains(id) && !self.link.members.contains(id))
+    /// Some destinations list a member twice who is added twice.
+    pub(super) fn may_have_a_joiner_already(&self) -> bool {
+        self.link.dirty.members.iter().any(|id| self.content.members.contains(id))
     }
 
     /// Notes that a whole list of members was accepted. Leavers stay in the link until their revocation has succeeded.
@@ -141,16 +141,9 @@ impl Provisioner<'_> {
     }
 
     async fn update_attributes(&mut self, update: &mut Update) -> StepResult<()> {
-        if !update.needs_request() {
-            return Ok(());
+        if update.needs_request() {
+            self.write_attributes_with_remedies(update).await?;
         }
-        let before = update.link.clone();
-        let Some(response) = self.write_attributes_with_remedies(update).await? else { return Ok(()) };
-
-        // Until the check has ended, the request counts as one without a response.
-        self.unconfirmed_write = Some((update.content.subject, before));
-        self.peer.ensure_scim_answered(&response).await?;
-        self.unconfirmed_write = None;
         Ok(())
     }
 
@@ -272,7 +265,11 @@ impl Provisioner<'_> {
         body: String,
     ) -> StepResult<ScimResponse> {
         self.unconfirmed_write = Some((subject, link.clone()));
-        let response = self.peer.write(method, subject, &link.remote_id, etag, body).await?;
+        let response = match self.is_sending_revocation {
+            true => self.peer.write(method, subject, &link.remote_id, etag, body.into()).await?,
+            false => self.peer.write_with_proof(method, subject, &link.remote_id, etag, body.into()).await?,
+        };
+
         // An error of the server, or of a proxy before it, does not say whether the change was made.
         if response.status() < 500 || response.status() == 501 {
             self.unconfirmed_write = None;

@@ -235,7 +235,7 @@ async fn check_36_names_of_attributes_have_no_case_when_they_are_read() {
     let ada = world.account("ada").await;
     let there = found(&json!({ "ID": "7", "EXTERNALID": ada.to_string() }));
     let shouting = there.replace("Resources", "RESOURCES");
-    let answers = [("GET /v2/Users?", "200 OK", &*shouting), ("PUT /v2/Users/7", "200 OK", "")];
+    let answers = [("GET /v2/Users?", "200 OK", &*shouting), ("PUT /v2/Users/7", "204 No Content", "")];
     let played = Played::over(world, ada, &answers).await;
     assert_eq!(played.attempt().await, Outcome::Succeeded);
     assert_eq!(played.request("PUT").target, "/v2/Users/7");

@@ -498,9 +498,11 @@ async fn without_external_ids_a_user_who_was_sent_with_another_address_or_none_s
 async fn a_sync_after_a_reinstall_leaves_a_first_user_alone_who_shows_only_a_name() {
     let site = Imitated::new(PLAIN).await;
     let (mock, empty) = (&site.mock, site.mock.back_up());
-    site.world.account("ada").await;
-    site.world.account("ben").await;
-    site.world.deliver().await;
+    // Ada must get the first id.
+    for name in ["ada", "ben"] {
+        site.world.account(name).await;
+        site.world.deliver().await;
+    }
     mock.restore(empty);
     mock.put("Users", &json!({ "userName": "root" }));
     let root = mock.named("root");

@@ -208,8 +208,10 @@ async fn the_holds_of_a_customer_and_of_one_endpoint_outlive_each_other() {
     assert_eq!(shop.kinds().await, "operator");
 
     shop.hold("acme").await;
-    shop.release(shop.add().await).await;
-    shop.add().await;
+    shop.host.database.execute(INSERT).await;
+    let newest = "select id::text from postrider.webhook_endpoints order by created_at desc limit 1";
+    shop.release(shop.host.database.scalar::<String>(newest).await).await;
+    shop.host.database.execute(INSERT).await;
     assert_eq!(shop.kinds().await, "operator none operator", "the first endpoint keeps the customer's hold alive");
 
     // Scripts of earlier releases end all holds by the customer's name.

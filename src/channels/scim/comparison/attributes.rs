@@ -57,6 +57,11 @@ impl AttributeComparer {
         self.by_subject.contains_key(&subject.id())
     }
 
+    /// Whether any resource of the subject's kind has shown `attribute`.
+    pub(super) fn was_shown(&self, subject: Subject, attribute: &str) -> bool {
+        self.seen_paths.contains(&(subject.kind(), attribute.to_owned()))
+    }
+
     /// The attributes of a subject that differ. Call it once for each, after all lists have been read.
     pub(super) fn take_differing(&mut self, subject: Subject) -> Vec<String> {
         let mut differing = Vec::new();

@@ -1,7 +1,7 @@
 //! Makes one comparison. It reads the destination's lists and checks the linked resources on each page. Then it goes
 //! through the directory and decides about each account and group.
 //!
-//! A resource is never taken for deleted because a list lacks it. It is asked for by its id first. Nor is it taken
+//! A resource is not taken for deleted only because a list lacks it. It is asked for by its id first. Nor is it taken
 //! for its subject's because of its id: each link [is judged](crate::channels::scim::link_proof). One that stays in
 //! doubt is reported as a conflict.
 
@@ -324,6 +324,10 @@ impl<'a> Comparer<'a> {
 
         let mut difference = Difference::from_desired(Action::Update, content, Some(link.remote_id.clone()));
         difference.attributes = self.attributes.take_differing(subject);
+        // A restore or a proxy may have left a leaver enabled, and only another request can rule that out here.
+        if content.is_disabled() && !self.attributes.was_shown(subject, ACTIVE_ATTRIBUTE) {
+            difference.attributes.push(ACTIVE_ATTRIBUTE.to_owned());
+        }
         if let Subject::Group(_) = subject {
             self.compare_members(subject, &link.remote_id, &mut difference).await?;
         }
@@ -338,7 +342,12 @@ impl<'a> Comparer<'a> {
     async fn fetch_and_compare(&mut self, subject: Subject, id: &str) -> Result<(), CompareError> {
         let request_error = |outcome| list_error(subject, ListError::Request(outcome));
         let response = self.peer.read(subject, id, BodySelection::Resources).await.map_err(request_error)?;
-        if is_gone(&response) {
+        // If the destination refuses to read single resources, a list that did not change is all the evidence there is.
+        let list = &self.lists[list_index(subject)];
+        let is_unlisted = !list.may_be_incomplete && !list.names.contains_key(id);
+        if is_gone(&response)
+            || (is_unlisted && matches!(response.status(), 403 | 405 | 501) && is_refusal(response.outcome()))
+        {
             self.note_lost_link(subject, id);
             return Ok(());
         }

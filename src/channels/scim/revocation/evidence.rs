@@ -50,7 +50,7 @@ impl Provisioner<'_> {
 
     pub(super) async fn read_evidence(&mut self, update: &mut Update, revocation: &mut Revocation) -> StepResult<()> {
         let was_shown = update.link.revocation.shown_by.is_some();
-        let evidence = match self.read_resource(update).await? {
+        let evidence = match self.read_resource(update, revocation.has_sent).await? {
             Read::Gone => Evidence::Gone,
             read if revocation.target.is_members() => match self.find_members(update, read).await? {
                 None if was_shown => Evidence::Remains,
@@ -104,7 +104,7 @@ impl Provisioner<'_> {
 
     /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A group
     /// can be too large for any attempt.
-    async fn read_resource(&mut self, update: &mut Update) -> StepResult<Read> {
+    async fn read_resource(&mut self, update: &mut Update, has_sent: bool) -> StepResult<Read> {
         self.peer.allow_time_for_proof();
         let progress = &mut update.link.revocation;
         let is_last_try = progress.has_failed_read && self.peer.is_alive().await?;
@@ -112,7 +112,7 @@ impl Provisioner<'_> {
         progress.has_failed_read = true;
         self.note_link(update);
 
-        let read = match self.read_once(update).await {
+        let read = match self.read_once(update, has_sent).await {
             Err(outcome) if is_last_try && is_about_the_read(outcome) => Read::Refused,
             Err(outcome) => {
                 update.link.revocation.has_failed_read = is_about_the_read(outcome);
@@ -128,16 +128,22 @@ impl Provisioner<'_> {
         Ok(read)
     }
 
-    async fn read_once(&self, Update { content, link, .. }: &Update) -> StepResult<Read> {
+    async fn read_once(&self, Update { content, link, .. }: &Update, has_sent: bool) -> StepResult<Read> {
         let is_unproven = link.revocation.is_unproven;
-        if link.revocation.last == Some((Form::Delete, Answer::Accepted)) && !is_unproven {
-            self.peer.expect_missing(&link.remote_id);
-        }
         let selection = match content.subject {
             Subject::User(_) => BodySelection::Nothing,
             Subject::Group(_) => BodySelection::Members,
         };
-        let response = self.peer.read(content.subject, &link.remote_id, selection).await?;
+
+        // A proxy may have taken over since an earlier attempt, but its 404 is no JSON.
+        let was_deleted = link.revocation.last == Some((Form::Delete, Answer::Accepted)) && !is_unproven;
+        if was_deleted {
+            self.peer.expect_missing(&link.remote_id);
+        }
+        let mut response = self.peer.read(content.subject, &link.remote_id, selection).await?;
+        if was_deleted && !has_sent && response.status() == 404 && response.body.is_err() {
+            response = self.peer.read(content.subject, &link.remote_id, selection).await?;
+        }
 
         if is_gone(&response) || response.is_empty_list() {
             return Ok(Read::Gone);

@@ -32,6 +32,7 @@ pub(super) const GIVEN_UP: Outcome = Outcome::failed(Reason::declared(&ACCESS_RE
 struct Revocation {
     target: Target,
     evidence: Option<Evidence>,
+    has_sent: bool,
     /// Whether the id of a deleted resource may have passed to a stranger, who must get no request.
     may_be_stranger: bool,
     /// The first refusal in this attempt.
@@ -47,23 +48,23 @@ impl Provisioner<'_> {
             return Ok(None);
         }
 
-        let mut revocation = Revocation { target, evidence: None, may_be_stranger: false, refusal: None };
-        let mut has_sent = false;
+        let mut revocation =
+            Revocation { target, evidence: None, has_sent: false, may_be_stranger: false, refusal: None };
         loop {
             let is_hopeless = revocation.may_be_stranger || was_given_up(&update.link);
             match decide(&forms, &update.link.revocation, revocation.evidence, is_hopeless) {
                 Step::Send(form) => {
                     update.link.revocation.was_repeated = false;
                     self.send_form(update, &mut revocation, form).await?;
-                    has_sent = true;
                 }
                 Step::Repeat(form) => {
                     forget_unproven_requests(update, target);
                     self.send_form(update, &mut revocation, form).await?;
-                    has_sent = true;
                 }
                 // The queue counts attempts against a rate limit, so the read needs an attempt of its own.
-                Step::Read if has_sent && self.has_rate_limit => return Ok(Some(wait_for_evidence(Duration::ZERO))),
+                Step::Read if revocation.has_sent && self.has_rate_limit => {
+                    return Ok(Some(wait_for_evidence(Duration::ZERO)));
+                }
                 Step::Read => self.read_evidence(update, &mut revocation).await?,
                 Step::Wait => {
                     update.link.revocation.may_lag = false;

@@ -42,15 +42,19 @@ impl Provisioner<'_> {
         let before = update.link.revocation.last.replace((form, Answer::Pending));
         self.note_link(update);
 
-        let Sent { answer, success } = match form {
-            Form::Change => self.send_usual_change(update, revocation).await?,
-            Form::Delete => self.send_deletion(update, revocation).await?,
+        revocation.has_sent = true;
+        self.is_sending_revocation = true;
+        let sent = match form {
+            Form::Change => self.send_usual_change(update, revocation).await,
+            Form::Delete => self.send_deletion(update, revocation).await,
             Form::Active | Form::ActiveWithoutPath | Form::MemberList | Form::Put => {
-                self.send_single_change(update, revocation, form).await?
+                self.send_single_change(update, revocation, form).await
             }
-            Form::MemberFilter => self.send_removals(update, revocation, MemberChange::RemoveByFilter).await?,
-            Form::MemberValue => self.send_removals(update, revocation, MemberChange::RemoveByValue).await?,
+            Form::MemberFilter => self.send_removals(update, revocation, MemberChange::RemoveByFilter).await,
+            Form::MemberValue => self.send_removals(update, revocation, MemberChange::RemoveByValue).await,
         };
+        self.is_sending_revocation = false;
+        let Sent { answer, success } = sent?;
 
         let lacked_patch = matches!(before, Some((Form::MemberFilter, Answer::NoPatch)));
         if lacked_patch && form == Form::Put && answer == Answer::Accepted {

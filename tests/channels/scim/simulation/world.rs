@@ -136,14 +136,15 @@ impl World {
         receivers::hold(connection, &receiver, &operator).await.unwrap();
 
         self.restore();
-        match self.sync_and_read().await {
-            Some(comparison) => {
-                self.delete_returned(&comparison);
-                self.check_groups_by_hand(&comparison);
-            }
-            None => {
-                resend(connection, &self.fixture.recorder, &ReferenceDirectory, self.id, &mut |_| ()).await.unwrap();
-            }
+        let comparison = self.sync_and_read().await;
+        if let Some(comparison) = &comparison {
+            self.delete_returned(comparison);
+            self.check_groups_by_hand(comparison);
+        }
+
+        let is_active = |gap: &Gap| matches!(gap, Gap::Attribute { attribute, .. } if attribute == "active");
+        if comparison.is_none_or(|comparison| comparison.gaps.iter().any(is_active)) {
+            resend(connection, &self.fixture.recorder, &ReferenceDirectory, self.id, &mut |_| ()).await.unwrap();
         }
         receivers::release(&Destinations, connection, &receiver, &operator).await.unwrap();
     }
