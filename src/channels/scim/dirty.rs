@@ -84,6 +84,7 @@ impl ResourceLink {
     }
 }
 
+/// Also makes a revocation begin with its first request again, because a restore may have undone the last one.
 pub(super) async fn mark_dirty(
     connection: &mut PgConnection,
     destination: DestinationId,
@@ -94,7 +95,8 @@ pub(super) async fn mark_dirty(
     sqlx::query(
         "update postrider_identity.scim_links l
             set doubted_attributes = l.doubted_attributes || $3,
-                doubted_members = l.doubted_members || string_to_array($4, E'\\n')
+                doubted_members = l.doubted_members || string_to_array($4, E'\\n'),
+                revocation = l.revocation - 'last'
           where l.destination_id = $1 and l.subject = $2",
     )
     .bind(destination)
@@ -114,7 +116,8 @@ pub(super) async fn mark_all_dirty(
 ) -> Result<(), sqlx::Error> {
     sqlx::query(
         "update postrider_identity.scim_links l
-            set doubted_attributes = l.doubted_attributes || case l.kind when 'group' then array[$3, $4] else array[$3] end
+            set doubted_attributes = l.doubted_attributes || case l.kind when 'group' then array[$3, $4] else array[$3] end,
+                revocation = l.revocation - 'last'
           where l.destination_id = $1
             and l.subject = any (array(select locked.subject from postrider_identity.scim_links locked
                                         where locked.destination_id = $1 and locked.subject = any ($2)

@@ -8,7 +8,8 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId};
 use serde::Serialize;
 use serde_json::{Value, json};
-use sqlx::{Connection, PgConnection};
+use sqlx::postgres::PgRow;
+use sqlx::{Connection, FromRow, PgConnection, Row};
 
 use super::customer_holds;
 use crate::model::hold::HoldKind;
@@ -45,7 +46,7 @@ pub struct Hold {
     pub hold_kind: Option<HoldKind>,
     /// The owner is an endpoint that is held because its customer is.
     #[serde(skip)]
-    #[sqlx(default)]
+    #[sqlx(skip)] // a column would add bounds to the released `FromRow`
     is_of_customer: bool,
 }
 
@@ -278,7 +279,7 @@ pub async fn holds(
     owners: Option<&[&str]>,
     limit: u32,
 ) -> Result<Vec<Hold>, sqlx::Error> {
-    sqlx::query_as(concat!(
+    sqlx::query(concat!(
         "select coalesce(h.channel, l.channel) as channel, coalesce(h.owner, l.owner) as owner, h.kind as hold_kind, h.held_since,
                 h.held_by, case when h.is_probed is not false then l.turn_at end as next_try_at,
                 coalesce(l.failures, 0) as failures, h.customer is not null as is_of_customer
@@ -295,6 +296,7 @@ pub async fn holds(
     .bind(channel.map(ChannelName::as_str))
     .bind(owners)
     .bind(i64::from(limit))
+    .try_map(|row: PgRow| Ok(Hold { is_of_customer: row.try_get("is_of_customer")?, ..Hold::from_row(&row)? }))
     .fetch_all(connection)
     .await
 }

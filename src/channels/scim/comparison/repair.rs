@@ -111,7 +111,7 @@ async fn correct_links(
                 let link = ResourceLink::with_unknown_content(remote_id.clone(), None);
                 insert_if_absent(&mut transaction, id, subject, &link).await?;
             }
-            (Action::Update, _) if difference.has_details() => {
+            (Action::Update | Action::Delete, _) if difference.action == Action::Delete || difference.has_details() => {
                 let members = difference.members.clone().unwrap_or_default();
                 mark_dirty(&mut transaction, id, subject, &difference.attributes, &members).await?;
             }
