@@ -26,8 +26,7 @@ begin
 
     -- The backlog is the former customer's, so the endpoint stays held. That customer's release no longer ends it.
     if tg_op = 'UPDATE' and not is_at_commit then
-        update postrider.delivery_holds h set customer = null
-         where h.channel = 'webhook' and h.owner = endpoint::text and h.customer = old.owner;
+        perform postrider.hold_without_customer('webhook', endpoint::text);
     end if;
 
     -- `set constraints all immediate` keeps the lock for a whole transaction. So the wait has a deadline, and joins no
@@ -39,7 +38,7 @@ begin
         perform pg_sleep(0.005);
     end loop;
 
-    perform postrider.apply_customer_hold(coalesce(new.owner, old.owner), endpoint, is_at_commit);
+    perform postrider.apply_customer_hold('webhook', coalesce(new.owner, old.owner), endpoint, is_at_commit);
     return null;
 end
 $$;

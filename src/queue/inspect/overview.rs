@@ -52,8 +52,8 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
                     (select pg_catalog.count(*) from (
                         select from postrider.delivery_holds h
                          where h.channel = $1
-                           and (h.channel <> 'webhook'
-                                or not exists (select from postrider.delivery_holds part where part.customer = h.owner))
+                           and not exists (select from postrider.delivery_holds part
+                                            where part.customer = h.owner and part.channel = h.channel)
                          limit $2) c) as held",
         )
         .bind(channel)

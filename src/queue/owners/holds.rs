@@ -248,11 +248,7 @@ async fn end_locked_hold(
     if kind != HoldKind::Operator {
         return Ok(());
     }
-    match customer_holds::customer_of(transaction, channel, owner).await? {
-        Some(customer) if was_of_customer => customer_holds::end_with_last_endpoint(transaction, &customer).await,
-        Some(customer) => customer_holds::apply_to_endpoint(transaction, &customer, owner).await,
-        None => Ok(()),
-    }
+    customer_holds::follow_release(transaction, channel, owner, was_of_customer).await
 }
 
 /// Whether `owner` is an endpoint that is held because its customer is.
@@ -288,8 +284,8 @@ pub async fn holds(
           where (h.owner is not null or ", was_asked_to_wait!(), ")
             and ($1::text is null or coalesce(h.channel, l.channel) = $1)
             and ($2::text[] is null or coalesce(h.owner, l.owner) = any ($2))
-            and ($2 is not null or h.channel is distinct from 'webhook'
-                 or not exists (select from postrider.delivery_holds part where part.customer = h.owner))
+            and ($2 is not null or not exists (select from postrider.delivery_holds part
+                                                where part.customer = h.owner and part.channel = h.channel))
           order by channel, owner
           limit $3"
     ))

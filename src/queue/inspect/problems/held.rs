@@ -44,8 +44,7 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
            from postrider.delivery_holds h
            left join postrider.channels c on c.name = h.channel
            left join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
-          where h.channel <> 'webhook'
-             or not exists (select from postrider.delivery_holds part where part.customer = h.owner)
+          where not exists (select from postrider.delivery_holds part where part.customer = h.owner and part.channel = h.channel)
           order by h.channel, h.owner
           limit $1)",
     );

@@ -87,7 +87,9 @@ insert into postrider.delivery_holds (channel, owner) values ('letters', 'Ida'::
 select postrider.release_owners('letters'::label, '{ida}'), postrider.release_owners('letters'::label, '{Ida}')
 insert into postrider.delivery_holds (channel, owner, held_by) values ('webhook', 'Acme'::label, 'kim')
 insert into postrider.webhook_endpoints (id, owner, url, event_types) values ('00000000000000000000000000009001', 'Acme'::label, 'https://hooks.example/new', '{*}')
-select postrider.apply_customer_hold('Acme'::label, null, false), postrider.apply_customer_hold('acme'::label, null, false)
+select postrider.apply_customer_hold('webhook', 'Acme'::label, null, false), postrider.apply_customer_hold('webhook', 'acme'::label, null, false)
+select postrider.hold_with_customer('letters'::label, 'Acme', '{Ida}', 'kim', false), postrider.hold_without_customer('letters'::label, 'ida')
+select postrider.follow_endpoint_release('webhook'::label, '00000000000000000000000000009001', true)
 delete from postrider.delivery_holds
 update postrider_identity.oidc_clients set backchannel_logout_uri = 'https://shop.example/3'::label
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')
