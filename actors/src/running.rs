@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
+use crate::backoff::Backoff;
 use crate::config::EngineConfig;
 use crate::mutex::lock;
 
@@ -19,11 +20,12 @@ struct AttemptState {
     began_at: Instant,
     send_timeout: Duration,
     recording_margin: Duration,
-    max_backoff: Duration,
+    backoff: Backoff,
     deadlines: Mutex<AttemptDeadlines>,
     extended: Notify,
     keeps_slot: AtomicBool,
     min_retry_wait: Mutex<Duration>,
+    max_retry_wait: OnceLock<Duration>,
     expires: OnceLock<Instant>,
 }
 
@@ -65,11 +67,12 @@ impl RunningAttempt {
             began_at,
             send_timeout: config.send_timeout,
             recording_margin: config.recording_margin,
-            max_backoff: config.backoff.cap,
+            backoff: config.backoff,
             deadlines: Mutex::new(deadlines),
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
             min_retry_wait: Mutex::default(),
+            max_retry_wait: OnceLock::new(),
             expires: OnceLock::new(),
         }))
     }
@@ -105,7 +108,7 @@ impl RunningAttempt {
 
     /// The largest bound of the channel's backoff.
     pub fn longest_backoff(&self) -> Duration {
-        self.0.max_backoff
+        self.0.backoff.cap
     }
 
     pub(crate) fn min_retry_wait(&self) -> Duration {
@@ -147,6 +150,11 @@ impl RunningAttempt {
         self.0.expires.get().map_or(wait, |expires| cap_wait_before_expiry(wait, *expires - Instant::now()))
     }
 
+    /// Shortens a backoff, if the transport has asked for that. A Retry-After stays.
+    pub(crate) fn cut_backoff(&self, wait: Duration, retry_after: Option<Duration>) -> Duration {
+        self.0.max_retry_wait.get().map_or(wait, |max| wait.min(*max).max(retry_after.unwrap_or_default()))
+    }
+
     pub(crate) fn deadline(&self) -> Instant {
         self.current_deadlines().limit
     }
@@ -186,6 +194,16 @@ pub fn set_delivery_expiry(running: &RunningAttempt, expires: Instant) {
     let _ = running.0.expires.set(expires);
 }
 
+/// Lets the backoff after this attempt take `wait` at most.
+pub fn set_max_retry_wait(running: &RunningAttempt, wait: Duration) {
+    let _ = running.0.max_retry_wait.set(wait);
+}
+
+/// The backoff of the attempt's channel.
+pub fn channel_backoff(running: &RunningAttempt) -> Backoff {
+    running.0.backoff
+}
+
 /// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].
 pub fn min_retry_wait(running: &RunningAttempt) -> Duration {
     running.min_retry_wait()
@@ -219,5 +237,17 @@ mod tests {
         let wait = Duration::from_secs(60);
         let waits = [600, 100, 10, 2].map(|left| cap_wait_before_expiry(wait, Duration::from_secs(left)).as_secs());
         assert_eq!(waits, [60, 50, 5, 60]);
+    }
+
+    #[test]
+    fn a_cut_backoff_never_ends_before_a_retry_after() {
+        let running = begin_test_attempt(&EngineConfig::default());
+        let cut = |wait, retry_after: Option<u64>| {
+            running.cut_backoff(Duration::from_secs(wait), retry_after.map(Duration::from_secs)).as_secs()
+        };
+        assert_eq!(cut(600, None), 600);
+
+        set_max_retry_wait(&running, Duration::from_secs(60));
+        assert_eq!([cut(10, None), cut(600, None), cut(600, Some(30)), cut(600, Some(120))], [10, 60, 60, 120]);
     }
 }

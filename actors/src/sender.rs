@@ -246,8 +246,9 @@ impl<E: Send + Sync + 'static> AttemptGuard<E> {
 
     fn build_outcome(&self, mut verdict: Verdict, effect: Option<E>) -> UnwrittenOutcome<E> {
         match &mut verdict {
-            Verdict::Retry { wait, .. } => {
-                *wait = self.running.cap_wait_before_expiry(*wait).max(self.running.min_retry_wait())
+            Verdict::Retry { wait, owner_waits, .. } => {
+                let backoff = self.running.cut_backoff(*wait, *owner_waits);
+                *wait = self.running.cap_wait_before_expiry(backoff).max(self.running.min_retry_wait())
             }
             Verdict::Defer { wait, .. } => *wait = self.running.cap_wait_before_expiry(*wait),
             _ => {}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use postrider_actors::internal::{attempt_deadline, attempt_start};
+use postrider_actors::internal::{attempt_deadline, attempt_start, channel_backoff, set_max_retry_wait};
 use postrider_actors::{
     Attempted, DeliveryId, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport,
 };
@@ -144,7 +144,11 @@ impl AttemptContext for MailAttempt<'_> {
 
     fn set_retry_pace(&self, pace: RetryPace) {
         let Some(running) = self.running else { return };
-        running.retry_no_sooner_than(self.info().min_retry_delay(pace, running.longest_backoff()));
+        let info = self.info();
+        running.retry_no_sooner_than(info.min_retry_delay(pace, running.longest_backoff()));
+        if let Some(wait) = info.max_retry_delay(pace, channel_backoff(running), attempt_start(running).elapsed()) {
+            set_max_retry_wait(running, wait);
+        }
     }
 
     fn info(&self) -> AttemptInfo {
@@ -152,6 +156,7 @@ impl AttemptContext for MailAttempt<'_> {
         AttemptInfo {
             is_bulk: self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT,
             age: Some(self.lease.age),
+            delay: Duration::from_secs(row.delay_seconds.into()),
             expires_at: expires.map(Instant::from_std),
             was_unanswered: row.was_unanswered,
             call_id: row.event,

@@ -119,7 +119,7 @@ impl AttemptError {
     }
 
     /// The scope of this error of a mail. A cause says more than its error.
-    pub(super) fn scope(&self) -> FaultScope {
+    pub(crate) fn scope(&self) -> FaultScope {
         if let Some(cause) = self.cause.as_deref().and_then(ErrorCause::from_code) {
             cause.scope()
         } else if KindTrait::BeforeMessage.applies_to(&self.error) || matches!(self.error.parse(), Ok(530 | 534 | 535))

@@ -1,8 +1,10 @@
 //! Judges a channel by the outcomes of its deliveries. The headline, `summary`, the API and the gauges all read this verdict.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use postrider_actors::Backoff;
 
 use super::Severity;
 use crate::model::names;
@@ -13,12 +15,28 @@ pub(crate) const LOGIN_CRITICAL_CHANNELS: [(&str, &str, &str); 2] =
 
 /// A channel is down if enough deliveries have been due for this long, and nothing has been delivered.
 const STALL_TIMEOUT: TimeDelta = TimeDelta::minutes(5);
+/// A retry at this time has its outcome before the [`STALL_TIMEOUT`], even if the relay is slow.
+const RETRY_BEFORE_STALL: Duration = Duration::from_secs(270);
+/// An attempt that ends this close to [`RETRY_BEFORE_STALL`] counts as that retry.
+const RETRY_BEFORE_STALL_TOLERANCE: Duration = Duration::from_secs(5);
 /// A success within this time outweighs a fault that seems to concern all deliveries.
 const RECENT_SUCCESS_WINDOW: TimeDelta = TimeDelta::seconds(20);
 /// This many deliveries must have met a fault that may concern only one of them.
 pub(super) const MIN_AFFECTED_DELIVERIES: i64 = 3;
 /// A few mistyped addresses can be all the mail of a night.
 pub(super) const MIN_AFFECTED_RECIPIENTS: i64 = 10;
+
+/// The longest backoff of a mail that has been due for `waited`, and whose fault would count as a stall. `None` if
+/// there is no limit.
+///
+/// Only an attempt shows that a fault has ended. Without one just before the stall, a fault of three minutes would
+/// raise a critical alarm after its end. An operator who has chosen a longer first backoff wants no such attempt.
+///
+/// The attempt counts like any other. So if it fails too, the next backoff doubles, and a lone mail arrives later.
+pub fn max_backoff_before_stall(backoff: Backoff, waited: Duration) -> Option<Duration> {
+    let left = RETRY_BEFORE_STALL.saturating_sub(waited);
+    (left > RETRY_BEFORE_STALL_TOLERANCE && backoff.first <= RETRY_BEFORE_STALL).then_some(left)
+}
 
 /// How well a channel delivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use serde::Serialize;
 pub(crate) use self::attempt_error::AttemptError;
 pub use self::attempt_error::{describe_error, error_in_words, how_to_read_refusal, split_advice};
 pub(crate) use self::evidence::assess_channel_health;
+pub use self::health::max_backoff_before_stall;
 pub(crate) use self::health::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, RecentSuccesses};
 pub use self::label::StateLabel;
 pub(crate) use self::replaced::{counts_replaced, first_replaced_faults, retain_unrefuted};

@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::DeliveryId;
+use postrider_actors::{Backoff, DeliveryId};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::model::diagnosis::max_backoff_before_stall;
 use crate::queue::Reads;
 
 /// A message with more bytes keeps a connection busy for long.
@@ -82,6 +83,8 @@ impl MailProfile {
 pub(crate) enum RetryPace {
     /// After the usual backoff.
     Usual,
+    /// After the usual backoff, but once before the channel would count as down for this mail's fault.
+    BeforeStall,
     /// Not soon, because the relay has said no for good and only Postrider doubts that.
     Late,
     /// The relay has the whole message and may have accepted it, so the next attempt may be a repeat.
@@ -94,6 +97,8 @@ pub(crate) struct AttemptInfo {
     pub(crate) is_bulk: bool,
     /// `None` outside a channel.
     pub(crate) age: Option<Duration>,
+    /// The delay that the mail was recorded with.
+    pub(crate) delay: Duration,
     pub(crate) expires_at: Option<Instant>,
     /// An earlier attempt got no reply to the whole message.
     pub(crate) was_unanswered: bool,
@@ -157,6 +162,18 @@ impl AttemptInfo {
         }
     }
 
+    /// The longest backoff after an attempt that `took` so long. `None` if there is no limit.
+    pub(crate) fn max_retry_delay(&self, pace: RetryPace, backoff: Backoff, took: Duration) -> Option<Duration> {
+        if pace != RetryPace::BeforeStall || self.is_bulk {
+            return None;
+        }
+
+        // A mail is younger than its delay if an operator has retried it, or sent it early.
+        let age = self.age?;
+        let due_for = age.checked_sub(self.delay).unwrap_or(age);
+        max_backoff_before_stall(backoff, due_for + took)
+    }
+
     /// The wait for a reply leaves half of the message's time to another attempt.
     pub(crate) fn effective_reply_timeout(&self) -> Duration {
         self.reply_timeout.min(NEAR_EXPIRY_WINDOW.max(self.time_to_expiry() / 2))
@@ -197,3 +214,38 @@ pub(crate) trait AttemptContext: Send + Sync {
 pub(super) struct FixedDeadlineContext;
 
 impl AttemptContext for FixedDeadlineContext {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reset_at(age: u64) -> AttemptInfo {
+        AttemptInfo { age: Some(Duration::from_secs(age)), ..AttemptInfo::default() }
+    }
+
+    fn max_delay(info: AttemptInfo, pace: RetryPace) -> Option<u64> {
+        info.max_retry_delay(pace, Backoff::default(), Duration::from_secs(10)).map(|delay| delay.as_secs())
+    }
+
+    #[test]
+    fn a_backoff_is_cut_only_until_the_retry_before_a_stall() {
+        let delays = [0, 240, 259, 270, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
+        assert_eq!(delays, [Some(260), Some(20), None, None, None]);
+    }
+
+    #[test]
+    fn the_time_until_a_stall_counts_from_the_end_of_a_delay() {
+        let delayed = |age| AttemptInfo { delay: Duration::from_secs(3600), ..reset_at(age) };
+        let delays = [60, 1000, 3660, 3900].map(|age| max_delay(delayed(age), RetryPace::BeforeStall));
+        assert_eq!(delays, [Some(200), None, Some(200), None]);
+    }
+
+    #[test]
+    fn bulk_mail_other_faults_and_a_long_first_backoff_are_not_cut() {
+        assert_eq!(max_delay(AttemptInfo { is_bulk: true, ..reset_at(60) }, RetryPace::BeforeStall), None);
+        assert_eq!(max_delay(reset_at(60), RetryPace::Usual), None);
+
+        let long = Backoff { first: Duration::from_secs(600), ..Backoff::default() };
+        assert_eq!(reset_at(60).max_retry_delay(RetryPace::BeforeStall, long, Duration::ZERO), None);
+    }
+}

@@ -4,10 +4,12 @@
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
+use super::attempt::RetryPace;
 use super::guard::SmtpStreamError;
 use super::hint::RefusalHint;
 use super::limit::RelayLimit;
-use crate::model::cause::ErrorCause;
+use crate::model::cause::{ErrorCause, FaultScope};
+use crate::model::diagnosis::AttemptError;
 use crate::outbound::connect::is_tls_error;
 
 /// The point that an attempt had reached.
@@ -177,8 +179,27 @@ impl RelaySendError {
             )
     }
 
+    /// How soon a mail is retried after this error.
+    pub(super) fn retry_pace(&self, is_bulk: bool) -> RetryPace {
+        if self.cause == Some(ErrorCause::NoReplyAfterData) && !self.is_safe_to_repeat {
+            RetryPace::Unanswered
+        } else if self.needs_long_backoff(is_bulk) {
+            RetryPace::Late
+        } else if self.scope() == FaultScope::AnyMessage {
+            RetryPace::BeforeStall
+        } else {
+            RetryPace::Usual
+        }
+    }
+
+    /// The scope that the verdict on the channel will read from the stored error.
+    fn scope(&self) -> FaultScope {
+        let cause = self.reported_cause().map(|cause| cause.as_str().to_owned());
+        AttemptError { error: self.reported_reason().to_string(), cause, meaning: None }.scope()
+    }
+
     /// Whether this 5xx is retried only after a long wait. Urgent mail cannot wait that long for a fault of the relay.
-    pub(super) fn needs_long_backoff(&self, is_bulk: bool) -> bool {
+    fn needs_long_backoff(&self, is_bulk: bool) -> bool {
         self.is_permanent() && self.step >= SmtpStep::Mail && (is_bulk || self.is_about_mailbox())
     }
 

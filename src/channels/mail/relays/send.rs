@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::api::{DeniedTrackingOverrides, KeyStatus};
-use super::attempt::{AttemptContext, FixedDeadlineContext, RetryPace};
+use super::attempt::{AttemptContext, FixedDeadlineContext};
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::configured_rate::ConfiguredRate;
 use super::connection::RelayConnector;
@@ -168,10 +168,7 @@ impl Smtp {
                 (Outcome::failed(error.reported_reason()), error.reported_cause())
             }
             RelayOutcome::Refused(error, _) => {
-                let pace =
-                    if error.needs_long_backoff(context.info().is_bulk) { RetryPace::Late } else { RetryPace::Usual };
-                let risks_duplicate = error.cause == Some(ErrorCause::NoReplyAfterData) && !error.is_safe_to_repeat;
-                context.set_retry_pace(if risks_duplicate { RetryPace::Unanswered } else { pace });
+                context.set_retry_pace(error.retry_pace(context.info().is_bulk));
                 (Outcome::retry(error.reported_reason()), error.reported_cause())
             }
         };

@@ -1,6 +1,7 @@
 //! The verdict on a channel agrees with the messages that its receivers got. `VERDICT_SEEDS=1000` tries more worlds.
 
 mod advice;
+mod lone_mail;
 mod obsolete;
 mod pings;
 mod reasons;

@@ -194,6 +194,7 @@ impl SimulatedQueue {
                 reply_timeout: REPLY_TIMEOUT,
                 is_bulk,
                 age: Some(began - plan.recorded),
+                delay: Duration::ZERO,
                 expires_at: Some(ends),
                 was_unanswered,
                 call_id: Some(uuid::Uuid::from_u128(relays.world.call_id(mail) as u128)),
@@ -235,8 +236,9 @@ impl SimulatedQueue {
                 Outcome::Deferred { wait, .. } => in_time(wait),
                 Outcome::Retry { .. } => {
                     retries += 1;
-                    let wait =
-                        in_time(backoff.wait(retries, jitter.next_f64())).max(info.min_retry_delay(pace, backoff.cap));
+                    let longest = info.max_retry_delay(pace, backoff, ended - began).unwrap_or(Duration::MAX);
+                    let drawn = backoff.wait(retries, jitter.next_f64()).min(longest);
+                    let wait = in_time(drawn).max(info.min_retry_delay(pace, backoff.cap));
                     wait.min(channel.borrow().outages.max_backoff(mail, ended))
                 }
                 _ => Duration::ZERO,

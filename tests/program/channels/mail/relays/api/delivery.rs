@@ -168,6 +168,30 @@ async fn two_lost_responses_cause_a_long_wait_unless_the_provider_recognises_rep
     assert_eq!(service.database.scalar::<bool>(is_due_soon).await, provider == Provider::Resend);
 }
 
+#[tokio::test]
+async fn a_mail_that_meets_an_outage_is_retried_once_before_the_channel_counts_as_down() {
+    let api = MockApi::start(Provider::Resend).await;
+    let service = Service::start(&api, &["--backoff=email=1s..900d", "--max-age=email=999d"]).await;
+    api.set(Behavior::Respond("503 Service Unavailable", ""));
+    let database = &service.database;
+    // After so many attempts, the usual backoff takes days. The mail has been due for `age`.
+    let wait_after_failure = async |age: &str| {
+        let send = "select postrider.send_mail(array['ada@rcpt.example'], 'Reset', 'Link')";
+        let prepare = format!("update postrider.deliveries set attempt = 40, status_since = now() - interval '{age}'");
+        database.execute(&format!("delete from postrider.deliveries; {send}; {prepare}")).await;
+        let has_failed = "select last_error is not null and claim_token is null from postrider.deliveries";
+        eventually(TIMEOUT, "the attempt", async || database.scalar::<bool>(has_failed).await).await;
+        database
+            .scalar::<f64>("select extract(epoch from due_at - status_since)::float8 from postrider.deliveries")
+            .await
+    };
+
+    let next_attempt = wait_after_failure("1 min").await;
+    assert!((265.0..300.0).contains(&next_attempt), "{next_attempt}");
+    let next_attempt = wait_after_failure("270 s").await;
+    assert!(next_attempt > 330.0, "{next_attempt}");
+}
+
 /// `deadline.rs` tests other delays, with a paused clock.
 #[tokio::test]
 #[ignore = "slow: make test-long"]
