@@ -12,7 +12,8 @@ use super::checks;
 use super::error::ActionError;
 use super::kind::ManagedKind;
 use super::receivers::VisibleReceiver;
-use crate::queue::messages::error_in_words;
+use crate::model::cause::ErrorCause;
+use crate::model::diagnosis::{describe_for_customer, describe_test_error};
 use crate::queue::{self, AttemptOutcome, log_action};
 use crate::receivers::{self, Tested};
 
@@ -23,6 +24,7 @@ const TEST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A test message in a transaction that the interface still has to commit.
 pub(crate) struct RecordedTest {
     pub(crate) delivery: DeliveryId,
+    channel: String,
     /// False if no replica sends in its channel, or if the receiver must fetch it.
     expects_attempt: bool,
 }
@@ -39,7 +41,8 @@ pub(crate) async fn record<K: ManagedKind>(
     let action = json!({ "receiver": K::NOUN, "owner": receiver.id, "by": caller.author().name() });
     log_action(transaction, "receiver_tested", &action).await?;
     let is_served = queue::replicas(transaction).await?.why_unserved(receiver.channel.as_str()).is_none();
-    Ok(RecordedTest { delivery, expects_attempt: is_served && receiver.url.is_some() })
+    let channel = receiver.channel.as_str().to_owned();
+    Ok(RecordedTest { delivery, channel, expects_attempt: is_served && receiver.url.is_some() })
 }
 
 impl RecordedTest {
@@ -49,15 +52,18 @@ impl RecordedTest {
         if !self.expects_attempt {
             return Ok(Tested::NotSent);
         }
-        let mut tested = self.wait_for_first_attempt(caller).await.map_err(|_| ActionError::TestResultUnknown)?;
+        let (mut tested, cause) =
+            self.wait_for_first_attempt(caller).await.map_err(|_| ActionError::TestResultUnknown)?;
         if let Tested::NotAccepted { error, meaning } = &mut tested {
-            meaning.get_or_insert_with(|| error_in_words(error));
+            let for_customer = caller.customer().and_then(|_| describe_for_customer(error, cause));
+            let known = for_customer.or(meaning.take());
+            *meaning = Some(known.unwrap_or_else(|| describe_test_error(&self.channel, error)));
         }
         Ok(tested)
     }
 
     /// Waits without a connection, so that slow receivers cannot use up the pool.
-    async fn wait_for_first_attempt(&self, caller: &Caller) -> Result<Tested, sqlx::Error> {
+    async fn wait_for_first_attempt(&self, caller: &Caller) -> Result<(Tested, Option<ErrorCause>), sqlx::Error> {
         let until = Instant::now() + TEST_TIMEOUT;
         loop {
             sleep(TEST_POLL_INTERVAL).await;
@@ -67,7 +73,9 @@ impl RecordedTest {
                 .iter()
                 .any(|attempt| attempt.ended_at.is_some() && attempt.outcome != AttemptOutcome::Deferred);
             if has_result || Instant::now() >= until {
-                return receivers::first_attempt(&mut connection, self.delivery, Duration::ZERO).await;
+                let tested = receivers::first_attempt(&mut connection, self.delivery, Duration::ZERO).await?;
+                let last_ended = attempts.iter().rfind(|attempt| attempt.ended_at.is_some());
+                return Ok((tested, last_ended.and_then(|attempt| attempt.cause)));
             }
         }
     }

@@ -1,7 +1,10 @@
 //! The causes of errors that have several. They stand beside the error in the history of attempts, so `last_error` and metrics
 //! keep its code.
 
-/// Why there was no secure connection, or at which step a mail relay failed. The list is closed, so it holds no text from a peer.
+use postrider_actors::Reason;
+
+/// Why there was no connection or no secure one, or at which step a mail relay failed. The list is closed, so it holds no
+/// text from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorCause {
     CertificateExpired,
@@ -25,6 +28,11 @@ pub(crate) enum ErrorCause {
     ConfiguredRateLimit,
     FreshTokenRefused,
     SlowLogin,
+    ClientCertificateRequired,
+    UnknownServerName,
+    HandshakeInternalError,
+    NoHttp1,
+    NoIpv6Route,
 }
 
 /// How far a mail's fault reaches.
@@ -39,7 +47,7 @@ pub(crate) enum FaultScope {
 }
 
 /// Each cause in the order of its declaration, with the code that is stored, and with the next step.
-const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 21] = [
+const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 26] = [
     (ErrorCause::CertificateExpired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         ErrorCause::CertificateNotYetValid,
@@ -163,6 +171,36 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 21] = [
          credentials in --smtp-url (POSTRIDER_SMTP_URLS) and the permission to send for this mailbox. If both are \
          right, raise --send-timeout (POSTRIDER_SEND_TIMEOUT)",
     ),
+    (
+        ErrorCause::ClientCertificateRequired,
+        "tls_client_certificate",
+        "the receiver demands a client certificate (mutual TLS), and none can be sent; its owner must turn that demand \
+         off for this host name",
+    ),
+    (
+        ErrorCause::UnknownServerName,
+        "tls_unknown_name",
+        "the receiver does not serve the URL's host name; correct the host in the URL, or have its owner add the name \
+         to the server",
+    ),
+    (
+        ErrorCause::HandshakeInternalError,
+        "tls_internal_error",
+        "the receiver ended the TLS handshake with an internal error, most likely because it has no certificate for \
+         the URL's host name; its owner must check that certificate, and that the server is not limited to a TLS \
+         older than 1.2",
+    ),
+    (
+        ErrorCause::NoHttp1,
+        "tls_other_protocol",
+        "the receiver does not take HTTP/1.1, most likely because it speaks only HTTP/2; its owner must enable HTTP/1.1",
+    ),
+    (
+        ErrorCause::NoIpv6Route,
+        "no_ipv6_route",
+        "the receiver has only IPv6 addresses, and the replica has no route to them; enable IPv6 on the replica's \
+         machine or container network, or ask for a URL with an IPv4 address",
+    ),
 ];
 
 impl ErrorCause {
@@ -203,6 +241,11 @@ impl ErrorCause {
             | Self::CertificateNameMismatch
             | Self::NoCommonCipher
             | Self::NoTls
+            | Self::ClientCertificateRequired
+            | Self::UnknownServerName
+            | Self::HandshakeInternalError
+            | Self::NoHttp1
+            | Self::NoIpv6Route
             | Self::NoStartTls
             | Self::SlowGreeting
             | Self::SessionRefused
@@ -221,8 +264,12 @@ impl ErrorCause {
         }
     }
 
-    pub(crate) fn is_tls(self) -> bool {
-        self.as_str().starts_with("tls_")
+    /// Whether this can be the cause of `reason`. An attempt may have noted it for an earlier request.
+    pub(crate) fn can_explain(self, reason: Reason) -> bool {
+        match self {
+            Self::NoIpv6Route => reason == Reason::Connection,
+            _ => !self.as_str().starts_with("tls_") || reason == Reason::Tls,
+        }
     }
 }
 
@@ -253,6 +300,7 @@ mod tests {
     fn each_cause_reads_back_from_its_code() {
         for (cause, ..) in CODES_AND_MESSAGES {
             assert_eq!(ErrorCause::from_code(cause.as_str()), Some(cause));
+            assert!(!cause.as_str().ends_with(|last: char| last.is_ascii_digit()), "statements trim final digits");
         }
     }
 }

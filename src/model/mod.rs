@@ -10,6 +10,7 @@ pub(crate) mod error_kinds;
 pub mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;
+pub(crate) mod http_statuses;
 #[doc(hidden)]
 pub mod limits;
 pub(crate) mod mutex;

@@ -1,8 +1,9 @@
 //! TCP and TLS to admitted addresses, and to no others.
 
+use std::io;
 use std::net::SocketAddr;
 
-use rustls::CertificateError;
+use rustix::io::Errno;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -12,14 +13,17 @@ use tokio_rustls::client::TlsStream;
 use postrider_actors::Reason;
 
 use super::address::PublicAddr;
-use super::named_certificates::is_issuer_error;
 use super::set_last_cause;
+use super::tls_errors::{as_tls_error, classify_tls_error, watch_certificate_request};
 use crate::model::cause::ErrorCause;
 
 /// Connects to the first admitted address that takes the connection. See [`dial`].
 pub(super) async fn connect(addresses: &[PublicAddr], deadline: Instant) -> Result<TcpStream, Reason> {
     let addresses: Vec<SocketAddr> = addresses.iter().map(|address| address.socket_addr()).collect();
-    dial(&addresses, deadline).await
+    dial_each(&addresses, deadline).await.map_err(|DialError { reason, errors }| {
+        set_last_cause(classify_dial_errors(&addresses, &errors));
+        reason
+    })
 }
 
 /// Connects to the first address that takes the connection. Each address gets an equal share of the time that is left.
@@ -27,7 +31,18 @@ pub(super) async fn connect(addresses: &[PublicAddr], deadline: Instant) -> Resu
 ///
 /// Returns [`Reason::Timeout`] if the last address ran out of time, and otherwise [`Reason::Connection`].
 pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, Reason> {
-    let mut last = Reason::Connection;
+    dial_each(addresses, deadline).await.map_err(|error| error.reason)
+}
+
+struct DialError {
+    reason: Reason,
+    /// One for each address that failed in time.
+    errors: Vec<io::Error>,
+}
+
+async fn dial_each(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, DialError> {
+    let mut reason = Reason::Connection;
+    let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
         let left = deadline.saturating_duration_since(Instant::now());
         let still_to_try = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
@@ -37,11 +52,30 @@ pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<
                 let _ = stream.set_nodelay(true); // only saves a little time
                 return Ok(stream);
             }
-            Ok(Err(_)) => last = Reason::Connection,
-            Err(_) => last = Reason::Timeout,
+            Ok(Err(error)) => {
+                reason = Reason::Connection;
+                errors.push(error);
+            }
+            Err(_) => reason = Reason::Timeout,
         }
     }
-    Err(last)
+    Err(DialError { reason, errors })
+}
+
+fn classify_dial_errors(addresses: &[SocketAddr], errors: &[io::Error]) -> Option<ErrorCause> {
+    let has_no_route = errors.len() == addresses.len() && errors.iter().all(is_unroutable);
+    (has_no_route && has_only_ipv6(addresses)).then_some(ErrorCause::NoIpv6Route)
+}
+
+/// Whether this machine has no route, no source address or no support for the address that it dialled. A distant router
+/// can report a missing route too, but that is rare.
+pub(crate) fn is_unroutable(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NetworkUnreachable | io::ErrorKind::AddrNotAvailable)
+        || Errno::from_io_error(error) == Some(Errno::AFNOSUPPORT)
+}
+
+pub(crate) fn has_only_ipv6(addresses: &[SocketAddr]) -> bool {
+    !addresses.is_empty() && addresses.iter().all(|address| address.ip().to_canonical().is_ipv6())
 }
 
 /// Performs the TLS handshake. The peer must present a certificate for `name`.
@@ -52,34 +86,40 @@ pub(crate) async fn handshake(
     name: &ServerName<'static>,
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, Reason> {
-    connector.connect(name.clone(), stream).await.map_err(|error| {
-        let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) else { return Reason::Connection };
-        set_last_cause(classify_tls_error(error));
+    let (connected, was_asked) = watch_certificate_request(connector.connect(name.clone(), stream)).await;
+    connected.map_err(|error| {
+        let Some(error) = as_tls_error(&error) else { return Reason::Connection };
+        set_last_cause(classify_tls_error(error, was_asked));
         Reason::Tls
     })
 }
 
-fn classify_tls_error(error: &rustls::Error) -> Option<ErrorCause> {
-    use CertificateError as E;
-    use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-    let certificate_error = match error {
-        rustls::Error::InvalidCertificate(certificate_error) => certificate_error,
-        rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
-        | rustls::Error::PeerIncompatible(_) => return Some(ErrorCause::NoCommonCipher),
-        rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => return Some(ErrorCause::NoTls),
-        _ => return None,
-    };
-    match certificate_error {
-        E::Expired | E::ExpiredContext { .. } => Some(ErrorCause::CertificateExpired),
-        E::NotValidYet | E::NotValidYetContext { .. } => Some(ErrorCause::CertificateNotYetValid),
-        E::NotValidForName | E::NotValidForNameContext { .. } => Some(ErrorCause::CertificateNameMismatch),
-        // An authority with the name of a trusted one, but with another key.
-        E::BadSignature => Some(ErrorCause::CertificateUntrusted),
-        _ => is_issuer_error(error).then_some(ErrorCause::CertificateUntrusted),
-    }
+/// Whether an I/O error comes from TLS and not from the connection under it.
+pub(crate) fn is_tls_error(error: &io::Error) -> bool {
+    as_tls_error(error).is_some()
 }
 
-/// Whether an I/O error comes from TLS and not from the connection under it.
-pub(crate) fn is_tls_error(error: &std::io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>())
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use super::*;
+
+    #[test]
+    fn ipv6_is_the_cause_only_if_every_address_needs_it_and_has_no_route() {
+        let v6 = SocketAddr::from((Ipv6Addr::LOCALHOST, 443));
+        let v4 = SocketAddr::from((Ipv4Addr::LOCALHOST, 443));
+        let lacks_ipv6 = |addresses: &[SocketAddr], errors: &[Errno]| {
+            let errors: Vec<io::Error> = errors.iter().map(|errno| (*errno).into()).collect();
+            classify_dial_errors(addresses, &errors) == Some(ErrorCause::NoIpv6Route)
+        };
+
+        for errno in [Errno::NETUNREACH, Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT] {
+            assert!(lacks_ipv6(&[v6], &[errno]), "{errno}");
+        }
+        assert!(!lacks_ipv6(&[v6], &[Errno::CONNREFUSED]));
+        assert!(!lacks_ipv6(&[v6], &[Errno::HOSTUNREACH]));
+        assert!(!lacks_ipv6(&[v4, v6], &[Errno::NETUNREACH, Errno::NETUNREACH]));
+        assert!(!lacks_ipv6(&[v6, v6], &[Errno::NETUNREACH]), "one address timed out");
+    }
 }

@@ -16,9 +16,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use super::connect::is_tls_error;
-use super::last_request::set_request_sent;
+use super::last_request::{set_last_cause, set_request_sent};
 use super::metered::{LimitedReader, ReadBudget, ResponseTooLargeError};
 use super::reply::MAX_BODY_BYTES;
+use super::tls_errors::{as_tls_error, demands_client_certificate};
+use crate::model::cause::ErrorCause;
 
 /// The most bytes of status line and headers that are read. A longer head is [`Reason::Protocol`]. After an
 /// interim head, the next one may be a little longer, within the limit of the whole response.
@@ -108,13 +110,10 @@ impl Http1Connection {
                 self.has_malformed_head = self.budget.head_line_count() != 1 + response.headers().len();
                 Ok(StreamingResponse { response, connection: is_open.then_some(self) })
             }
-            Err(mut error) => Err(match error.take_message() {
-                Some(request) => {
-                    set_request_sent(false);
-                    ExchangeError::Unsent(Box::new(request))
-                }
-                None => ExchangeError::Failed(classify_http_error(&error.into_error())),
-            }),
+            Err(mut error) => {
+                let unsent = error.take_message();
+                Err(classify_exchange_error(&error.into_error(), unsent))
+            }
         }
     }
 
@@ -140,18 +139,32 @@ impl Http1Connection {
     }
 }
 
+fn classify_exchange_error(error: &hyper::Error, unsent: Option<Request<Full<Bytes>>>) -> ExchangeError {
+    // This alert may come before or after the request is written. A reset that overtakes it leaves only `connection`.
+    if find_io_error(error).and_then(as_tls_error).is_some_and(demands_client_certificate) {
+        set_request_sent(false);
+        set_last_cause(Some(ErrorCause::ClientCertificateRequired));
+        return ExchangeError::Failed(Reason::Tls);
+    }
+
+    match unsent {
+        Some(request) => {
+            set_request_sent(false);
+            ExchangeError::Unsent(Box::new(request))
+        }
+        None => ExchangeError::Failed(classify_http_error(error)),
+    }
+}
+
 pub(super) fn classify_http_error(error: &hyper::Error) -> Reason {
     if error.is_parse() {
         return Reason::Protocol;
     }
-    let mut cause: Option<&(dyn Error + 'static)> = error.source();
-    while let Some(current) = cause {
-        if let Some(io) = current.downcast_ref::<io::Error>() {
-            return classify_io_error(io);
-        }
-        cause = current.source();
-    }
-    Reason::Connection
+    find_io_error(error).map_or(Reason::Connection, classify_io_error)
+}
+
+fn find_io_error(error: &hyper::Error) -> Option<&io::Error> {
+    std::iter::successors(error.source(), |&cause| cause.source()).find_map(|cause| cause.downcast_ref())
 }
 
 fn classify_io_error(error: &io::Error) -> Reason {

@@ -40,6 +40,7 @@ mod resolver;
 mod retry_after;
 mod spelling;
 pub(crate) mod tls;
+mod tls_errors;
 mod trace;
 pub(crate) mod unread_bodies;
 

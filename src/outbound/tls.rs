@@ -10,6 +10,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::extra_roots::read_roots;
 use super::named_certificates::CertificateVerifier;
+use super::tls_errors::NoClientCertificate;
 
 /// TLS could not be set up.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +58,7 @@ pub(crate) fn client_config(extra_roots: Option<&Path>) -> Result<ClientConfig, 
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
+        .with_client_cert_resolver(Arc::new(NoClientCertificate));
     config.resumption = Resumption::disabled();
     Ok(config)
 }

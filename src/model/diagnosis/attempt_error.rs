@@ -7,6 +7,7 @@ use postrider_actors::Reason;
 use super::Party;
 use crate::model::cause::{ErrorCause, FaultScope};
 use crate::model::error_kinds::{AtFault, KindRow, KindTrait, RELAY_BUSY, TOKEN_REFUSED, reason_meaning};
+use crate::model::http_statuses::StatusRow;
 use crate::model::names;
 
 /// No setting opens a private network to a customer's endpoint, so the general advice would mislead.
@@ -144,13 +145,29 @@ impl AttemptError {
         self.cause.as_deref() == Some(ErrorCause::ConfiguredRateLimit.as_str())
     }
 
+    pub(super) fn lacks_ipv6_route(&self) -> bool {
+        self.cause.as_deref() == Some(ErrorCause::NoIpv6Route.as_str())
+    }
+
     /// A newsletter may wait for hours at the relay's rate.
     pub(super) fn is_throttled_bulk_mail(&self, channel: &str) -> bool {
         channel == names::ANNOUNCEMENT && self.is_relay_busy()
     }
 
+    /// The next step after a status.
+    pub(super) fn advice_for_status(&self, channel: &str, is_final: bool) -> Option<String> {
+        self.advice_to_check(channel, is_final).map(str::to_owned).or_else(|| self.advice_to_pass_on(channel))
+    }
+
+    /// The meaning of a status, and what the people who run the receiver must do.
+    pub(super) fn advice_to_pass_on(&self, channel: &str) -> Option<String> {
+        let StatusRow { meaning, fix, .. } = StatusRow::find(channel, &self.error)?;
+        let whom = if channel == names::WEBHOOK { "the customer" } else { "the receiver's operator" };
+        Some(format!("{meaning}. Tell {whom} to {fix}"))
+    }
+
     /// The next step after a status whose cause may not lie with the receiver.
-    pub(super) fn advice_for_status(&self, channel: &str, is_final: bool) -> Option<&'static str> {
+    pub(super) fn advice_to_check(&self, channel: &str, is_final: bool) -> Option<&'static str> {
         Some(match (channel, self.error.as_str()) {
             (names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM, "403" | "404") if is_final => {
                 "check the URL and the access with the receiver's operator, then send again; if a proxy or firewall gives this \
@@ -191,6 +208,7 @@ impl AttemptError {
             Some(AtFault::Operator) => Party::Operator,
         };
         let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
+            (Some(cause @ ErrorCause::NoIpv6Route), ..) => (cause.message(), Party::Service),
             (Some(cause), ..) => (for_mail.as_deref().unwrap_or(cause.message()), peer),
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
@@ -224,6 +242,13 @@ impl AttemptError {
 mod tests {
     use super::*;
     use crate::model::error_kinds::{API_KEY_REFUSED, API_RECIPIENT_REFUSED, SENDER_UNVERIFIED};
+
+    #[test]
+    fn a_code_of_smtp_is_not_explained_as_a_status_of_http() {
+        for channel in [names::EMAIL, names::ANNOUNCEMENT, "letters"] {
+            assert_eq!(AttemptError::new("421").advice_for_status(channel, false), None);
+        }
+    }
 
     #[test]
     fn the_next_step_after_a_refusal_by_a_mail_api_names_the_usual_mistake() {

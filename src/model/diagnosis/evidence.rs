@@ -28,6 +28,7 @@
 //! | backchannel_logout | test test test | 30 | pending | connection | no | a small client may be switched off |
 //! | backchannel_logout | test test test | 6 | pending | signing_key | yes | the fault is our own |
 //! | webhook | main main main | 30 | pending | 503 | no | one customer never stands for all |
+//! | webhook | main main main | 30 | pending | connection no_ipv6_route | no | endpoints with IPv4 do not meet this fault of ours |
 //! | webhook | acme acme bolt | 6 | pending | dns | yes | two unreachable customers point to our network |
 
 use std::collections::HashSet;
@@ -234,10 +235,7 @@ fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
 
 /// Whether the problem of webhooks is that of the channel. One customer is enough only if an attempt has met a fault of our own.
 fn are_customer_errors_channel_wide(witnesses: &[OutageWitness<'_>], successes: &RecentSuccesses) -> bool {
-    if witnesses
-        .iter()
-        .any(|witness| witness.finding.group.has_fault && witness.finding.responsible_party() == Party::Service)
-    {
+    if witnesses.iter().any(|witness| witness.finding.group.has_fault && witness.finding.is_general_local_fault()) {
         return true;
     }
     let customers = count_customers(witnesses);
@@ -275,7 +273,7 @@ fn owners_had_most_successes(witnesses: &[OutageWitness<'_>], successes: &Recent
 
 /// An error of our own always counts. A backlog counts only alone, because beside a receiver's fault it may come from that fault.
 fn is_local_fault(witnesses: &[OutageWitness<'_>]) -> bool {
-    let is_ours = |witness: &OutageWitness<'_>| witness.finding.responsible_party() == Party::Service;
+    let is_ours = |witness: &OutageWitness<'_>| witness.finding.is_general_local_fault();
     witnesses.iter().all(is_ours)
         || witnesses.iter().any(|witness| is_ours(witness) && witness.finding.diagnosis.error.is_some())
 }
@@ -312,6 +310,12 @@ impl Finding {
             }
             _ => self.diagnosis.party,
         }
+    }
+
+    /// Whether the fault is ours, and any receiver could meet it. A missing IPv6 route says nothing about other receivers,
+    /// and one customer's URL must not be able to raise a critical alarm.
+    fn is_general_local_fault(&self) -> bool {
+        self.responsible_party() == Party::Service && !self.group.root_cause().lacks_ipv6_route()
     }
 
     fn is_ended_link(&self) -> bool {

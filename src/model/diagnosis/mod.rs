@@ -10,6 +10,8 @@ mod label;
 mod replaced;
 mod rule;
 mod serving;
+#[cfg(any(feature = "embed", feature = "http"))]
+mod test_result;
 
 use serde::Serialize;
 
@@ -23,6 +25,8 @@ pub(crate) use self::replaced::{counts_replaced, first_replaced_faults, retain_u
 pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
 pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause};
 pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
+#[cfg(any(feature = "embed", feature = "http"))]
+pub(crate) use self::test_result::{describe_for_customer, describe_test_error};
 use super::hold::HoldKind;
 use super::names;
 pub(crate) use super::names::BUILT_IN_CHANNELS;
@@ -241,9 +245,9 @@ impl Diagnosis {
             obsolete: Some(obsolete),
             ..self
         };
-        let advice = fault.explain(channel).advice;
+        let advice = fault.advice_for_status(channel, false).or(fault.explain(channel).advice);
         let fallback = if diagnosis.party == Party::Person { "check the address" } else { "fix the cause" };
-        diagnosis.set_next_step(fault.advice_for_status(channel, false).or(advice.as_deref()).unwrap_or(fallback));
+        diagnosis.set_next_step(advice.as_deref().unwrap_or(fallback));
         diagnosis
     }
 
@@ -304,7 +308,7 @@ impl DeliverySituation {
             Self::CancelledAfter(fault) => {
                 let error = fault.explain(channel).clause;
                 let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
-                let next_step = fault.advice_for_status(channel, true).map(to_sentence);
+                let next_step = fault.advice_for_status(channel, true).as_deref().map(to_sentence);
                 Diagnosis { next_step, ..Diagnosis::new(StateLabel::Cancelled, clause).with_error(channel, fault) }
             }
             Self::InFlight => Diagnosis::new(StateLabel::BeingSent, "an attempt is under way"),
@@ -343,7 +347,10 @@ fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diag
     let is_bounce = has_failed && party == Party::Person && !fault.error.starts_with('4');
     let is_ordinary =
         is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_throttled_bulk_mail(channel);
-    let for_status = fault.advice_for_status(channel, has_failed);
+
+    let afterwards = if has_failed { "Retry afterwards" } else { "Postrider keeps trying meanwhile" };
+    let to_pass_on = fault.advice_to_pass_on(channel).map(|advice| format!("{advice}. {afterwards}"));
+    let for_status = fault.advice_to_check(channel, has_failed).or(to_pass_on.as_deref());
     let step = match (for_status.or(explanation.advice.as_deref()), party, has_failed) {
         (Some(advice), ..) => advice,
         (None, Party::Person, true) if !is_bounce => "check the address, and retry if it is right",
@@ -358,6 +365,7 @@ fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diag
         (None, Party::Receiver, true) => "tell the receiver's operator, and retry when the receiver is fixed",
         (None, ..) => "read the log of your service, and fix the cause there",
     };
+
     let (label, remedy) = match (has_failed, is_paused) {
         _ if is_bounce => (StateLabel::Bounced, None),
         (true, _) => (StateLabel::Failed, Some(Remedy::Retry)),
@@ -379,13 +387,13 @@ fn diagnose_failed_test(channel: &str, fault: &AttemptError) -> Diagnosis {
     let explanation = fault.explain(channel);
     let is_bounce = explanation.party == Party::Person && matches!(fault.error.parse::<u16>(), Ok(500..));
     let step = if is_bounce {
-        Some(BOUNCE_ADVICE)
+        Some(BOUNCE_ADVICE.to_owned())
     } else {
-        fault.advice_for_status(channel, true).or(explanation.advice.as_deref())
+        fault.advice_for_status(channel, true).or(explanation.advice)
     };
     let diagnosis =
         Diagnosis::new(StateLabel::Cancelled, format!("the test failed and is not repeated: {}", explanation.clause));
-    Diagnosis { next_step: step.map(to_sentence), ..diagnosis.with_error(channel, fault) }
+    Diagnosis { next_step: step.as_deref().map(to_sentence), ..diagnosis.with_error(channel, fault) }
 }
 
 fn diagnose_hold(
@@ -402,12 +410,9 @@ fn diagnose_hold(
                 || "the receiver is gone or keeps failing".to_owned(),
                 |last_error| last_error.explain(channel).clause,
             );
-            let step = match Party::peer_of(channel) {
-                Party::Customer => "tell the customer to fix the endpoint, and release it afterwards",
-                _ => "tell the receiver's operator, and release the receiver when it is fixed",
-            };
+            let (party, step) = advise_on_automatic_hold(channel, last_error);
             let diagnosis = Diagnosis::new(StateLabel::Held, format!("{why}, so it is {who}"));
-            let diagnosis = diagnosis.with_advice(Party::peer_of(channel), Severity::Warning, step);
+            let diagnosis = diagnosis.with_advice(party, Severity::Warning, &step);
             let diagnosis = Diagnosis { cause: format!("{who}: {why}"), ..diagnosis };
             return match last_error {
                 Some(last_error) => diagnosis.with_error(channel, last_error),
@@ -433,6 +438,21 @@ fn diagnose_hold(
         }
     };
     Diagnosis { cause: who, ..diagnosis }
+}
+
+/// The party that must act before a release, and the next step.
+fn advise_on_automatic_hold(channel: &str, last_error: Option<&AttemptError>) -> (Party, String) {
+    let (party, advice) = match last_error {
+        Some(fault) if fault.lacks_ipv6_route() => (Party::Service, fault.explain(channel).advice),
+        _ => (Party::peer_of(channel), last_error.and_then(|fault| fault.advice_to_pass_on(channel))),
+    };
+
+    let step = match (advice, party) {
+        (Some(advice), _) => format!("{advice}. Then release {}", attempt_error::peer_noun(channel)),
+        (None, Party::Customer) => "tell the customer to fix the endpoint, and release it afterwards".to_owned(),
+        (None, _) => "tell the receiver's operator, and release the receiver when it is fixed".to_owned(),
+    };
+    (party, step)
 }
 
 fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {

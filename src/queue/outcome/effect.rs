@@ -186,11 +186,11 @@ pub(super) fn receipt(ended: &Ended<Effect>) -> Option<&Receipt> {
     ended.effect.as_ref()?.last_request.receipt.as_deref().filter(|_| ended.verdict == Verdict::Succeeded)
 }
 
-/// The cause of the error. One of TLS may stem from an earlier request of the attempt, so it counts only for `tls`.
+/// The cause of the error, if the attempt has noted one that fits.
 pub(super) fn error_cause(ended: &Ended<Effect>) -> Option<cause::ErrorCause> {
     match ended.verdict {
         Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
-            ended.effect.as_ref()?.last_request.cause.filter(|cause| !cause.is_tls() || reason == Reason::Tls)
+            ended.effect.as_ref()?.last_request.cause.filter(|cause| cause.can_explain(reason))
         }
         _ => None,
     }

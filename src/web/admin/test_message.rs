@@ -10,8 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::context::ActionRequest;
 use super::problem::PageError;
 use super::receiver::kind_for_channel;
-use crate::model::diagnosis::{how_to_read_refusal, to_sentence};
-use crate::queue::messages::error_in_words;
+use crate::model::diagnosis::{describe_test_error, how_to_read_refusal, to_sentence};
 use crate::queue::{self, Attempt, AttemptOutcome};
 use crate::receivers::{self, Receiver, Receivers, last_attempt};
 
@@ -71,8 +70,8 @@ pub(super) async fn result_view(
                 AttemptOutcome::Deferred => ("pending", "waits"),
                 _ => ("failed", "was not accepted"),
             };
-            let mut sentences =
-                vec![format!("The test message {what}: {}.", meaning.unwrap_or_else(|| error_in_words(&error)))];
+            let meaning = meaning.unwrap_or_else(|| describe_test_error(&row.channel, &error));
+            let mut sentences = vec![format!("The test message {what}: {meaning}.")];
             sentences.extend(how_to_read_refusal(&row.channel, &error).map(to_sentence));
             (mark, sentences.join(" "))
         }

@@ -132,6 +132,7 @@ async fn a_test_reports_its_attempt_and_a_failed_one_is_cancelled_although_its_c
     assert_eq!(acme.test(add("/up").await).await.unwrap(), Tested::Accepted);
     let tested = acme.test(add("/down").await).await.unwrap();
     assert!(matches!(&tested, Tested::NotAccepted { error, meaning: Some(_) } if error == "502"), "{tested:?}");
+    assert!(format!("{tested:?}").contains("check that the application runs"), "{tested:?}");
 
     let id = add("/down-too").await;
     // The first poll starts the call.

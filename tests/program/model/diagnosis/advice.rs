@@ -172,6 +172,9 @@ async fn the_advice_points_to_the_operators_own_setting() {
         ("scim", "pending", "protocol", "base URL", "proxy"),
         ("email", "pending", "connection", "may block SMTP", "receiver"),
         ("webhook", "pending", "connection", "fix the endpoint", "SMTP"),
+        ("webhook", "pending", "connection no_ipv6_route", "Enable IPv6", "ell the customer"),
+        ("webhook", "pending", "413", "too large", "fix the endpoint"),
+        (LOGOUT, "failed", "308", "final slash", "keeps trying"),
         ("email", "pending", "secret", "password-file", "receiver"),
         ("email", "pending", "dns", "POSTRIDER_SMTP_URLS", "receiver"),
         ("sms", "pending", "401", "credentials", "next: Tell"),
@@ -182,6 +185,13 @@ async fn the_advice_points_to_the_operators_own_setting() {
             assert!(advice.contains(wanted) && !advice.contains(unwanted), "{advice}");
         }
     }
+}
+
+#[tokio::test]
+async fn an_automatic_hold_for_our_missing_ipv6_route_is_not_blamed_on_the_customer() {
+    let stage = Stage::new().await;
+    let advice = stage.advice("explain", "webhook", "connection no_ipv6_route", ("pending", AUTOMATIC_HOLD, "")).await;
+    assert!(advice.contains("Enable IPv6") && !advice.contains("ell the customer"), "{advice}");
 }
 
 #[tokio::test]
