@@ -3,8 +3,8 @@
 
 use postrider_actors::Reason;
 
-/// Why there was no connection or no secure one, or at which step a mail relay failed. The list is closed, so it holds no
-/// text from a peer.
+/// Why there was no connection or no secure one, or at which step a mail relay failed. The list is closed, so it holds
+/// no text from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorCause {
     CertificateExpired,
@@ -193,7 +193,8 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 26] = [
     (
         ErrorCause::NoHttp1,
         "tls_other_protocol",
-        "the receiver does not take HTTP/1.1, most likely because it speaks only HTTP/2; its owner must enable HTTP/1.1",
+        "the receiver does not take HTTP/1.1, most likely because it speaks only HTTP/2; its owner must enable \
+         HTTP/1.1",
     ),
     (
         ErrorCause::NoIpv6Route,

@@ -1,5 +1,6 @@
 //! The meaning and the remedy of each status that web servers commonly send to a POST. A status alone says little to
-//! most readers, and the text of a response is never stored. `tests/data/server_mistakes.csv` has what real servers sent.
+//! most readers, and the text of a response is never stored. `tests/data/server_mistakes.csv` has what real
+//! servers sent.
 
 use super::names;
 
@@ -101,7 +102,7 @@ const ROWS: &[StatusRow] = &[
 ];
 
 impl StatusRow {
-    /// The row for a stored error. `None` outside the built-in HTTP channels, because SMTP uses some of these codes too.
+    /// The row for a stored error. `None` outside the built-in HTTP channels, because SMTP has some of these codes.
     pub(crate) fn find(channel: &str, error: &str) -> Option<&'static Self> {
         let is_http = matches!(channel, names::WEBHOOK | names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM);
         let status = error.parse().ok().filter(|_| is_http)?;

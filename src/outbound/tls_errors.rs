@@ -15,8 +15,8 @@ tokio::task_local! {
     static WAS_ASKED: Cell<bool>;
 }
 
-/// Sends no client certificate, and notes that the server asked for one. With TLS 1.2, OpenSSL sends the same alert for a
-/// missing certificate as for a missing cipher, so only the request tells them apart.
+/// Sends no client certificate, and notes that the server asked for one. With TLS 1.2, OpenSSL sends the same alert
+/// for a missing certificate as for a missing cipher, so only the request tells them apart.
 #[derive(Debug)]
 pub(super) struct NoClientCertificate;
 

@@ -159,7 +159,7 @@ impl AttemptError {
         self.advice_to_check(channel, is_final).map(str::to_owned).or_else(|| self.advice_to_pass_on(channel))
     }
 
-    /// The meaning of a status, and what the people who run the receiver must do.
+    /// The meaning of a status, and the fix to ask of the people who run the receiver.
     pub(super) fn advice_to_pass_on(&self, channel: &str) -> Option<String> {
         let StatusRow { meaning, fix, .. } = StatusRow::find(channel, &self.error)?;
         let whom = if channel == names::WEBHOOK { "the customer" } else { "the receiver's operator" };

@@ -28,7 +28,7 @@
 //! | backchannel_logout | test test test | 30 | pending | connection | no | a small client may be switched off |
 //! | backchannel_logout | test test test | 6 | pending | signing_key | yes | the fault is our own |
 //! | webhook | main main main | 30 | pending | 503 | no | one customer never stands for all |
-//! | webhook | main main main | 30 | pending | connection no_ipv6_route | no | endpoints with IPv4 do not meet this fault of ours |
+//! | webhook | main main main | 30 | pending | connection no_ipv6_route | no | endpoints with IPv4 still work |
 //! | webhook | acme acme bolt | 6 | pending | dns | yes | two unreachable customers point to our network |
 
 use std::collections::HashSet;
@@ -312,8 +312,8 @@ impl Finding {
         }
     }
 
-    /// Whether the fault is ours, and any receiver could meet it. A missing IPv6 route says nothing about other receivers,
-    /// and one customer's URL must not be able to raise a critical alarm.
+    /// Whether the fault is ours, and any receiver could meet it. A missing IPv6 route says nothing about other
+    /// receivers, and one customer's URL must not be able to raise a critical alarm.
     fn is_general_local_fault(&self) -> bool {
         self.responsible_party() == Party::Service && !self.group.root_cause().lacks_ipv6_route()
     }
