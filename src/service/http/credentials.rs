@@ -5,6 +5,7 @@ use std::path::Path;
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
 use clap::ValueEnum;
+use icu_normalizer::ComposingNormalizerBorrowed;
 use uuid::Uuid;
 
 use crate::keys::text_file::{self, SMALL};
@@ -131,7 +132,10 @@ impl AdminCredentials {
         let known = self.find(name);
         let hash = known.or(self.0.first())?.hash.as_str();
         let hash = PasswordHash::new(hash).ok()?;
-        let fits = Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
+        let is_hashed = |password: &str| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
+        let normalized = normalize_password(password);
+        // Earlier releases hashed a password as it was typed.
+        let fits = is_hashed(&normalized) || (normalized != password && is_hashed(password));
         known.filter(|_| fits).map(|credential| credential.visitor.clone())
     }
 }
@@ -171,11 +175,47 @@ fn explain_bad_line(line: &str) -> (&'static str, &'static str) {
     }
 }
 
+/// Maps each kind of space to U+0020 and composes the letters (RFC 8265 4.2.2). No character is refused, because a
+/// password of an earlier release may have any.
+fn normalize_password(password: &str) -> String {
+    let is_space = |character| {
+        matches!(character, '\u{a0}' | '\u{1680}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}')
+    };
+    ComposingNormalizerBorrowed::new_nfc().normalize(&password.replace(is_space, " ")).into_owned()
+}
+
 /// The line of the file for a login.
 pub fn hash_password(name: &str, role: CredentialRole, password: &str) -> Result<String, Failure> {
     let failed =
         |error: argon2::password_hash::Error| Failure::new(Exit::Failed, format!("cannot hash the password: {error}"));
     let salt = SaltString::encode_b64(Uuid::new_v4().as_bytes()).map_err(failed)?;
-    let hash = Argon2::default().hash_password(password.as_bytes(), &salt).map_err(failed)?;
+    let hash = Argon2::default().hash_password(normalize_password(password).as_bytes(), &salt).map_err(failed)?;
     Ok(format!("{name}:{}:{hash}\n", role.as_str()))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    const TYPED: &str = "grüne Mühle am Bach";
+    const PASTED: &str = "gru\u{308}ne\u{a0}Mu\u{308}hle\u{3000}am Bach";
+
+    fn admits(line: &str, password: &str) -> bool {
+        AdminCredentials::from_lines(line, parse_line).0.verify("ada", password).is_some()
+    }
+
+    #[test]
+    fn a_password_fits_however_its_letters_and_spaces_are_encoded() {
+        let line = hash_password("ada", CredentialRole::Viewer, PASTED).unwrap();
+        assert!(admits(&line, TYPED) && admits(&line, PASTED));
+        assert!(!admits(&line, "grune Muhle am Bach"));
+    }
+
+    #[test]
+    fn the_hash_of_a_password_that_was_not_normalized_still_fits() {
+        let salt = SaltString::encode_b64(&[7; 16]).unwrap();
+        let hash = Argon2::default().hash_password(PASTED.as_bytes(), &salt).unwrap();
+        assert!(admits(&format!("ada:viewer:{hash}"), PASTED));
+    }
 }
