@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
+use crate::identity::{address_spellings, can_read_accounts};
 use crate::queue::{Operator, log_action};
 use crate::schema::has_identity_schema;
 
@@ -51,7 +52,7 @@ pub enum Key<'a> {
     Id(&'a str),
     /// The user name.
     Handle(&'a str),
-    /// A verified address, in any letter case.
+    /// A verified address, in any letter case, and with either spelling of an international domain.
     Address(&'a str),
 }
 
@@ -64,6 +65,16 @@ impl Account {
         if !has_identity_schema(connection).await? {
             return Ok(None);
         }
+        let Key::Address(address) = key else { return Self::find_as_spelled(connection, key).await };
+        for spelling in address_spellings(connection, address.trim()).await? {
+            if let Some(account) = Self::find_as_spelled(connection, Key::Address(&spelling)).await? {
+                return Ok(Some(account));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn find_as_spelled(connection: &mut PgConnection, key: Key<'_>) -> Result<Option<Self>, sqlx::Error> {
         let (id, handle, address) = match key {
             Key::Id(id) => (Some(id), None, None),
             Key::Handle(handle) => (None, Some(handle), None),
@@ -179,12 +190,51 @@ impl Person {
     async fn execute_erase(&self, transaction: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
         // The call locks her account and her ordering keys first. A login that needs those must not wait for a third session.
         sqlx::query("set local lock_timeout = '250ms'").execute(&mut *transaction).await?;
-        let call = "select e.erased, e.remaining from postrider.erase(account => $1, address => $2, channels => $3) e";
-        let call = sqlx::query_as(call).bind(&self.account).bind(&self.address).bind(&self.channels);
-        let erasure: Erasure = call.fetch_one(&mut *transaction).await?;
+
+        let mut erasure = Erasure::default();
+        for address in self.addresses_to_erase(transaction).await? {
+            let call =
+                "select e.erased, e.remaining from postrider.erase(account => $1, address => $2, channels => $3) e";
+            let call = sqlx::query_as(call).bind(&self.account).bind(address).bind(&self.channels);
+            let part: Erasure = call.fetch_one(&mut *transaction).await?;
+            erasure.erased += part.erased;
+            // Each call counts the remaining deliveries of her account again, so a sum would be too high.
+            erasure.remaining = erasure.remaining.max(part.remaining);
+        }
+
         // The numbers leave out her account and the history. A transaction gets its id when it first changes or locks a row.
         let has_changed = sqlx::query_scalar("select pg_catalog.pg_current_xact_id_if_assigned() is not null");
         Ok(Erasure { found: has_changed.fetch_one(transaction).await? || erasure.remaining > 0, ..erasure })
+    }
+
+    /// The `address` of each call of `postrider.erase`, which knows only one spelling of an international domain. No
+    /// spelling may erase another person.
+    async fn addresses_to_erase(&self, connection: &mut PgConnection) -> Result<Vec<Option<String>>, sqlx::Error> {
+        let mut addresses = vec![self.address.clone()];
+        let has_id = self.account.as_ref().is_some_and(|id| !id.is_empty());
+        let can_read = can_read_accounts(connection).await?;
+        // This role cannot see whether another account has verified a spelling.
+        if has_id && !can_read && has_identity_schema(connection).await? {
+            return Ok(addresses);
+        }
+
+        let hers = if can_read { self.her_account(connection).await? } else { None };
+        let known = hers.as_ref().and_then(|account| account.address.as_deref());
+        let Some(address) = self.address.as_deref().or(known) else { return Ok(addresses) };
+
+        for (nth, spelling) in address_spellings(connection, address.trim()).await?.into_iter().enumerate() {
+            let owner =
+                if can_read { Account::find_as_spelled(connection, Key::Address(&spelling)).await? } else { None };
+            let is_anothers = owner.is_some_and(|owner| hers.as_ref().is_none_or(|hers| hers.id != owner.id));
+            if is_anothers && has_id {
+                // With this spelling, the function warns and erases only the account.
+                return Ok(vec![Some(spelling)]);
+            }
+            if !is_anothers && nth > 0 {
+                addresses.push(Some(spelling));
+            }
+        }
+        Ok(addresses)
     }
 }
 

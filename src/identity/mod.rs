@@ -31,6 +31,7 @@ mod secure;
 #[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub(crate) mod sent_announcements;
 mod sessions;
+mod spellings;
 mod stream_directory;
 mod streams;
 mod verification;
@@ -66,6 +67,7 @@ pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_reco
 pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;
 pub use self::sessions::{RevokeError, Revoked, Sessions, create_session, issue_code, redeem_code, revoke_sessions};
+pub(crate) use self::spellings::address_spellings;
 #[cfg(feature = "http")]
 pub(crate) use self::streams::write_status as write_stream_status;
 pub use self::streams::{

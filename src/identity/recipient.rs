@@ -2,6 +2,7 @@
 
 use sqlx::{AssertSqlSafe, PgConnection};
 
+use super::spellings::address_spellings;
 use crate::receivers::can_read_tables;
 
 /// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and no
@@ -13,7 +14,15 @@ pub async fn owner_of_mail(
     connection: &mut PgConnection,
     address_or_handle: &str,
 ) -> Result<Option<String>, sqlx::Error> {
-    let name = address_or_handle.trim();
+    for spelling in address_spellings(connection, address_or_handle.trim()).await? {
+        if let Some(owner) = owner_of_spelling(connection, &spelling).await? {
+            return Ok(Some(owner));
+        }
+    }
+    Ok(None)
+}
+
+async fn owner_of_spelling(connection: &mut PgConnection, name: &str) -> Result<Option<String>, sqlx::Error> {
     if can_read_accounts(connection).await? {
         let account: Option<String> = sqlx::query_scalar(
             "select coalesce(
@@ -71,20 +80,23 @@ impl RecipientIdentifiers {
         let account = sqlx::query_scalar("select postrider.account_id($1)::text").bind(name);
         let account: String = account.fetch_one(&mut *connection).await?;
         let is_address = name.contains('@');
+        let spellings = address_spellings(connection, name).await?;
         let mut found = match is_address {
-            true => Self { addresses: vec![name.to_owned()], accounts: Vec::new() },
+            true => Self { addresses: spellings.clone(), accounts: Vec::new() },
             false => Self { addresses: Vec::new(), accounts: vec![account] },
         };
         if !can_read_accounts(connection).await? {
             return Ok(found);
         }
-        let known = sqlx::query_as(if is_address { FIND_BY_ADDRESS_SQL } else { FIND_BY_ACCOUNT_SQL })
-            .bind(name)
-            .bind(&found.accounts);
-        let known: Vec<(Option<String>, Option<String>)> = known.fetch_all(connection).await?;
-        for (address, account) in known {
-            found.addresses.extend(address);
-            found.accounts.extend(account.filter(|account| !found.accounts.contains(account)));
+        for spelling in &spellings {
+            let known = sqlx::query_as(if is_address { FIND_BY_ADDRESS_SQL } else { FIND_BY_ACCOUNT_SQL })
+                .bind(spelling)
+                .bind(&found.accounts);
+            let known: Vec<(Option<String>, Option<String>)> = known.fetch_all(&mut *connection).await?;
+            for (address, account) in known {
+                found.addresses.extend(address);
+                found.accounts.extend(account.filter(|account| !found.accounts.contains(account)));
+            }
         }
         Ok(found)
     }

@@ -85,6 +85,14 @@ EXCEPTED = {
         ),
     ],
 }
+EXCEPTED_IN_ALL = Excepted(
+    [
+        "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
+        "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
+    ],
+    "The database removes a mark of direction from a domain. The packages up to 0.10.0 refuse it before they seal.",
+    [("mail_verdicts.json", r'"a@b.test\u200e"', r'"a@b.test\ue000"')],
+)
 
 
 def output(*command: str | Path) -> bytes:
@@ -133,7 +141,7 @@ def unpack(version: str, folder: Path) -> None:
     # The build of 0.3.0 takes its version from the program. It takes Django's SQL from there too, so that is today's.
     build = folder / "scripts/build-packages.sh"
     build.write_text(build.read_text().replace('"$program" --version', "echo postrider 0.3.0"))
-    for excepted in EXCEPTED.get(version, []):
+    for excepted in [*EXCEPTED.get(version, []), EXCEPTED_IN_ALL]:
         for name, old, new in excepted.edits:
             [file] = (folder / "tests").rglob(name)
             assert file.read_text().count(old) == 1, f"{name} of {version} must have {old} once"

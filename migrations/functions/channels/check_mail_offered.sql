@@ -18,6 +18,10 @@ begin
         perform postrider.check_mail_offered(sender collate "default", template, fields);
         return;
     end if;
+    if sender ~ '[^ -~]' then
+        -- The invisible characters of a pasted sender are no part of its domain.
+        domain := coalesce(lower(split_part(postrider.mail_address(sender), '@', -1) collate "C"), domain);
+    end if;
     if template is not null then
         fields := coalesce(fields, '{}');
         if fields @? 'strict $.**{100}' or fields @? 'strict $.** ? (@ > 1e308 || @ < -1e308)' then

@@ -37,22 +37,24 @@ begin
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
+    -- Earlier releases stored a pasted address with its invisible characters, so both forms count.
+    mailboxes := coalesce(postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox)), '{}');
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e
-                    where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null
+                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null
                       and e.account_id <> postrider.account_id(named)) then
             raise warning 'postrider: another account has verified this address, so only the account is erased'
                 using hint = 'To erase that other account too, pass the address alone.';
             mailbox := null;
+            mailboxes := '{}';
         end if;
     end if;
-    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
     names := array_remove(array[named, postrider.account_id(named)::text, mailbox], null) || mailboxes;
     if to_regnamespace('postrider_identity') is not null then
         accounts := postrider.account_id(named) || array(
             select e.account_id from postrider_identity.email_addresses e
-             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null);
+             where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null);
         ids := postrider.deliveries_of('{announcement}', accounts::text[]);
         -- Of an address that the account has had twice, the later time counts.
         select coalesce(jsonb_object_agg(f.form, coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
@@ -109,8 +111,9 @@ begin
                  group by d.event_id) calls
          where (select d.subject = any (names) or exists (
                        select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
-                        where case when exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
-                                                 where strpos(lower(r.recipient), a.one) > 0)
+                        where case when r.recipient ~ '[^ -~]' -- an invisible character can stand inside the address
+                                        or exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
+                                                    where strpos(lower(r.recipient), a.one) > 0)
                                    then lower(postrider.mail_address(r.recipient)) = any (mailboxes)
                                         or d.created_at < (former ->> lower(postrider.mail_address(r.recipient)))::timestamptz end)
                   from postrider.deliveries d

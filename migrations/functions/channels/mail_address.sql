@@ -1,5 +1,8 @@
 -- The address in `ada@example.com` or `Ada <ada@example.com>`, or null if the text is neither. EmailAddress::parse_with_name
 -- has the same rules in Rust. Only Rust has Unicode's tables, so it can still refuse an international domain.
+--
+-- The result lacks the invisible characters that come along when an address is copied from a page: soft hyphens, zero-width spaces,
+-- word joiners, byte-order marks and marks of direction. U+200C and U+200D stay, because Persian needs them.
 create or replace function postrider.mail_address(typed text) returns text
     language plpgsql immutable strict parallel safe set search_path = pg_catalog, pg_temp
 as $$
@@ -8,12 +11,27 @@ declare
     domain     text;
     local_part text;
     literal    text;
+    charset    name;
+    visible    text;
 begin
     if pg_collation_for(typed) <> '"default"' then
         return postrider.mail_address(typed collate "default");
     end if;
-    if address ~ E'[[:cntrl:]\\u2028\\u2029]' then
-        return null;
+    if address ~ '[^ -~]' then
+        -- The pattern has the octal bytes of UTF-8, because a character's number depends on the database's encoding.
+        charset := case getdatabaseencoding() when 'SQL_ASCII' then 'SQL_ASCII' else 'UTF8' end;
+        visible := convert_from(decode(regexp_replace(
+            encode(convert_to(address, charset), 'escape'),
+            E'\\\\(?:302\\\\255|330\\\\234|342\\\\200\\\\(?:21[367]|25[2-6])|342\\\\201\\\\(?:24[067]|25[01])|357\\\\273\\\\277)',
+            '', 'g'), 'escape'), charset);
+        -- A text that is an address only with these characters keeps them, because earlier releases accepted it.
+        visible := postrider.mail_address(nullif(visible, address));
+        if visible is not null then
+            return visible;
+        end if;
+        if address ~ E'[[:cntrl:]\\u2028\\u2029]' then
+            return null;
+        end if;
     end if;
     if right(address, 1) = '>' then
         address := substring(address from E'^(?:"(?:[^"\\\\]|\\\\.)*" *|[^@<>]*)<([^<>]*)>$');

@@ -6,17 +6,19 @@ create or replace function postrider_identity.erase_accounts(account uuid, mailb
 as $$
 declare
     accounts uuid[];
+    forms    text[];
 begin
     if pg_collation_for(mailbox) <> '"default"' then
         select r.names, r.mailboxes into names, mailboxes
           from postrider_identity.erase_accounts(account, mailbox collate "default") r;
         return;
     end if;
+    forms := postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
     accounts := array(
         select a.id
           from postrider_identity.accounts a
          where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
-                                             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null
+                                             where lower(e.address) = any (forms) and e.verified_at is not null
                                                and e.removed_at is null))
          order by a.id
            for update);
@@ -26,8 +28,8 @@ begin
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || postrider.lower_forms(mailbox));
+    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || forms);
     update postrider_identity.accounts a set wanted_address = null
-     where lower(a.wanted_address) = any (mailboxes || postrider.lower_forms(mailbox)) and a.wanted_address is not null;
+     where lower(a.wanted_address) = any (mailboxes || forms) and a.wanted_address is not null;
 end
 $$;

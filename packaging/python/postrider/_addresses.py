@@ -14,10 +14,16 @@ _WHITE_SPACE = re.compile("[\xa0\u1680\u2000-\u200a\u202f\u205f\u3000]")
 _IN_NO_DOMAIN = re.compile(
     "[^.]{64}|[\u200e\u200f\u202a-\u202e\u2066-\u2069\ue000-\uf8ff\uff01-\uff0c\uff0f\uff1a-\uff20\ufffd]"
 )
+# These come along when an address is copied from a page. U+200C and U+200D stay, because Persian needs them.
+_INVISIBLE = re.compile("[\xad\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]")
 
 
 def address_in(text: str) -> str | None:
-    """The address in `ada@example.com` or `Ada <ada@example.com>`."""
+    """The address in `ada@example.com` or `Ada <ada@example.com>`. Invisible characters are removed if possible."""
+    return _exact_address_in(_INVISIBLE.sub("", text)) or _exact_address_in(text)
+
+
+def _exact_address_in(text: str) -> str | None:
     address = text.strip(" \t\r\n")
     if _BREAKS_A_LINE.search(address):
         return None

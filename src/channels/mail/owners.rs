@@ -8,7 +8,7 @@ use postrider_actors::ChannelName;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use crate::identity::{MAIL_BY_ADDRESS_JOIN_SQL, can_read_accounts};
+use crate::identity::{MAIL_BY_ADDRESS_JOIN_SQL, address_spellings, can_read_accounts};
 
 /// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an account.
 /// `accounts` are those that have it as their handle.
@@ -21,6 +21,25 @@ pub(crate) async fn find_owners_of_person(
     if accounts.is_empty() && Uuid::try_parse(name).is_ok() {
         return Ok(vec![name.to_ascii_lowercase()]);
     }
+
+    let in_brackets = name.trim_end().strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
+    let spellings = address_spellings(connection, in_brackets.map_or(name, |(_, address)| address)).await?;
+    let mut owners = find_owners_of_spelling(connection, channel, name, &accounts).await?;
+    for other in spellings.iter().skip(1) {
+        owners.extend(find_owners_of_spelling(connection, channel, other, &accounts).await?);
+    }
+
+    owners.sort();
+    owners.dedup();
+    Ok(owners)
+}
+
+async fn find_owners_of_spelling(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+    accounts: &[String],
+) -> Result<Vec<String>, sqlx::Error> {
     let mut owners: Vec<String> = sqlx::query_scalar(AssertSqlSafe(format!(
         "with named (address) as (select postrider.mail_address($1))
          select pg_catalog.unnest($2::text[])
@@ -32,11 +51,15 @@ pub(crate) async fn find_owners_of_person(
          select $1 where exists (select from postrider.deliveries d where d.channel = $3 and d.owner = $1 and d.status <> 'succeeded')
           union
          select d.owner
-           from named, pg_catalog.unnest(postrider.lower_forms(words => named.address)) as n (address), {MAIL_BY_ADDRESS_JOIN_SQL}
+           from named,
+                -- Earlier releases stored a pasted address with its invisible characters.
+                pg_catalog.unnest(postrider.lower_forms(words => named.address)
+                                  || postrider.lower_forms(words => case when named.address <> $1 then $1 end)) as n (address),
+                {MAIL_BY_ADDRESS_JOIN_SQL}
           where d.subject is distinct from $4"
     )))
     .bind(name)
-    .bind(&accounts)
+    .bind(accounts)
     .bind(channel.as_str())
     .bind(crate::queue::TEST_SUBJECT)
     .fetch_all(&mut *connection)
@@ -50,12 +73,10 @@ pub(crate) async fn find_owners_of_person(
                      or e.account_id = any (case when $2 = '{}'::text[] then array[postrider.account_id($1)] else $2::uuid[] end))",
         )
         .bind(name)
-        .bind(&accounts)
+        .bind(accounts)
         .fetch_all(connection)
         .await?;
         owners.extend(of_addresses);
     }
-    owners.sort();
-    owners.dedup();
     Ok(owners)
 }

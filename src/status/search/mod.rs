@@ -22,7 +22,7 @@ pub use self::interpretation::{Interpretation, interpret};
 pub use self::selection::{PlanRequest, RetryRisk};
 use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
-use crate::identity::RecipientIdentifiers;
+use crate::identity::{RecipientIdentifiers, address_spellings};
 use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
 use crate::receivers::{self, Receiver};
 
@@ -305,9 +305,12 @@ async fn recipient_term(connection: &mut PgConnection, to: &str) -> Result<Searc
     if let Some(domain) = to.trim_start_matches('…').strip_prefix('@') {
         let key = indexes::ADDRESS.key;
         let condition = format!(
-            "{IS_MAIL_SQL} and pg_catalog.split_part({key}, '@', -1) = any ((select postrider.lower_forms(words => $0[1]))::text[])"
+            "{IS_MAIL_SQL} and pg_catalog.split_part({key}, '@', -1) = any (array(
+                 select pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($0) as k (key)))"
         );
-        return Ok(SearchTerm::without_index(&condition, vec![domain.to_owned()]));
+        let addresses = address_spellings(connection, &format!("a@{domain}")).await?;
+        let domains = addresses.iter().filter_map(|address| address.strip_prefix("a@")).map(str::to_owned);
+        return Ok(SearchTerm::without_index(&condition, domains.collect()));
     }
     let RecipientIdentifiers { addresses, accounts } = RecipientIdentifiers::resolve(connection, to).await?;
     // An announcement names only its account, and goes to the primary address.

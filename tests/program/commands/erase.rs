@@ -113,3 +113,49 @@ async fn a_script_gets_no_name_that_it_has_not_passed_and_an_announcement_counts
         assert_eq!(printed["erased"], 2);
     }
 }
+
+const SPELLINGS: [&str; 3] = ["ida@mühle.example", "ida@xn--mhle-0ra.example", "\u{202a}Ida@MÜHLE.example\u{202c}"];
+const MAIL_TO_BOTH: &str =
+    "select postrider.send_mail('{ida@mühle.example, ida@xn--mhle-0ra.example, ida@muhle.example}', 'Hello', 'Hello')";
+
+#[tokio::test]
+async fn the_search_holds_and_erasure_find_both_spellings_of_an_international_domain() {
+    let site = ApiServer::new().await;
+    let held =
+        "select count(*)::text from postrider.deliveries d join postrider.delivery_holds h using (channel, owner)
+                 where d.status = 'pending' and h.held_since is not null";
+    for address in SPELLINGS {
+        site.sql(MAIL_TO_BOTH).await;
+        for to in [address, &address[address.find('@').unwrap()..]] {
+            let listed = site.run(&["deliveries", "list", "--status", "pending", "--to", to, "--json"]).await.ok();
+            assert_eq!(listed.matches("\"pending\"").count(), 2, "{to}: {listed}");
+        }
+
+        site.run(&["deliveries", "hold", "--channel", "email", "--owner", address]).await.ok();
+        assert_eq!(site.sql(held).await, "2", "{address}");
+        site.run(&["deliveries", "release", "--channel", "email", "--owner", address]).await.ok();
+        assert_eq!(site.sql(held).await, "0", "{address}");
+
+        let erased = site.run(&["erase", "--address", address, "--yes"]).await;
+        assert_eq!(erased.stderr, "");
+        assert_eq!(erased.ok(), "erased 2 deliveries; 0 remaining\n", "{address}");
+    }
+}
+
+#[tokio::test]
+async fn another_spelling_of_an_address_erases_no_other_account() {
+    let site = ApiServer::new().await;
+    let [readable, encoded, _] = SPELLINGS;
+    let ida = format!("select postrider.put_account('7', 'ida', '{encoded}')");
+    site.sql(&ida).await;
+    site.sql(MAIL_TO_BOTH).await;
+    let by_stranger = site.run(&["erase", "--account", "8", "--address", readable, "--yes"]).await;
+    assert_eq!(by_stranger.ok(), "erased 0 deliveries; 0 remaining\n");
+    assert_eq!(site.run(&["erase", "--account", "7", "--yes"]).await.ok(), "erased 2 deliveries; 0 remaining\n");
+
+    site.sql(&format!("{ida}, postrider.put_account('8', 'bob', '{readable}')")).await;
+    site.run(&["erase", "--address", readable, "--yes"]).await.ok();
+    assert_eq!(site.handles().await, "ida");
+    let dry = site.run(&["erase", readable, "--dry-run"]).await;
+    assert!(dry.stderr.contains("found the account 7"), "{dry:?}");
+}

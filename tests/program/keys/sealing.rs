@@ -72,3 +72,19 @@ async fn sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key() {
     let log = post.serve.terminate().await;
     assert!(["token-4f9a", "493 817", "/abc", "rcpt.example"].iter().all(|secret| !log.contains(secret)), "{log}");
 }
+
+#[tokio::test]
+async fn a_seal_over_pasted_addresses_opens_and_the_mail_goes_to_the_visible_one() {
+    let scratch = temp_dir();
+    let (secret, key) = seal_key(7);
+    secret.write_file(&scratch.join("seal.key")).unwrap();
+    let settings = format!("POSTRIDER_MAIL_DOMAINS=shop.example\nPOSTRIDER_SEAL_KEYS={}", scratch.arg("seal.key"));
+    let post = Post::start(scratch, &settings).await;
+
+    let mail = Mail::new("Reset", "token-4f9a").with_sender("\u{feff}help@shop.example\u{200e}");
+    let id = post.send(mail.to("\u{202a}i\u{ad}da@rcpt.example\u{202c}").sealed(&key)).await;
+    post.becomes(id, "succeeded").await;
+    let received = post.arrived("ida@rcpt.example").await;
+    assert_eq!(read(&received)[1], "token-4f9a");
+    assert!(received.header().is_ascii(), "{}", received.header());
+}

@@ -14,8 +14,13 @@ const LITERAL = /^\[(ipv6:)?([0-9a-f:.]+)\]$/i;
 const WHITE_SPACE = /[\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]/;
 /** A label that is too long, marks of direction, private characters and wide punctuation. */
 const IN_NO_DOMAIN = /[^.]{64}|[\u200e\u200f\u202a-\u202e\u2066-\u2069\ue000-\uf8ff\uff01-\uff0c\uff0f\uff1a-\uff20\ufffd]/u;
-/** The address in `ada@example.com` or `Ada <ada@example.com>`. */
+/** These come along when an address is copied from a page. U+200C and U+200D stay, because Persian needs them. */
+const INVISIBLE = /[\u00ad\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]/g;
+/** The address in `ada@example.com` or `Ada <ada@example.com>`. Invisible characters are removed if possible. */
 function addressIn(typed) {
+    return exactAddressIn(typed.replace(INVISIBLE, "")) ?? exactAddressIn(typed);
+}
+function exactAddressIn(typed) {
     const trimmed = typed.replace(/^[ \t\r\n]+|(?<![ \t\r\n])[ \t\r\n]+$/g, "");
     const address = trimmed.endsWith(">") ? (WITH_NAME.exec(trimmed)?.[1] ?? "") : trimmed;
     const at = address.lastIndexOf("@");

@@ -3976,6 +3976,10 @@ begin
         perform postrider.check_mail_offered(sender collate "default", template, fields);
         return;
     end if;
+    if sender ~ '[^ -~]' then
+        -- The invisible characters of a pasted sender are no part of its domain.
+        domain := coalesce(lower(split_part(postrider.mail_address(sender), '@', -1) collate "C"), domain);
+    end if;
     if template is not null then
         fields := coalesce(fields, '{}');
         if fields @? 'strict $.**{100}' or fields @? 'strict $.** ? (@ > 1e308 || @ < -1e308)' then
@@ -4202,22 +4206,24 @@ begin
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
+    -- Earlier releases stored a pasted address with its invisible characters, so both forms count.
+    mailboxes := coalesce(postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox)), '{}');
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e
-                    where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null
+                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null
                       and e.account_id <> postrider.account_id(named)) then
             raise warning 'postrider: another account has verified this address, so only the account is erased'
                 using hint = 'To erase that other account too, pass the address alone.';
             mailbox := null;
+            mailboxes := '{}';
         end if;
     end if;
-    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
     names := array_remove(array[named, postrider.account_id(named)::text, mailbox], null) || mailboxes;
     if to_regnamespace('postrider_identity') is not null then
         accounts := postrider.account_id(named) || array(
             select e.account_id from postrider_identity.email_addresses e
-             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null and e.removed_at is null);
+             where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null);
         ids := postrider.deliveries_of('{announcement}', accounts::text[]);
         -- Of an address that the account has had twice, the later time counts.
         select coalesce(jsonb_object_agg(f.form, coalesce(taken.since, 'infinity') order by e.verified_at), '{}') into former
@@ -4274,8 +4280,9 @@ begin
                  group by d.event_id) calls
          where (select d.subject = any (names) or exists (
                        select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
-                        where case when exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
-                                                 where strpos(lower(r.recipient), a.one) > 0)
+                        where case when r.recipient ~ '[^ -~]' -- an invisible character can stand inside the address
+                                        or exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
+                                                    where strpos(lower(r.recipient), a.one) > 0)
                                    then lower(postrider.mail_address(r.recipient)) = any (mailboxes)
                                         or d.created_at < (former ->> lower(postrider.mail_address(r.recipient)))::timestamptz end)
                   from postrider.deliveries d
@@ -4578,6 +4585,9 @@ $text$;
 
 execute $text$-- The address in `ada@example.com` or `Ada <ada@example.com>`, or null if the text is neither. EmailAddress::parse_with_name
 -- has the same rules in Rust. Only Rust has Unicode's tables, so it can still refuse an international domain.
+--
+-- The result lacks the invisible characters that come along when an address is copied from a page: soft hyphens, zero-width spaces,
+-- word joiners, byte-order marks and marks of direction. U+200C and U+200D stay, because Persian needs them.
 create or replace function postrider.mail_address(typed text) returns text
     language plpgsql immutable strict parallel safe set search_path = pg_catalog, pg_temp
 as $$
@@ -4586,12 +4596,27 @@ declare
     domain     text;
     local_part text;
     literal    text;
+    charset    name;
+    visible    text;
 begin
     if pg_collation_for(typed) <> '"default"' then
         return postrider.mail_address(typed collate "default");
     end if;
-    if address ~ E'[[:cntrl:]\\u2028\\u2029]' then
-        return null;
+    if address ~ '[^ -~]' then
+        -- The pattern has the octal bytes of UTF-8, because a character's number depends on the database's encoding.
+        charset := case getdatabaseencoding() when 'SQL_ASCII' then 'SQL_ASCII' else 'UTF8' end;
+        visible := convert_from(decode(regexp_replace(
+            encode(convert_to(address, charset), 'escape'),
+            E'\\\\(?:302\\\\255|330\\\\234|342\\\\200\\\\(?:21[367]|25[2-6])|342\\\\201\\\\(?:24[067]|25[01])|357\\\\273\\\\277)',
+            '', 'g'), 'escape'), charset);
+        -- A text that is an address only with these characters keeps them, because earlier releases accepted it.
+        visible := postrider.mail_address(nullif(visible, address));
+        if visible is not null then
+            return visible;
+        end if;
+        if address ~ E'[[:cntrl:]\\u2028\\u2029]' then
+            return null;
+        end if;
     end if;
     if right(address, 1) = '>' then
         address := substring(address from E'^(?:"(?:[^"\\\\]|\\\\.)*" *|[^@<>]*)<([^<>]*)>$');
@@ -5348,17 +5373,19 @@ create or replace function postrider_identity.erase_accounts(account uuid, mailb
 as $$
 declare
     accounts uuid[];
+    forms    text[];
 begin
     if pg_collation_for(mailbox) <> '"default"' then
         select r.names, r.mailboxes into names, mailboxes
           from postrider_identity.erase_accounts(account, mailbox collate "default") r;
         return;
     end if;
+    forms := postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
     accounts := array(
         select a.id
           from postrider_identity.accounts a
          where a.id = any (account || array(select e.account_id from postrider_identity.email_addresses e
-                                             where lower(e.address) = any (postrider.lower_forms(mailbox)) and e.verified_at is not null
+                                             where lower(e.address) = any (forms) and e.verified_at is not null
                                                and e.removed_at is null))
          order by a.id
            for update);
@@ -5368,9 +5395,9 @@ begin
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || postrider.lower_forms(mailbox));
+    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || forms);
     update postrider_identity.accounts a set wanted_address = null
-     where lower(a.wanted_address) = any (mailboxes || postrider.lower_forms(mailbox)) and a.wanted_address is not null;
+     where lower(a.wanted_address) = any (mailboxes || forms) and a.wanted_address is not null;
 end
 $$;
 $text$;
