@@ -17,7 +17,9 @@ const MAX_PATH_BYTES: usize = 256;
 /// An address that a mail system accepts: `local-part@domain`, without a name, comments or white space around it.
 ///
 /// Parsing removes the invisible characters that come along when an address is copied from a page, such as U+200B.
-/// Otherwise the local part is kept as given, never encoded or normalised. It may be a quoted string. Some phone companies gave
+/// Otherwise the local part is kept as given, never encoded or normalised.
+///
+/// The local part may be a quoted string. Some phone companies gave
 /// out addresses with dots that only a quoted string may have, such as `ada..l@phone.example`. Such a local part is
 /// quoted, so it can be sent. The domain is an address literal (RFC 5321 4.1.3) or a name in lower case and in A-labels (RFC 5890 2.3.2.1), so it needs no SMTP extension.
 /// No part holds a control character, a line break of any script, `<` or `>`, not even inside quotes. So the address
@@ -74,7 +76,7 @@ impl EmailAddress {
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
-        // A text that is an address only with its invisible characters keeps them, because earlier releases accepted it.
+        // A text that is an address only with its invisible characters keeps them. Earlier releases accepted it.
         Self::parse_exactly(&without_invisible(text)).or_else(|_| Self::parse_exactly(text))
     }
 
@@ -130,16 +132,14 @@ impl EmailAddress {
     }
 }
 
-/// Removes soft hyphens, zero-width spaces, word joiners, byte-order marks and marks of direction, as `postrider.mail_address`
-/// does. U+200C and U+200D stay, because Persian needs them.
+/// Removes soft hyphens, zero-width spaces, word joiners, byte-order marks and marks of direction, as
+/// `postrider.mail_address` does. U+200C and U+200D stay, because Persian needs them.
 pub(super) fn without_invisible(text: &str) -> String {
-    let is_direction_mark = |character| matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.replace(
-        |character| {
-            matches!(character, '\u{ad}' | '\u{200b}' | '\u{2060}' | '\u{feff}') || is_direction_mark(character)
-        },
-        "",
-    )
+    text.replace(['\u{ad}', '\u{200b}', '\u{2060}', '\u{feff}'], "").replace(is_direction_mark, "")
+}
+
+fn is_direction_mark(character: char) -> bool {
+    matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 fn is_forbidden_char(character: char) -> bool {

@@ -1,12 +1,12 @@
-//! An address is stored as the host passed it, so one mailbox can stand in the database as `ida@bücher.example` and as
-//! `ida@xn--bcher-kva.example`. Whatever looks for a person tries each spelling.
+//! A domain is stored as the host passed it, so one mailbox can stand in the database as `ida@bücher.example` and as
+//! `ida@xn--bcher-kva.example`. Erasure, holds and the search therefore try each spelling.
 
 use sqlx::PgConnection;
 
 use super::email_address::{EmailAddress, without_invisible};
 
-/// The texts under which an address may be stored. The first is `typed` itself, because earlier releases stored invisible
-/// characters too. A text that is no address has no other spelling.
+/// The texts under which an address may be stored. The first is `typed` itself, because earlier releases stored
+/// invisible characters too. A text that is no address has no other spelling.
 pub(crate) async fn address_spellings(connection: &mut PgConnection, typed: &str) -> Result<Vec<String>, sqlx::Error> {
     let mut spellings = vec![typed.to_owned()];
     let visible = without_invisible(typed);
