@@ -7,7 +7,7 @@ use sqlx::postgres::PgConnectOptions;
 use super::{Parameters, last_value};
 
 /// The socket folders of Debian, Homebrew and a build from source.
-const SOCKET_FOLDERS: [&str; 3] = ["/var/run/postgresql", "/private/tmp", "/tmp"];
+pub(super) const SOCKET_FOLDERS: [&str; 3] = ["/var/run/postgresql", "/private/tmp", "/tmp"];
 /// Also the name under which the password file lists a socket in one of these folders.
 pub(super) const LOCALHOST: &str = "localhost";
 

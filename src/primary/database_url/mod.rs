@@ -3,6 +3,7 @@
 
 mod defaults;
 mod error;
+mod password_file;
 mod security;
 mod syntax;
 mod tls_files;
@@ -104,6 +105,10 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     if security.verifies_only_ca() {
         tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
     }
+    if variable("PGSERVICE").is_some() {
+        tracing::warn!("ignoring PGSERVICE; write the service's host, user and database into the database URL");
+    }
+
     let given = |name: &str| last_value(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
     let (names, addresses) = match (given("host"), given("hostaddr")) {
         (None, None) => (variable("PGHOST"), variable("PGHOSTADDR")),
@@ -138,6 +143,8 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
         let options = format!("postgresql:///?{}", query.finish()).parse::<PgConnectOptions>();
         let mut options = options.map_err(|error| malformed_url_error("cannot be used").with_source(error))?;
+        options = password_file::add_password(options, if name.is_empty() { address } else { name }, &parameters);
+
         if has_no_host && let Some(folder) = defaults::find_socket_folder(&options) {
             options = options.socket(folder);
         }

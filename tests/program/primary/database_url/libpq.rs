@@ -14,7 +14,7 @@ use support::program::{TIMEOUT, command};
 use support::{TempDirExt, temp_dir};
 
 /// A URL, and variables behind it. The server listens at `{port}` of 127.0.0.1 and in `{folder}`, but not in `{empty}`.
-const FORMS: [&str; 33] = [
+const FORMS: [&str; 39] = [
     "postgresql://app:rye@127.0.0.1:{port}/idp",
     "postgres://app:rye@/idp?host={folder}&port={port}",
     "postgresql://app:rye@:{port}/idp?host={folder}",
@@ -48,7 +48,24 @@ const FORMS: [&str; 33] = [
     "postgresql:///idp?host={folder} PGPASSWORD=rye",
     "postgresql://app@127.0.0.1:{port} PGPASSFILE={passwords}",
     "postgresql://127.0.0.1:{port}/app?user=app PGPASSFILE={passwords}",
+    "postgresql://app@127.0.0.1:{port} PGPASSFILE={passwords} PGPASSWORD=",
+    "postgresql://app@127.0.0.1:{port}?password= PGPASSFILE={passwords} PGPASSWORD=oat",
+    "postgresql://app@/idp?host={folder} PGPASSFILE={passwords}",
+    "postgresql://app@/idp?host={folder} PGPASSFILE={passwords} PGPASSWORD=oat",
+    "postgresql://app@/idp?host={empty},{folder} HOME={home}",
+    "postgresql://app@db.example/idp?hostaddr=127.0.0.1 PGPASSFILE={passwords}",
 ];
+
+const PASSWORD_FILE: &str = "127.0.0.1:{port}:app:app:rye
+{folder}:1:idp:app:of another port
+{folder}:*:idp:other:of another user
+{folder}:*:idp:app:spelt\\:\\\\
+db.example:{port}:*:app:barley\r
+127.0.0.1:*:both:app:of the address
+db.example:*:both:app:of the name
+127.0.0.1:*:old:old:of the address
+localhost:*:old:old:of localhost
+";
 
 type Login = BTreeMap<String, String>;
 
@@ -62,6 +79,30 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
         let (expected, found) = tokio::join!(login_of(psql, form), login_of(program, form));
         assert_eq!(found, expected, "{form}");
     }
+}
+
+#[tokio::test]
+async fn a_line_that_earlier_releases_found_in_the_password_file_still_counts() {
+    for (url, expected) in [
+        ("postgresql://old@db.example/old?hostaddr=127.0.0.1", "of the address\0"),
+        ("postgresql://app@db.example/both?hostaddr=127.0.0.1", "of the address\0"),
+        ("postgresql://old@/old?host={folder} PGHOST=localhost", "of localhost\0"),
+    ] {
+        let program = command(&["deliveries", "list", "--database-timeout", "50s", "--database-url"]);
+        let login = login_of(program, &format!("{url} PGPASSFILE={{passwords}}")).await;
+        assert_eq!(login["password"], expected, "{url}");
+    }
+}
+
+#[tokio::test]
+async fn pgservice_is_ignored_with_a_warning() {
+    let url = format!("postgresql:///idp?host={}", temp_dir().arg("empty"));
+    let mut program = command(&["deliveries", "list", "--database-timeout", "1ms", "--database-url", &url]);
+    let output = program.env("PGSERVICE", "mill").output().await.unwrap();
+
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(stderr.matches("ignoring PGSERVICE").count(), 1, "{stderr}");
+    assert_eq!(output.status.code(), Some(7), "{stderr}");
 }
 
 /// This cannot compare with psql, because a test may not write to Debian's socket folder.
@@ -94,10 +135,11 @@ async fn login_of(mut client: Command, form: &str) -> Login {
     let unix = UnixListener::bind(format!("{folder}/.s.PGSQL.{port}")).unwrap();
     let filled = form.replace("{encoded folder}", &folder.replace('/', "%2F").replace(':', "%3A"));
     let filled = filled.replace("{folder}", &folder).replace("{empty}", &empty).replace("{port}", &port.to_string());
-    let passwords = scratch.arg("passwords");
-    std::fs::write(&passwords, format!("127.0.0.1:{port}:app:app:rye\n")).unwrap();
+    let passwords = scratch.arg(".pgpass");
+    let lines = PASSWORD_FILE.replace("{folder}", &folder.replace(':', "\\:")).replace("{port}", &port.to_string());
+    std::fs::write(&passwords, lines).unwrap();
     std::fs::set_permissions(&passwords, Permissions::from_mode(0o600)).unwrap();
-    let filled = filled.replace("{passwords}", &passwords);
+    let filled = filled.replace("{passwords}", &passwords).replace("{home}", &scratch.arg(""));
     let mut words = filled.split(' ');
     // A client that misreads the URL must not fall back to a server of this machine.
     client.arg(words.next().unwrap()).env("PGHOST", &empty).env("PGPORT", port.to_string());
