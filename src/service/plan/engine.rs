@@ -1,6 +1,7 @@
 //! Turns settings into timing, sizes, limits, and the policy of each channel.
 
 use std::num::{NonZeroU32, NonZeroUsize};
+use std::time::Duration;
 
 use postrider_actors::{Backoff, ChannelName, ConfigError, EngineConfig, Retention};
 
@@ -11,6 +12,9 @@ use crate::model::limits::Limits;
 use crate::model::names;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::{Settings, parse_retry_status};
+
+/// The default lease has this much time beyond the send timeout and the recording margin.
+const SPARE_LEASE_TIME: Duration = Duration::from_secs(40);
 
 /// The values of a flag that takes `N` for all channels and `CHANNEL=N` for one.
 type PerChannelValues<T> = [(Option<ChannelName>, T)];
@@ -163,7 +167,7 @@ impl Settings {
             poll_interval: self.poll_interval,
             slots_per_sender: shared_value(&self.slots_per_sender).and(fewest).unwrap_or(NonZeroUsize::MIN),
             batch: self.batch,
-            shutdown_deadline: self.shutdown_deadline,
+            shutdown_deadline: self.effective_shutdown_deadline(),
             backoff: Backoff { first: self.backoff_first, cap: self.backoff_cap },
             retention: Retention { succeeded: self.keep_succeeded, failed: self.keep_failed },
             ..EngineConfig::default()
@@ -179,18 +183,23 @@ impl Settings {
 
 /// The failure for settings that cannot keep a guarantee. It names the flags to change.
 pub(crate) fn invalid_config_failure(error: &SetupError) -> Failure {
-    let flags = match error {
-        SetupError::Config(ConfigError::SendOutlivesLease { .. }) => "--send-timeout, --recording-margin or --lease",
-        SetupError::Config(ConfigError::RecordingOutlivesMargin { .. }) => "--queue-timeout or --recording-margin",
-        SetupError::Config(ConfigError::ShutdownCutsSends { .. }) => "--shutdown-deadline or --send-timeout",
-        SetupError::Config(ConfigError::BackoffOutlivesMaxAge { .. }) => "--backoff or --max-age",
-        SetupError::Config(ConfigError::BackoffStartsAboveCap { .. }) => "--backoff-first or --backoff-cap",
-        SetupError::PoolTooSmall { .. } => "--actors-pool-size",
-        _ => "the setting that is named above",
+    let advice = match error {
+        SetupError::Config(ConfigError::SendOutlivesLease { send_timeout, recording_margin, .. }) => {
+            let lease = send_timeout.saturating_add(*recording_margin).saturating_add(SPARE_LEASE_TIME).as_secs();
+            &format!("raise --lease to {lease}s, or lower --send-timeout or --recording-margin")
+        }
+        SetupError::Config(ConfigError::RecordingOutlivesMargin { .. }) => {
+            "raise --recording-margin, or lower --queue-timeout"
+        }
+        SetupError::Config(ConfigError::ShutdownCutsSends { .. }) => {
+            "remove --shutdown-deadline, so that it follows --send-timeout, or raise it"
+        }
+        SetupError::Config(ConfigError::BackoffOutlivesMaxAge { .. }) => "change --backoff or --max-age",
+        SetupError::Config(ConfigError::BackoffStartsAboveCap { .. }) => "change --backoff-first or --backoff-cap",
+        SetupError::PoolTooSmall { .. } => "change --actors-pool-size",
+        _ => "change the setting that is named above",
     };
-    Failure::new(Exit::Usage, "these settings cannot keep the guarantees")
-        .because(error)
-        .advise(format!("change {flags}"))
+    Failure::new(Exit::Usage, "these settings cannot keep the guarantees").because(error).advise(advice)
 }
 
 /// The setting for the policy's channel. If there are several, the last one counts.

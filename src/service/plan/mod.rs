@@ -1,5 +1,7 @@
 //! Checks the settings and builds the channels from them, before anything starts or is written.
 
+#[cfg(test)]
+mod advice;
 pub(crate) mod custom_mail;
 pub(super) mod engine;
 pub(super) mod mail;

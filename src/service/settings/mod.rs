@@ -10,6 +10,7 @@ pub(super) mod naming;
 pub mod networks;
 pub mod redaction;
 pub mod secret_arguments;
+mod shutdown_deadline;
 mod values;
 pub(super) mod variables;
 pub mod warnings;
@@ -28,6 +29,7 @@ use uuid::Uuid;
 use self::given_keys::Key;
 use self::naming::SettingNameStyle;
 use self::networks::Networks;
+use self::shutdown_deadline::ShutdownDeadlineSource;
 pub(crate) use self::values::parse_retry_status;
 use self::values::{on_off_parser, parse_backoff, parse_smtp_per_second, signing_key_parser};
 pub use self::values::{parse_channel_number, parse_max_age};
@@ -430,7 +432,8 @@ pub struct Settings {
     #[arg(help_heading = TIMING_HEADING)]
     pub lease: Duration,
 
-    /// The longest duration of an attempt.
+    /// The longest duration of an attempt. From 50s on, raise --lease too: it must exceed this and --recording-margin
+    /// together.
     #[arg(long, env = "POSTRIDER_SEND_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub send_timeout: Duration,
@@ -450,8 +453,19 @@ pub struct Settings {
     #[arg(help_heading = TIMING_HEADING)]
     pub poll_interval: Duration,
 
-    /// How long a shutdown waits for attempts in progress.
-    #[arg(long, env = "POSTRIDER_SHUTDOWN_DEADLINE", value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
+    // This stands before the deadline, whose field takes the value out of the matches.
+    #[command(flatten)]
+    pub(super) shutdown_deadline_source: ShutdownDeadlineSource,
+
+    /// How long a shutdown waits for attempts in progress. Default: 5s more than --send-timeout, and at least 15s.
+    #[arg(
+        long,
+        env = "POSTRIDER_SHUTDOWN_DEADLINE",
+        value_name = "TIME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    #[arg(value_parser = shutdown_deadline::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub shutdown_deadline: Duration,
 
