@@ -309,9 +309,10 @@ async fn a_replay_makes_no_copies_of_copies_and_sends_cancelled_messages_only_on
     let cancel = ["deliveries", "cancel", "--status", "pending", "--yes", "--database-url", &site.database.url()];
     run(&cancel).await.ok();
     let _serve = site.serve().await;
-    for (flags, count) in [(&[][..], 1), (&["--accepted"], 3), (&["--accepted"], 3), (&["--cancelled"], 1)] {
+    let (one, three) = ("1 message is sent again\n", "3 messages are sent again\n");
+    for (flags, line) in [(&[][..], one), (&["--accepted"], three), (&["--accepted"], three), (&["--cancelled"], one)] {
         let said = site.webhooks(&[&["replay", &id, "--since", "1h"], flags].concat()).await.ok();
-        assert_eq!(said, format!("{count} messages are sent again\n"), "{flags:?}");
+        assert_eq!(said, line, "{flags:?}");
         all_sent(&site).await;
     }
     let mut arrived = all_sent(&site).await;

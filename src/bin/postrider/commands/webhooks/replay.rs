@@ -44,5 +44,5 @@ pub(super) async fn replay(
     let sent = replay.send(connection, endpoint, &by).await.map_err(query_failure("sending messages again"))?;
     report_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;
     warn_of_old_url::<EndpointFlags>(connection, &endpoint.to_string()).await?;
-    Ok(format!("{sent} messages are sent again\n"))
+    Ok(if sent == 1 { "1 message is sent again\n".to_owned() } else { format!("{sent} messages are sent again\n") })
 }
