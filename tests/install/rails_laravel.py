@@ -178,6 +178,7 @@ class Rails(Application, unittest.TestCase):
 
     def run_its_tests(self):
         self.types(f"createdb {self.database}_test")
+        del self.variables["POSTRIDER_SEAL_KEY"]
         for workers in (1, 2):
             self.assertIn("2 runs", self.types(f"PARALLEL_WORKERS={workers} bin/rails test"))
 
@@ -192,6 +193,13 @@ class Rails(Application, unittest.TestCase):
 
     def test_tests_run_on_a_database_from_schema_rb(self):
         self.run_its_tests()
+
+    def test_schema_rb_loads_after_postrider_has_migrated(self):
+        self.types(f"dropdb {self.database}; createdb {self.database}; createdb {self.database}_test")
+        self.types(f"postrider migrate --database-url '{self.url}'")
+        self.types("bin/rails db:prepare")
+        self.acts("reset ada@example.com")
+        self.assertEqual([mail["To"] for mail in self.deliver()], ["ada@example.com"])
 
     def test_tests_run_on_a_database_from_structure_sql(self):
         self.variables["SHOP_SCHEMA_FORMAT"] = "sql"
