@@ -57,7 +57,7 @@ const ADVICE: &[(&str, &str)] = &[
     (MAIL, "--admin-credentials {accounts}"),
     (MAIL, "--migrate"),
     (MAIL, "--keep-events 90d"),
-    (LINKS, "--smtp-url smtps://relay.example --alerts-page https://id.example/alerts"),
+    (LINKS, "--smtp-url smtps://relay.example --alerts-page /alerts"),
     (LOGOUT, "--drop-mail"),
     (LOGOUT, "--signing-key {rsa}"),
     (LOGOUT, "--retry-statuses 403,404"),
