@@ -56,6 +56,7 @@ const ADVICE: &[(&str, &str)] = &[
     (MAIL, "--admin-page off"),
     (MAIL, "--admin-credentials {accounts}"),
     (MAIL, "--migrate"),
+    (WEBHOOKS, "--without-identity"),
     (MAIL, "--keep-events 90d"),
     (LINKS, "--smtp-url smtps://relay.example --alerts-page /alerts"),
     (LOGOUT, "--drop-mail"),
