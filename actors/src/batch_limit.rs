@@ -2,6 +2,9 @@
 //!
 //! A claim or a write that is too large for a slow database fails, and would fail again at the same size. So the next
 //! call has half as many rows, and the limit grows back while calls end in time.
+//!
+//! Only a call that uses the limit can raise it. An idle channel still asks for full claims, but it makes no large
+//! writes. So the claimer resets the limit of writes when they have caught up.
 
 use std::time::Duration;
 
@@ -47,6 +50,10 @@ impl BatchLimit {
         } else if call.took < self.deadline * 3 / 4 {
             self.grow_to(call.rows + call.rows.div_ceil(SLOW_GROWTH_DIVISOR));
         }
+    }
+
+    pub(crate) const fn reset(&mut self) {
+        self.rows = self.max_rows;
     }
 
     fn grow_to(&mut self, rows: usize) {

@@ -383,12 +383,19 @@ impl<Q: Queue> Claimer<Q> {
             state.write_backoff.delay_next_call();
         }
         free_slots(&batch.take_finished(are_done), if state.draining { SuccessorLeases::new() } else { successors });
+
+        if !self.has_unwritten_outcomes() {
+            state.write_limit.reset();
+        }
+    }
+
+    fn has_unwritten_outcomes(&self) -> bool {
+        self.calls.ledger.unwritten_count() > 0 || self.calls.is_in_flight(QueueCallKind::WriteOutcomes)
     }
 
     /// Whether outcomes wait after a failed call. If none is left, no write follows that could clear the fault.
     fn are_writes_failing(&self, state: &ClaimerState<Q::Effect>) -> bool {
-        state.write_backoff.is_failing()
-            && (self.calls.ledger.unwritten_count() > 0 || self.calls.is_in_flight(QueueCallKind::WriteOutcomes))
+        state.write_backoff.is_failing() && self.has_unwritten_outcomes()
     }
 
     fn log_settlement(&self, delivery: DeliveryId, settled: Settled) {
@@ -417,7 +424,8 @@ impl<Q: Queue> Claimer<Q> {
 
     fn claim(&self, state: &mut ClaimerState<Q::Effect>) {
         // Claims that are larger than writes would pile up outcomes until their leases end, and those are sent again.
-        let max_rows = state.claim_limit.rows().min(state.write_limit.rows());
+        let max_write = if self.has_unwritten_outcomes() { state.write_limit.rows() } else { usize::MAX };
+        let max_rows = state.claim_limit.rows().min(max_write);
         let Some(slots) = NonZeroUsize::new(state.free_slots().min(max_rows)) else { return };
         if state.draining || self.calls.is_in_flight(QueueCallKind::Claim) {
             return;

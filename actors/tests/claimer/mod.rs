@@ -2,8 +2,9 @@
 
 mod mailbox;
 
+use std::future::pending;
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,15 +23,25 @@ struct WithoutHandover {
     queue: Arc<ModelQueue>,
     can_record: bool,
     /// The rows that a call can handle in time.
-    max_claim: usize,
+    max_claim: Arc<AtomicUsize>,
     max_write: Arc<AtomicUsize>,
+    /// A write that begins now never ends.
+    is_stalled: Arc<AtomicBool>,
     claim_sizes: Arc<Mutex<Vec<usize>>>,
+    write_sizes: Arc<Mutex<Vec<usize>>>,
 }
 
 impl WithoutHandover {
     fn new(queue: Arc<ModelQueue>) -> Self {
-        let max_write = Arc::new(usize::MAX.into());
-        Self { queue, can_record: true, max_claim: usize::MAX, max_write, claim_sizes: Arc::default() }
+        Self {
+            queue,
+            can_record: true,
+            max_claim: Arc::new(usize::MAX.into()),
+            max_write: Arc::new(usize::MAX.into()),
+            is_stalled: Arc::default(),
+            claim_sizes: Arc::default(),
+            write_sizes: Arc::default(),
+        }
     }
 }
 
@@ -52,13 +63,17 @@ impl Queue for WithoutHandover {
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
         self.claim_sizes.lock().unwrap().push(slots.get());
-        transfer(slots.get(), self.max_claim).await;
+        transfer(slots.get(), self.max_claim.load(Ordering::Relaxed)).await;
         self.queue.claim(channel, slots, lease, search).await
     }
 
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
         if !self.can_record {
             return Err(QueueError::Unreachable { during: "recording outcomes", source: "no connection".into() });
+        }
+        self.write_sizes.lock().unwrap().push(ended.len());
+        if self.is_stalled.load(Ordering::Relaxed) {
+            return pending().await;
         }
         transfer(ended.len(), self.max_write.load(Ordering::Relaxed)).await;
         self.queue.record(channel, ended).await
@@ -111,8 +126,11 @@ async fn the_next_delivery_of_a_key_does_not_wait_for_a_poll() {
 async fn drain_backlog(max_claim: usize, max_write: usize) -> Vec<usize> {
     let model = model().await;
     let ids = model.record(wishes(64, None)).await;
-    let queue =
-        WithoutHandover { max_claim, max_write: Arc::new(max_write.into()), ..WithoutHandover::new(model.queue()) };
+    let queue = WithoutHandover {
+        max_claim: Arc::new(max_claim.into()),
+        max_write: Arc::new(max_write.into()),
+        ..WithoutHandover::new(model.queue())
+    };
     let claim_sizes = Arc::clone(&queue.claim_sizes);
     let _engine = start(queue).await;
     sleep(EngineConfig::default().lease).await;
@@ -129,7 +147,7 @@ async fn a_claim_that_timed_out_is_repeated_smaller() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_timed_out_is_repeated_smaller_and_claims_shrink_with_it() {
-    assert_eq!(drain_backlog(usize::MAX, 16).await.last(), Some(&16));
+    assert_eq!(drain_backlog(usize::MAX, 16).await.iter().min(), Some(&16));
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,7 +159,72 @@ async fn claims_grow_again_when_writes_are_quick_again() {
     for (rows_in_time, backlog, claim_size) in [(16, 64, 16), (usize::MAX, 500, 64)] {
         max_write.store(rows_in_time, Ordering::Relaxed);
         model.record(wishes(backlog, None)).await;
-        sleep(EngineConfig::default().lease).await;
+        sleep(Duration::from_secs(20)).await;
         assert_eq!(claim_sizes.lock().unwrap().last(), Some(&claim_size));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_grow_again_while_the_channel_is_idle() {
+    let queue = WithoutHandover { max_claim: Arc::new(2.into()), ..WithoutHandover::new(model().await.queue()) };
+    let max_claim = Arc::clone(&queue.max_claim);
+    let claim_sizes = Arc::clone(&queue.claim_sizes);
+    let _engine = start(queue).await;
+
+    for (rows_in_time, claim_size) in [(2, 2), (usize::MAX, 64)] {
+        max_claim.store(rows_in_time, Ordering::Relaxed);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(claim_sizes.lock().unwrap().last(), Some(&claim_size));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_slow_write_does_not_slow_down_a_later_burst() {
+    let model = model().await;
+    let queue = WithoutHandover { is_stalled: Arc::new(true.into()), ..WithoutHandover::new(model.queue()) };
+    let is_stalled = Arc::clone(&queue.is_stalled);
+    let write_sizes = Arc::clone(&queue.write_sizes);
+    model.record(wishes(1, None)).await;
+    let _engine = start(queue).await;
+
+    sleep(Duration::from_secs(1)).await;
+    is_stalled.store(false, Ordering::Relaxed);
+    sleep(Duration::from_secs(20)).await;
+
+    model.record(wishes(64, None)).await;
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(*write_sizes.lock().unwrap(), [1, 1, 64]);
+}
+
+/// No write succeeds here, so the limit of writes stays at one row.
+#[tokio::test(start_paused = true)]
+async fn claims_are_whole_again_when_unwritten_outcomes_have_lapsed() {
+    let model = model().await;
+    let queue = WithoutHandover { is_stalled: Arc::new(true.into()), ..WithoutHandover::new(model.queue()) };
+    let claim_sizes = Arc::clone(&queue.claim_sizes);
+    model.record(wishes(1, None)).await;
+    let _engine = start(queue).await;
+
+    sleep(EngineConfig::default().lease / 2).await;
+    assert_eq!(claim_sizes.lock().unwrap().drain(..).next_back(), Some(1));
+
+    sleep(EngineConfig::default().lease * 4).await;
+    assert_eq!(claim_sizes.lock().unwrap().iter().max(), Some(&64));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_backlog_repeats_no_write_that_was_too_large() {
+    let model = model().await;
+    let ids = model.record(wishes(640, None)).await;
+    let queue = WithoutHandover { max_write: Arc::new(16.into()), ..WithoutHandover::new(model.queue()) };
+    let write_sizes = Arc::clone(&queue.write_sizes);
+    let _engine = start(queue).await;
+
+    sleep(Duration::from_secs(240)).await;
+    for id in ids {
+        let row = model.look(id).await.unwrap();
+        assert_eq!((row.status, row.attempts), (Status::Succeeded, 1));
+    }
+    let sizes = write_sizes.lock().unwrap();
+    assert!(sizes.iter().skip_while(|rows| **rows > 16).all(|rows| *rows <= 16), "{sizes:?}");
 }
