@@ -19,8 +19,9 @@ pub struct Healing {
 
 #[derive(Default)]
 pub struct Times {
-    all: Vec<Duration>,
-    /// How many of these leases ran out, for example because the process or the database died too.
+    healed: Vec<Duration>,
+    /// The leases that ran out, for example because the process or the database died too. Each would show only
+    /// the length of a lease, which doubles with each lapse.
     ran_out: usize,
 }
 
@@ -41,22 +42,24 @@ pub fn measure<'a>(journal: &[Transition], lines: &[Line], commits: impl Iterato
         let died = before.token.and_then(|token| aborted.get(&token));
         let Some(died) = died.filter(|_| after.status != "cancelled") else { continue };
         let times = if ordered.contains(&change.delivery) { &mut healing.ordered } else { &mut healing.unordered };
-        times.all.push(Duration::from_micros((change.at.min(before.due) - died).try_into().unwrap_or_default()));
-        times.ran_out += usize::from(change.at >= before.due);
+        if change.at < before.due {
+            times.healed.push(Duration::from_micros((change.at - died).try_into().unwrap_or_default()));
+        } else {
+            times.ran_out += 1;
+        }
     }
     healing
 }
 
 impl Display for Times {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut all = self.all.clone();
-        all.sort_unstable();
-        let Some(last) = all.len().checked_sub(1) else { return f.write_str("no aborted attempt") };
-        let [median, p90, p99] = [50, 90, 99].map(|percent| all[(last * percent).div_ceil(100)]);
-        let (count, ran_out) = (all.len(), self.ran_out);
-        write!(
-            f,
-            "median {median:.1?}, p90 {p90:.1?}, p99 {p99:.1?}; of {count} aborted attempts' leases, {ran_out} ran out"
-        )
+        let mut healed = self.healed.clone();
+        healed.sort_unstable();
+        if let Some(last) = healed.len().checked_sub(1) {
+            let [median, p90, p99] = [50, 90, 99].map(|percent| healed[(last * percent).div_ceil(100)]);
+            write!(f, "median {median:.1?}, p90 {p90:.1?}, p99 {p99:.1?}; ")?;
+        }
+
+        write!(f, "of {} aborted attempts' leases, {} ran out", healed.len() + self.ran_out, self.ran_out)
     }
 }
