@@ -54,7 +54,7 @@ impl MethodChoice {
         self.stage == Stage::Open
     }
 
-    /// Whether a user may get a trial of PATCH. PUT may have been stored only because of a group.
+    /// Whether PATCH may get a trial. PUT may have been stored long ago, or for another kind of resource.
     pub(super) fn may_try_patch(&self) -> bool {
         self.may_switch() && self.patches == Some(false)
     }

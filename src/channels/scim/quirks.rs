@@ -2,13 +2,15 @@
 
 use std::collections::HashMap;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
-/// How long a destination's declaration about PATCH is remembered, and its refusal to PATCH a group.
-const PATCH_SUPPORT_RECHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// All quirks of a destination are forgotten this long after the first, because it may have been upgraded or fixed.
+const QUIRK_RETENTION: Duration = Duration::from_secs(600);
 
 /// The deviations of one destination.
 #[derive(Debug, Clone, Copy)]
@@ -27,26 +29,18 @@ pub(super) struct DestinationQuirks {
     pub(super) max_additions: usize,
     /// The most members that one request removes.
     pub(super) max_removals: usize,
-    /// Whether it declares support for PATCH, if it says, and when it was asked.
-    pub(super) declaration: Option<(Option<bool>, Instant)>,
-    /// When it last showed that it takes no PATCH of a group.
-    pub(super) group_patch_refused_at: Option<Instant>,
+    /// Whether it declares support for PATCH, if it says. `None` until it has been asked.
+    pub(super) declared_patch: Option<Option<bool>>,
+    /// It takes no PATCH of a group.
+    pub(super) refuses_group_patch: bool,
+    /// It has refused a PATCH of attributes, and has taken a PUT instead.
+    pub(super) has_needed_put: bool,
 }
 
 impl DestinationQuirks {
-    /// The declaration about PATCH, if the destination was asked for it recently.
-    pub(super) fn declared_patch(&self) -> Option<Option<bool>> {
-        let recent = self.declaration.filter(|(_, asked)| asked.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL);
-        recent.map(|(declared, _)| declared)
-    }
-
-    pub(super) fn refuses_group_patch(&self) -> bool {
-        self.group_patch_refused_at.is_some_and(|refused| refused.elapsed() < PATCH_SUPPORT_RECHECK_INTERVAL)
-    }
-
     /// Call it when a PUT has worked right after the refusal of PATCH. A refusal alone may come from an outage.
     pub(super) fn prefer_put_for_groups(&mut self) {
-        self.group_patch_refused_at = Some(Instant::now());
+        self.refuses_group_patch = true;
     }
 
     /// Forgets which changes of members were refused.
@@ -67,22 +61,65 @@ impl Default for DestinationQuirks {
             patches_users: None,
             max_additions: 100,
             max_removals: 100,
-            declaration: None,
-            group_patch_refused_at: None,
+            declared_patch: None,
+            refuses_group_patch: false,
+            has_needed_put: false,
         }
     }
 }
 
+#[derive(Debug)]
+struct Entry {
+    quirks: DestinationQuirks,
+    expires_at: Instant,
+}
+
 /// The quirks of all destinations.
 #[derive(Debug, Default)]
-pub(crate) struct QuirkCache(Mutex<HashMap<DestinationId, DestinationQuirks>>);
+pub(crate) struct QuirkCache(Mutex<HashMap<DestinationId, Entry>>);
 
 impl QuirkCache {
     pub(super) fn get(&self, destination: DestinationId) -> DestinationQuirks {
-        self.0.locked().get(&destination).copied().unwrap_or_default()
+        let entries = self.0.locked();
+        let current = entries.get(&destination).filter(|entry| entry.expires_at > Instant::now());
+        current.map(|entry| entry.quirks).unwrap_or_default()
     }
 
+    /// An update does not extend the entry's life, or a busy destination would keep its quirks for ever.
     pub(super) fn update(&self, destination: DestinationId, update: impl FnOnce(&mut DestinationQuirks)) {
-        update(self.0.locked().entry(destination).or_default());
+        let now = Instant::now();
+        let new_entry = || Entry { quirks: DestinationQuirks::default(), expires_at: now + QUIRK_RETENTION };
+
+        let mut entries = self.0.locked();
+        let entry = entries.entry(destination).or_insert_with(new_entry);
+        if entry.expires_at <= now {
+            *entry = new_entry();
+        }
+        update(&mut entry.quirks);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn quirks_end_after_ten_minutes_even_at_a_busy_destination() {
+        let cache = QuirkCache::default();
+        let destination = DestinationId::generate();
+        cache.update(destination, |quirks| quirks.patches_users = Some(false));
+
+        advance(Duration::from_secs(599)).await;
+        cache.update(destination, DestinationQuirks::reset_member_limits);
+        assert_eq!(cache.get(destination).patches_users, Some(false));
+
+        advance(Duration::from_secs(1)).await;
+        assert_eq!(cache.get(destination).patches_users, None);
+
+        cache.update(destination, |quirks| quirks.refuses_cursors = true);
+        assert!(cache.get(destination).refuses_cursors);
+        assert_eq!(cache.get(destination).patches_users, None);
     }
 }

@@ -2,7 +2,6 @@
 //! does not hold back the others.
 
 use std::mem::take;
-use std::time::Instant;
 
 use postrider_actors::{Outcome, Reason};
 
@@ -129,10 +128,10 @@ impl Provisioner<'_> {
         self.discover_method().await?;
 
         let quirks = self.peer.quirks();
-        if quirks.refuses_group_patch() || self.method.is_patch() {
-            return Ok(quirks.refuses_group_patch());
+        if quirks.refuses_group_patch || self.method.is_patch() {
+            return Ok(quirks.refuses_group_patch);
         }
-        let declared = match quirks.declared_patch() {
+        let declared = match quirks.declared_patch {
             Some(declared) => declared,
             // Members can be sent by name without this response.
             None => self.ask_for_patch().await.unwrap_or(None),
@@ -153,8 +152,7 @@ impl Provisioner<'_> {
         &mut self,
         update: &mut Update,
     ) -> StepResult<Option<ScimResponse>> {
-        let subject = update.content.subject;
-        let is_patch_trial = self.begin_patch_trial(subject).await;
+        let is_patch_trial = self.begin_patch_trial(update).await;
         let mut had_conflict = false;
 
         while let Some(response) = self.write_attributes(&update.content, &update.link).await? {
@@ -296,7 +294,7 @@ impl Provisioner<'_> {
         if self.method.is_known() {
             return Ok(());
         }
-        let is_undeclared = self.peer.quirks().declared_patch() == Some(None);
+        let is_undeclared = self.peer.quirks().declared_patch == Some(None);
         if !is_undeclared && let Some(patches) = self.ask_for_patch().await? {
             self.method.start_with(patches);
             self.observe_patch_support(patches);
@@ -310,29 +308,38 @@ impl Provisioner<'_> {
     /// Whether the destination declares support for PATCH. `None` without such a declaration.
     async fn ask_for_patch(&self) -> StepResult<Option<bool>> {
         let declared = self.peer.declares_patch().await?;
-        self.peer.update_quirks(|quirks| quirks.declaration = Some((declared, Instant::now())));
+        self.peer.update_quirks(|quirks| quirks.declared_patch = Some(declared));
         Ok(declared)
     }
 
-    /// Chooses PATCH for a user although PUT is stored, if the destination declares PATCH and has not refused it for a
-    /// user. Returns whether it did.
-    async fn begin_patch_trial(&mut self, subject: Subject) -> bool {
-        if !self.method.may_try_patch() || matches!(subject, Subject::Group(_)) {
+    /// Chooses PATCH although PUT is stored, if the destination declares PATCH and has not refused it recently. Returns
+    /// whether it did.
+    async fn begin_patch_trial(&mut self, update: &Update) -> bool {
+        if !self.method.may_try_patch() || update.puts_members {
             return false;
         }
-        if self.peer.quirks().patches_users.is_none() {
-            // The stored method works without this response.
-            let Ok(declared) = self.ask_for_patch().await else { return false };
-            self.peer.update_quirks(|quirks| quirks.patches_users = Some(declared == Some(true)));
-        }
-        self.method.start_with(self.peer.quirks().patches_users == Some(true));
-        self.method.is_patch()
+
+        let quirks = self.peer.quirks();
+        let patches = match (update.content.subject, quirks.patches_users) {
+            (Subject::Group(_), _) => quirks.declared_patch == Some(Some(true)) && !quirks.has_needed_put,
+            (Subject::User(_), Some(patches)) => patches,
+            (Subject::User(_), None) => {
+                // The stored method works without this response.
+                let Ok(declared) = self.ask_for_patch().await else { return false };
+                let patches = declared == Some(true);
+                self.peer.update_quirks(|quirks| quirks.patches_users = Some(patches));
+                patches
+            }
+        };
+        self.method.start_with(patches);
+        patches
     }
 
     /// Keeps a switch of the method for later attempts, now that it has worked for `subject`.
     fn confirm_method(&mut self, subject: Subject) {
         let Some(patches) = self.method.confirm() else { return };
         self.observe_patch_support(patches);
+        self.peer.update_quirks(|quirks| quirks.has_needed_put = !patches);
         if let Subject::User(_) = subject {
             self.peer.update_quirks(|quirks| quirks.patches_users = Some(patches));
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use postrider::channels::scim::{destination, pause_destination};
-use postrider::identity::AccountId;
+use postrider::identity::{AccountId, rename_group};
 use serde_json::{Value, json};
 
 use crate::scim::fixture::Imitated;
@@ -257,6 +257,21 @@ async fn users_get_patch_again_where_put_was_stored_and_groups_do_after_a_releas
     world.leave(staff, ada).await;
     world.deliver().await;
     assert_eq!((site.mock.members("Staff"), puts(&site)), (vec!["ben".to_owned()], 0));
+}
+
+#[tokio::test]
+async fn a_group_is_renamed_by_patch_where_put_was_stored_unless_that_is_refused() {
+    let is_patch_of_name = |request: &Request| request.method == "PATCH" && request.body.to_string().contains("Crew");
+    let refuses = refusing(PLAIN, is_patch_of_name, "400 Bad Request", "").await;
+    for (site, expected_puts) in [(Imitated::new(PLAIN).await, 0), (refuses, 1)] {
+        let (_, staff) = site.staff().await;
+        site.world.database.execute("update postrider_identity.scim_destinations set patches = false").await;
+
+        site.world.act(async |connection, recorder| rename_group(connection, recorder, staff, "Crew").await).await;
+        site.world.deliver().await;
+        assert_eq!(site.mock.members("Crew").len(), 2);
+        assert_eq!(puts(&site), expected_puts);
+    }
 }
 
 #[tokio::test]
