@@ -346,6 +346,7 @@ impl SlotAllocator {
         owner.waiting.iter_mut().for_each(|waiting| waiting.cooldown_until = None);
         if is_adaptive && let Some((signal, took)) = end {
             owner.receiver.window.observe_attempt(at_start, signal, took, max_size);
+            owner.receiver.window.expire_overload(signal, now);
         } else if !is_adaptive && owner.in_flight == 0 && owner.waiting.is_none() {
             self.owners.remove(name);
         }
@@ -432,5 +433,28 @@ mod tests {
         assert!(turns.receiver_mut("ann").is_some());
         turns.add_due_owners(&[], None, true, now + Duration::from_secs(120 * 60));
         assert!(turns.receiver_mut("ann").is_none());
+    }
+
+    #[test]
+    fn a_window_doubles_again_ten_minutes_after_an_overload() {
+        let mut turns = adaptive_allocator(32);
+        let start = Instant::now();
+        let mut size_after = |(attempts, signal, minute): (u32, ReceiverSignal, u64)| {
+            let begin = |_| {
+                turns.add_attempt("ann");
+                turns.begin_attempt("ann").unwrap()
+            };
+            let snapshots: Vec<_> = (0..attempts).map(begin).collect();
+            for at_start in snapshots {
+                let now = start + Duration::from_secs(minute * 60);
+                turns.end_attempt("ann", at_start, Some((signal, Duration::ZERO)), now);
+            }
+            turns.receiver_mut("ann").unwrap().window.size()
+        };
+
+        let failure = ReceiverSignal::Unavailable;
+        let success = ReceiverSignal::Accepted;
+        assert_eq!([(1, failure, 0), (1, failure, 5), (1, success, 14)].map(&mut size_after), [2, 1, 2]);
+        assert_eq!([(1, success, 15), (4, success, 15), (7, success, 15)].map(&mut size_after), [4, 7, 12]);
     }
 }

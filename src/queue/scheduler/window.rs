@@ -1,6 +1,6 @@
 //! Decides how many attempts a receiver gets at once, by its responses, as TCP sizes its congestion window (RFC 5681).
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::model::receiver_signal::ReceiverSignal;
 
@@ -16,6 +16,8 @@ const CLEAR_OVERLOAD_FAILURES: u32 = 3;
 const LIKELY_OVERLOAD_FAILURES: u32 = 32;
 /// After an overload, the window does not grow for this many successes, so that the receiver can empty its own queue.
 const SUCCESSES_BEFORE_REGROWTH: u32 = 8;
+/// An overload is forgotten after this time. Otherwise the window of a receiver that is never idle would not double again.
+const OVERLOAD_RETENTION: Duration = Duration::from_secs(600);
 
 /// How a receiver's last attempt ended. The two kinds of failure have separate shares of the slots, so that a receiver
 /// does not queue behind silent ones after a single error.
@@ -38,6 +40,7 @@ pub(super) struct ConcurrencyWindow {
     slow_failures: u32,
     /// The successes that must still come before the window grows.
     successes_until_growth: u32,
+    overloaded_at: Option<Instant>,
     pub(super) condition: ReceiverCondition,
 }
 
@@ -60,6 +63,7 @@ impl Default for ConcurrencyWindow {
             last_success_latency: None,
             slow_failures: 0,
             successes_until_growth: 0,
+            overloaded_at: None,
             condition: ReceiverCondition::Healthy,
         }
     }
@@ -74,6 +78,17 @@ impl ConcurrencyWindow {
     pub(super) const fn reset_after_outage(&mut self) {
         (self.size, self.is_doubling) = (self.size.max(INITIAL_WINDOW_SIZE), true);
         self.successes_until_growth = 0;
+    }
+
+    /// Begins anew at a success if the last sign of an overload is old.
+    pub(super) fn expire_overload(&mut self, signal: ReceiverSignal, now: Instant) {
+        if matches!(signal, ReceiverSignal::Strained | ReceiverSignal::Unavailable) {
+            self.overloaded_at = Some(now);
+        } else if signal == ReceiverSignal::Accepted
+            && self.overloaded_at.take_if(|at| *at + OVERLOAD_RETENTION <= now).is_some()
+        {
+            self.reset_after_outage();
+        }
     }
 
     /// `in_flight` includes the attempt that begins.
