@@ -121,3 +121,18 @@ async fn next_completed<T>(running: &mut Vec<BoxFuture<'_, T>>) -> T {
     })
     .await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_name_server_is_asked_first_again_after_thirty_seconds() {
+        let servers = NameServers::new(Vec::new());
+        servers.set_preferred(1);
+        assert_eq!(servers.preferred_index(), 1);
+
+        tokio::time::advance(Duration::from_secs(30)).await;
+        assert_eq!(servers.preferred_index(), 0);
+    }
+}

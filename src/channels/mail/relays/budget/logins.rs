@@ -48,3 +48,28 @@ impl LoginBackoff {
         self.next_wait = (wait * 2).clamp(INITIAL_BACKOFF, MAX_BACKOFF);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::channels::mail::relays::judge::{SmtpStep, classify_unexpected_reply};
+
+    #[test]
+    fn the_wait_after_refused_logins_ends_and_starts_over_after_a_success() {
+        let error = RelaySendError::new(SmtpStep::Login, classify_unexpected_reply(535), None);
+        let mut logins = LoginBackoff::default();
+        let mut now = Instant::now();
+        for _ in 0..10 {
+            now += MAX_BACKOFF;
+            logins.observe_refusal(error, now);
+        }
+        assert_eq!(logins.blocked_until(now), Some((now + MAX_BACKOFF, error)));
+
+        now += MAX_BACKOFF;
+        assert_eq!(logins.blocked_until(now), None);
+
+        logins.reset();
+        logins.observe_refusal(error, now);
+        assert_eq!(logins.blocked_until(now), None);
+    }
+}

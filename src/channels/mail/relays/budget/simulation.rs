@@ -362,3 +362,39 @@ fn urgent_mail_at_a_limit_stops_the_bulk_mail_of_another_replica() {
         }
     }
 }
+
+/// Offers 64 mails, and returns how many of them the relay gets at once.
+fn count_admitted(admission: &mut AdmissionControl, now: Instant) -> usize {
+    let mut tickets: Vec<_> =
+        (0..64).map(|nth| admission.issue_ticket(mail_profile(Priority::Bulk, nth), false, now)).collect();
+    let decisions = tickets.iter_mut().map(|ticket| admission.try_admit(ticket, 1, now));
+    let admitted = decisions.filter(|decision| *decision == AdmissionDecision::Admit).count();
+
+    for ticket in &mut tickets {
+        admission.release(ticket);
+    }
+    admitted
+}
+
+#[test]
+fn a_throttle_ends_while_no_mail_is_sent() {
+    let admission = &mut AdmissionControl::default();
+    let start = Instant::now();
+    offer_mail(admission, Priority::Bulk, Some(limit_error(SmtpStep::EndOfData, RelayLimit::Rate)), start);
+    assert_eq!(count_admitted(admission, start), 0);
+    assert_eq!(count_admitted(admission, start + Duration::from_secs(1)), 1);
+
+    let later = start + Duration::from_secs(15);
+    assert!(offer_mail(admission, Priority::Bulk, None, later).is_some());
+    assert_eq!(count_admitted(admission, later), 64);
+}
+
+#[test]
+fn a_ceiling_on_connections_rises_while_no_mail_is_sent() {
+    let admission = &mut AdmissionControl::default();
+    let start = Instant::now();
+    admission.connections.set_ceiling(2, start);
+
+    let admitted = [0, 20, 40].map(|seconds| count_admitted(admission, start + Duration::from_secs(seconds)));
+    assert_eq!(admitted, [2, 10, 64]);
+}
