@@ -16,7 +16,7 @@ const CLEAR_OVERLOAD_FAILURES: u32 = 3;
 const LIKELY_OVERLOAD_FAILURES: u32 = 32;
 /// After an overload, the window does not grow for this many successes, so that the receiver can empty its own queue.
 const SUCCESSES_BEFORE_REGROWTH: u32 = 8;
-/// An overload is forgotten after this time. Otherwise the window of a receiver that is never idle would not double again.
+/// An overload is forgotten after this time, or the window of a receiver that is never idle would not double again.
 const OVERLOAD_RETENTION: Duration = Duration::from_secs(600);
 
 /// How a receiver's last attempt ended. The two kinds of failure have separate shares of the slots, so that a receiver
