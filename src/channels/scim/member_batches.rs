@@ -189,7 +189,7 @@ impl Provisioner<'_> {
         let may_be_about_method = match response.status() {
             405 => return Ok(true),
             404 | 410 => true,
-            400 | 403 | 415 | 422 => !self.method.is_patch() && is_refusal(response.outcome()),
+            400 | 415 | 422 => !self.method.is_patch(),
             _ => false,
         };
         if !may_be_about_method || self.member_sync.iter_mut().any(|batches| replace(&mut batches.is_patch_known, true))

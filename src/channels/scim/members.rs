@@ -63,7 +63,7 @@ impl Provisioner<'_> {
         let mut added = self.add_members(update).await;
 
         // Only a whole list can remove members whom Postrider does not know.
-        if are_others_unknown && added.is_ok() && update.content.unproven_members.is_empty() {
+        if are_others_unknown && added.is_ok() {
             added = self.replace_unknown_members(update).await;
         }
         combine(unfinished, added)
@@ -207,6 +207,8 @@ impl Provisioner<'_> {
         match response.status() {
             200..=299 => return Ok(Joining::Done),
             400 | 404 | 409 | 410 | 413 | 422 => {}
+            // Some destinations that need PUT forbid a PATCH.
+            403 if !self.method.is_patch() && is_refusal(response.outcome()) => {}
             _ => return Err(response.outcome()),
         }
 
@@ -285,7 +287,8 @@ impl Provisioner<'_> {
     }
 
     async fn replace_unknown_members(&mut self, update: &mut Update) -> StepResult<()> {
-        for method in self.list_methods(update, true, false) {
+        // A list would lack the members whose link is in doubt.
+        for method in self.list_methods(update, update.content.unproven_members.is_empty(), false) {
             // The next attempt must be a retry, because only that sends the list again.
             let had_progressed = take(&mut self.has_progressed);
             let response = self.send_member_list(update, method).await?;

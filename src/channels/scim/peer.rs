@@ -301,7 +301,8 @@ impl ScimPeer<'_> {
             return Ok(response);
         }
 
-        let repeated = self.write(method, subject, id, etag, body).await?;
+        // The first request may have changed the version.
+        let repeated = self.write(method, subject, id, None, body).await?;
         self.update_quirks(|quirks| quirks.confirms_without_json |= repeated.may_be_from_proxy());
         Ok(repeated)
     }

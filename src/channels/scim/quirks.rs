@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
-/// All quirks of a destination are forgotten this long after the first, because it may have been upgraded or fixed.
+/// The quirks of a destination are forgotten this long after the first, because it may have been upgraded or fixed.
 const QUIRK_RETENTION: Duration = Duration::from_secs(600);
 
 /// The deviations of one destination.
@@ -74,15 +74,23 @@ struct Entry {
     expires_at: Instant,
 }
 
+impl Entry {
+    fn current_quirks(&self) -> DestinationQuirks {
+        if self.expires_at > Instant::now() {
+            return self.quirks;
+        }
+        // To learn this again, a change would be sent twice, and some destinations would list a member twice.
+        DestinationQuirks { confirms_without_json: self.quirks.confirms_without_json, ..DestinationQuirks::default() }
+    }
+}
+
 /// The quirks of all destinations.
 #[derive(Debug, Default)]
 pub(crate) struct QuirkCache(Mutex<HashMap<DestinationId, Entry>>);
 
 impl QuirkCache {
     pub(super) fn get(&self, destination: DestinationId) -> DestinationQuirks {
-        let entries = self.0.locked();
-        let current = entries.get(&destination).filter(|entry| entry.expires_at > Instant::now());
-        current.map(|entry| entry.quirks).unwrap_or_default()
+        self.0.locked().get(&destination).map(Entry::current_quirks).unwrap_or_default()
     }
 
     /// An update does not extend the entry's life, or a busy destination would keep its quirks for ever.
@@ -93,7 +101,7 @@ impl QuirkCache {
         let mut entries = self.0.locked();
         let entry = entries.entry(destination).or_insert_with(new_entry);
         if entry.expires_at <= now {
-            *entry = new_entry();
+            *entry = Entry { quirks: entry.current_quirks(), ..new_entry() };
         }
         update(&mut entry.quirks);
     }

@@ -157,7 +157,13 @@ pub(super) fn decide(forms: &[Form], progress: &Progress, evidence: Option<Evide
         return forms.first().copied().map_or(Step::Fail, Step::Send);
     };
     let mut later = forms.iter().copied().skip_while(|earlier| *earlier != form).skip(1);
-    let next = later.find(|next| answer != Answer::NoPatch || *next == Form::Put);
+    let next = later.find(|next| match answer {
+        // A destination that refuses every other path may still remove members by value.
+        Answer::NoPatch => matches!(next, Form::MemberValue | Form::Put),
+        // A 500 does not say that the filter is unknown, so it is no reason to risk an emptied group.
+        Answer::ServerError => *next != Form::MemberValue,
+        _ => true,
+    });
 
     // A destination that will not remove a member by name may accept a whole list, and keep that member all the same.
     let is_whole_list = matches!(form, Form::MemberList | Form::Put) && forms.contains(&Form::MemberFilter);
@@ -228,14 +234,15 @@ mod tests {
 
         assert_eq!(step(MEMBERS, &failed, None), Step::Read);
         assert_eq!(step(MEMBERS, &failed, Some(Revoked)), Step::Succeed);
-        assert_eq!(step(MEMBERS, &failed, Some(Remains)), Step::Send(MemberValue));
+        assert_eq!(step(MEMBERS, &failed, Some(Remains)), Step::Send(MemberList));
     }
 
     #[test]
     fn a_whole_list_is_enough_for_hidden_members_only_if_no_member_was_refused() {
         let whole = after(Put, Accepted);
 
-        assert_eq!(step(MEMBERS, &after(MemberFilter, NoPatch), None), Step::Send(Put));
+        assert_eq!(step(MEMBERS, &after(MemberFilter, NoPatch), None), Step::Send(MemberValue));
+        assert_eq!(step(MEMBERS, &after(MemberValue, NoPatch), None), Step::Send(Put));
         assert_eq!(step(MEMBERS, &whole, Some(Hidden)), Step::Succeed);
         assert_eq!(step(MEMBERS, &Progress { was_refused: true, ..whole }, Some(Hidden)), Step::Fail);
     }

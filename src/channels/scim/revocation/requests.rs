@@ -56,11 +56,6 @@ impl Provisioner<'_> {
         self.is_sending_revocation = false;
         let Sent { answer, success } = sent?;
 
-        let lacked_patch = matches!(before, Some((Form::MemberFilter, Answer::NoPatch)));
-        if lacked_patch && form == Form::Put && answer == Answer::Accepted {
-            self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
-        }
-
         let progress = &mut update.link.revocation;
         progress.last = Some((form, answer));
         // A deletion fails for a refusal of its own, and not for one of the forms that stand in for it.
@@ -70,6 +65,11 @@ impl Provisioner<'_> {
             self.take_evidence_from(&response, update, revocation).await?;
         }
         self.note_link(update);
+
+        let lacked_patch = matches!(before, Some((Form::MemberValue, Answer::NoPatch)));
+        if lacked_patch && answer == Answer::Accepted && revocation.evidence != Some(Evidence::Remains) {
+            self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
+        }
         Ok(())
     }
 
@@ -146,7 +146,8 @@ impl Provisioner<'_> {
         let mut success = None;
         while let Some((first, response)) = self.send_next_batch(update).await? {
             let has_worked = answers.iter().any(|answer| matches!(answer, Answer::Accepted | Answer::NotFound));
-            // A repair also removes users who may never have been members, and some destinations refuse that.
+            // A repair also removes users who may never have been members, and some destinations refuse that. If members
+            // are hidden, a plain 400 to the filter itself looks the same, and the manual says so.
             let is_guess = !update.link.members.contains(&first);
             let sent = match response.outcome() {
                 Outcome::Succeeded => accept(update, revocation, response),
