@@ -228,9 +228,9 @@ mod tests {
     }
 
     #[test]
-    fn a_backoff_is_cut_only_until_the_retry_before_a_stall() {
-        let delays = [0, 240, 259, 270, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
-        assert_eq!(delays, [Some(260), Some(20), None, None, None]);
+    fn a_backoff_is_cut_only_until_a_stall() {
+        let delays = [0, 240, 259, 270, 290, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
+        assert_eq!(delays, [Some(260), Some(20), Some(270), Some(270), None, None]);
     }
 
     #[test]
