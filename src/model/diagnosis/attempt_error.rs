@@ -177,7 +177,11 @@ impl AttemptError {
                 "run `postrider doctor` with your service's settings, to check that your signing key is published; if it is, \
                  tell the receiver's operator"
             }
-            (names::SCIM, "301" | "302" | "404" | "405" | "protocol") => {
+            (names::SCIM, "400") => {
+                "read the text of the refusal, which usually names an attribute; correct the account or group, or the \
+                 destination's schema"
+            }
+            (names::SCIM, "301" | "302" | "303" | "307" | "308" | "404" | "405" | "protocol") => {
                 "check the destination's base URL in `postrider scim list`; if it is right, tell the destination's operator"
             }
             (names::SCIM | names::SSF_PUSH, "401") => {

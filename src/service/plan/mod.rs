@@ -1,6 +1,6 @@
 //! Checks the settings and builds the channels from them, before anything starts or is written.
 
-#[cfg(test)]
+#[cfg(all(test, feature = "service"))]
 mod advice;
 pub(crate) mod custom_mail;
 pub(super) mod engine;
