@@ -24,6 +24,7 @@ declare
     shared    uuid[];
     announcements bigint := 0;
     has_account boolean := false;
+    visible   text;
 begin
     if pg_collation_for(account) <> '"default"' then
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
@@ -37,8 +38,17 @@ begin
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
-    -- Earlier releases stored a pasted address with its invisible characters, so both forms count.
-    mailboxes := coalesce(postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox)), '{}');
+    -- Earlier releases stored a pasted address with its invisible characters, so both forms count. But if an account
+    -- has the pasted form, the clean one may be another account's.
+    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
+    visible := nullif(postrider.mail_address(mailbox), mailbox);
+    if visible is not null and to_regnamespace('postrider_identity') is not null then
+        if exists (select from postrider_identity.email_addresses e
+                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null) then
+            visible := null;
+        end if;
+    end if;
+    mailboxes := mailboxes || postrider.lower_forms(visible);
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e

@@ -13,7 +13,12 @@ begin
           from postrider_identity.erase_accounts(account, mailbox collate "default") r;
         return;
     end if;
-    forms := postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
+    -- If an account has the address with its invisible characters, the clean one may be another account's.
+    forms := postrider.lower_forms(mailbox);
+    if not exists (select from postrider_identity.email_addresses e
+                    where lower(e.address) = any (forms) and e.verified_at is not null and e.removed_at is null) then
+        forms := forms || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
+    end if;
     accounts := array(
         select a.id
           from postrider_identity.accounts a

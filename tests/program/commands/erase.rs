@@ -159,3 +159,17 @@ async fn another_spelling_of_an_address_erases_no_other_account() {
     let dry = site.run(&["erase", readable, "--dry-run"]).await;
     assert!(dry.stderr.contains("found the account 7"), "{dry:?}");
 }
+
+/// Earlier releases stored an address with its invisible characters.
+#[tokio::test]
+async fn a_pasted_address_that_an_account_has_erases_no_account_with_the_clean_one() {
+    let site = ApiServer::new().await;
+    let pasted = "\u{200b}ida@rcpt.example";
+    site.sql("select postrider.put_account('8', 'former', 'former@rcpt.example')").await;
+    site.sql(&format!("update postrider_identity.email_addresses set address = '{pasted}' returning address")).await;
+    site.sql("select postrider.put_account('7', 'ida', 'ida@rcpt.example')").await;
+
+    site.run(&["erase", "--address", pasted, "--yes"]).await.ok();
+
+    assert_eq!(site.handles().await, "ida");
+}

@@ -4193,6 +4193,7 @@ declare
     shared    uuid[];
     announcements bigint := 0;
     has_account boolean := false;
+    visible   text;
 begin
     if pg_collation_for(account) <> '"default"' then
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
@@ -4206,8 +4207,17 @@ begin
         raise exception 'postrider: the channels of erase cannot include a built-in one'
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
-    -- Earlier releases stored a pasted address with its invisible characters, so both forms count.
-    mailboxes := coalesce(postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox)), '{}');
+    -- Earlier releases stored a pasted address with its invisible characters, so both forms count. But if an account
+    -- has the pasted form, the clean one may be another account's.
+    mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
+    visible := nullif(postrider.mail_address(mailbox), mailbox);
+    if visible is not null and to_regnamespace('postrider_identity') is not null then
+        if exists (select from postrider_identity.email_addresses e
+                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null) then
+            visible := null;
+        end if;
+    end if;
+    mailboxes := mailboxes || postrider.lower_forms(visible);
     if named is not null and to_regnamespace('postrider_identity') is not null then
         -- Anyone can sign up with another person's address, and then ask to be erased.
         if exists (select from postrider_identity.email_addresses e
@@ -5380,7 +5390,12 @@ begin
           from postrider_identity.erase_accounts(account, mailbox collate "default") r;
         return;
     end if;
-    forms := postrider.lower_forms(mailbox) || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
+    -- If an account has the address with its invisible characters, the clean one may be another account's.
+    forms := postrider.lower_forms(mailbox);
+    if not exists (select from postrider_identity.email_addresses e
+                    where lower(e.address) = any (forms) and e.verified_at is not null and e.removed_at is null) then
+        forms := forms || postrider.lower_forms(nullif(postrider.mail_address(mailbox), mailbox));
+    end if;
     accounts := array(
         select a.id
           from postrider_identity.accounts a
