@@ -1,7 +1,7 @@
 //! Follows each piece of advice that names a setting of `serve`, and runs the checks of its start on the result.
 //!
 //! One setting can need another, so advice to change only the first would lead to a refusal.
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
