@@ -32,18 +32,13 @@ pub(super) const MIN_AFFECTED_RECIPIENTS: i64 = 10;
 /// Only an attempt shows that a fault has ended. Without one just before the stall, a fault of three minutes would
 /// raise a critical alarm after its end. An operator who has chosen a longer first backoff wants no such attempt.
 ///
-/// That attempt counts like any other, so the next backoff would double. It is cut too, or the mail would arrive later
-/// than without the attempt.
+/// That attempt counts like any other, so each later backoff would double. Those therefore take at most as long as the
+/// mail has waited. Otherwise it would arrive later than without the attempt.
 pub fn max_backoff_before_stall(backoff: Backoff, waited: Duration) -> Option<Duration> {
-    if backoff.first > RETRY_BEFORE_STALL {
-        return None;
-    }
+    let until_retry = RETRY_BEFORE_STALL.saturating_sub(waited);
+    let longest = if until_retry > RETRY_BEFORE_STALL_TOLERANCE { until_retry } else { waited };
 
-    let left = RETRY_BEFORE_STALL.saturating_sub(waited);
-    if left > RETRY_BEFORE_STALL_TOLERANCE {
-        return Some(left);
-    }
-    STALL_TIMEOUT.to_std().is_ok_and(|stall| waited < stall).then_some(RETRY_BEFORE_STALL)
+    (backoff.first <= RETRY_BEFORE_STALL).then_some(longest)
 }
 
 /// How well a channel delivers.

@@ -228,16 +228,16 @@ mod tests {
     }
 
     #[test]
-    fn a_backoff_is_cut_only_until_a_stall() {
-        let delays = [0, 240, 259, 270, 290, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
-        assert_eq!(delays, [Some(260), Some(20), Some(270), Some(270), None, None]);
+    fn a_backoff_ends_before_a_stall_and_later_within_the_time_so_far() {
+        let delays = [0, 240, 259, 270, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
+        assert_eq!(delays, [260, 20, 269, 280, 3610].map(Some));
     }
 
     #[test]
     fn the_time_until_a_stall_counts_from_the_end_of_a_delay() {
         let delayed = |age| AttemptInfo { delay: Duration::from_secs(3600), ..reset_at(age) };
         let delays = [60, 1000, 3660, 3900].map(|age| max_delay(delayed(age), RetryPace::BeforeStall));
-        assert_eq!(delays, [Some(200), None, Some(200), None]);
+        assert_eq!(delays, [200, 1010, 200, 310].map(Some));
     }
 
     #[test]
