@@ -4208,12 +4208,16 @@ begin
             using errcode = 'invalid_parameter_value', hint = 'Name only channels of your own whose subjects are accounts.';
     end if;
     -- Earlier releases stored a pasted address with its invisible characters, so both forms count. But if an account
-    -- has the pasted form, the clean one may be another account's.
+    -- has the pasted form, the clean one may be another account's. A later call can no longer tell.
     mailboxes := coalesce(postrider.lower_forms(mailbox), '{}');
     visible := nullif(postrider.mail_address(mailbox), mailbox);
     if visible is not null and to_regnamespace('postrider_identity') is not null then
         if exists (select from postrider_identity.email_addresses e
-                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null) then
+                    where lower(e.address) = any (mailboxes) and e.verified_at is not null and e.removed_at is null
+                      and exists (select from postrider_identity.email_addresses other
+                                   where lower(other.address) = any (postrider.lower_forms(visible))
+                                     and other.verified_at is not null and other.removed_at is null
+                                     and other.account_id <> e.account_id)) then
             visible := null;
         end if;
     end if;
