@@ -76,6 +76,8 @@ pub(super) struct Scheduler {
     /// The time from which a claim may prefer the latest mail. `None` unless the last claim left a backlog.
     prefer_latest_from: Option<Instant>,
     latest_cooldown_until: Option<Instant>,
+    /// The last claim of the longest due mail has filled all free slots.
+    has_mail_backlog: bool,
     next_poll_at: Option<Instant>,
     busy_polling: BusyPolling,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
@@ -185,15 +187,20 @@ impl Scheduler {
         leases
     }
 
-    /// Frees the slot of a success before it is stored, unless other deliveries or replicas wait for that write, as a
-    /// person's next mail would.
+    /// Frees the slot of a success before it is stored, unless other deliveries or replicas wait for that write.
+    ///
+    /// A person's next mail waits for it too, so mail is gathered only in a backlog. A body with files counts against the room
+    /// for such bodies until the write, so it is never gathered.
     pub(super) fn try_free_slot_early(&mut self, ended: &Ended<Effect>, now: Instant) -> bool {
         let SchedulerPolicy { limits, is_adaptive, .. } = self.policy;
-        let waits = is_adaptive
+        let Some(InFlightAttempt { facts, .. }) = self.attempts.get(&ended.token) else { return false };
+
+        let is_small_mail_in_backlog = self.has_mail_backlog && BodySize::of(facts.body_bytes) == BodySize::Small;
+        let waits = (is_adaptive || is_small_mail_in_backlog)
             && limits.owner_in_flight.or(limits.hold_after).is_none()
             && ended.verdict == Verdict::Succeeded
             && !ended.ordered
-            && self.attempts.get(&ended.token).is_some_and(|attempt| !attempt.facts.is_suspect)
+            && !facts.is_suspect
             && !self.turns.receiver_mut(&ended.owner).is_some_and(|receiver| receiver.is_paused);
         if waits {
             self.free_slot(ended.token, Some(ended), now);
@@ -389,6 +396,32 @@ mod tests {
         assert!(!may_wait(adaptive_scheduler(), Verdict::Succeeded, true));
         assert!(!may_wait(adaptive_scheduler(), Verdict::Failed { reason: Reason::Connection }, false));
         assert!(!may_wait(mail_scheduler(32), Verdict::Succeeded, false));
+    }
+
+    /// Runs a claim for `slots` that finds one mail with a body of this size.
+    fn claim_one_mail(scheduler: &mut Scheduler, slots: usize, body_bytes: i32) -> Lease {
+        let now = Instant::now();
+        let lease = simulation::fake_lease(0, 0, uuid::Uuid::new_v4().as_u128());
+        let claimed = vec![ClaimedDelivery { lease, facts: ClaimedRowFacts { body_bytes, ..Default::default() } }];
+
+        let mut claim = scheduler.begin_claim(slots, postrider_actors::Search::All, now);
+        let leased = LeaseResult { claimed, facts: ChannelFacts::default(), singles_left: false, searched_at: None };
+        scheduler.apply_result(&mut claim, StatementResult::Leased(leased), now);
+        scheduler.finish_claim(claim, LEASE_DURATION, now).remove(0)
+    }
+
+    #[test]
+    fn the_success_of_a_small_mail_is_gathered_until_the_backlog_ends() {
+        let scheduler = &mut mail_scheduler(32);
+        let is_gathered = |scheduler: &mut Scheduler, slots, body_bytes| {
+            let ended = claim_one_mail(scheduler, slots, body_bytes).ended(Verdict::Succeeded);
+            scheduler.try_free_slot_early(&ended, Instant::now())
+        };
+
+        assert!(!is_gathered(scheduler, 32, 0), "a single reset");
+        assert!(is_gathered(scheduler, 1, 0), "a backlog");
+        assert!(!is_gathered(scheduler, 1, MEDIUM_BODY_BYTES + 1), "a mail with files");
+        assert!(!is_gathered(scheduler, 32, 0), "the backlog has ended");
     }
 
     #[test]

@@ -342,7 +342,11 @@ impl Scheduler {
         if claim.preference == OwnerPreference::Latest {
             let took = now - claim.began;
             self.latest_cooldown_until = Some(now + took);
-        } else if self.policy.is_mail && claim.is_full() {
+            return;
+        }
+
+        self.has_mail_backlog = self.policy.is_mail && claim.is_full();
+        if self.has_mail_backlog {
             self.prefer_latest_from = Some(self.latest_cooldown_until.unwrap_or(now));
         }
     }
