@@ -21,7 +21,9 @@ struct AttemptState {
     send_timeout: Duration,
     recording_margin: Duration,
     backoff: Backoff,
+    slots_per_sender: usize,
     deadlines: Mutex<AttemptDeadlines>,
+    /// The attempt offers its slot to another delivery.
     extended: Notify,
     keeps_slot: AtomicBool,
     min_retry_wait: Mutex<Duration>,
@@ -68,6 +70,7 @@ impl RunningAttempt {
             send_timeout: config.send_timeout,
             recording_margin: config.recording_margin,
             backoff: config.backoff,
+            slots_per_sender: config.slots_per_sender.get(),
             deadlines: Mutex::new(deadlines),
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
@@ -202,6 +205,16 @@ pub fn set_max_retry_wait(running: &RunningAttempt, wait: Duration) {
 /// The backoff of the attempt's channel.
 pub fn channel_backoff(running: &RunningAttempt) -> Backoff {
     running.0.backoff
+}
+
+/// The slots of both senders of the attempt's channel.
+pub fn channel_slots(running: &RunningAttempt) -> usize {
+    running.0.slots_per_sender.saturating_mul(2)
+}
+
+/// Gives the attempt's slot to another delivery, as an extension does.
+pub fn give_slot_away(running: &RunningAttempt) {
+    running.0.extended.notify_one();
 }
 
 /// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].

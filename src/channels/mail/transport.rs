@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use postrider_actors::internal::{attempt_deadline, attempt_start, channel_backoff, set_max_retry_wait};
+use postrider_actors::internal::{
+    attempt_deadline, attempt_start, channel_backoff, channel_slots, give_slot_away, set_max_retry_wait,
+};
 use postrider_actors::{
     Attempted, DeliveryId, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport,
 };
@@ -140,6 +142,14 @@ impl AttemptContext for MailAttempt<'_> {
                 None
             }
         }
+    }
+
+    fn channel_slots(&self) -> Option<usize> {
+        self.running.map(channel_slots)
+    }
+
+    fn give_slot_away(&self) {
+        self.running.inspect(|running| give_slot_away(running));
     }
 
     fn set_retry_pace(&self, pace: RetryPace) {

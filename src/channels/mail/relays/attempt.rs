@@ -193,6 +193,14 @@ pub(crate) trait AttemptContext: Send + Sync {
         None
     }
 
+    /// The slots of the attempt's channel in this process.
+    fn channel_slots(&self) -> Option<usize> {
+        None
+    }
+
+    /// Lets the channel begin another attempt beside this one.
+    fn give_slot_away(&self) {}
+
     /// Sets how soon the next attempt may follow, if this one ends now without success.
     fn set_retry_pace(&self, _pace: RetryPace) {}
 

@@ -37,6 +37,8 @@ pub(super) struct SmtpConnection {
     /// The extensions that the relay offers. With TLS, only the list that it gave under TLS counts (RFC 3207 4.2).
     pub(super) extensions: EhloResponse<String>,
     pub(super) state: TransactionState,
+    /// The relay has accepted the last message without a delay.
+    pub(super) was_quick: bool,
 }
 
 /// How the last transaction has left a connection.
@@ -46,6 +48,8 @@ pub(super) enum TransactionState {
     Ready,
     /// The relay refused it, and may remember its sender until RSET (RFC 5321 4.1.1.5).
     Refused,
+    /// The relay accepted its message, and has the envelope of the next. The replies to that are still to be read.
+    EnvelopeSent,
     /// It is in flight or was broken off, so the connection cannot carry another.
     Busy,
 }
@@ -99,7 +103,7 @@ impl RelayConnector {
         deadline: Instant,
     ) -> Result<SmtpConnection, RelaySendError> {
         let (client, extensions) = self.open_session(relay, deadline).await?;
-        let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready };
+        let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready, was_quick: false };
         let credentials = if token.is_some() { token } else { read_credentials(relay)? };
         let Some(credentials) = credentials else { return Ok(connection) };
         let Err(reason) = self.log_in(&mut connection, &credentials, deadline).await else { return Ok(connection) };
@@ -289,5 +293,6 @@ pub(super) fn connection_from_stream(stream: impl Stream + 'static, capabilities
         client: new_client(GuardedStream::after_start_tls(Box::new(stream))),
         extensions,
         state: TransactionState::Ready,
+        was_quick: false,
     }
 }

@@ -17,8 +17,13 @@ const BLOCK_WRITE_TIMEOUT: Duration = Duration::from_secs(180);
 
 impl SmtpConnection {
     /// Sends the message with its final dot, and doubles each dot at the start of a line (RFC 5321 4.5.2). A message that
-    /// fits one block goes out in one write.
-    pub(super) async fn write_data(&mut self, bytes: &[u8], deadline: &AttemptDeadline<'_>) -> Result<(), Reason> {
+    /// fits one block goes out in one write. The commands in `next` travel behind the dot.
+    pub(super) async fn write_data(
+        &mut self,
+        bytes: &[u8],
+        next: &str,
+        deadline: &AttemptDeadline<'_>,
+    ) -> Result<(), Reason> {
         let mut block = Vec::new();
         for line in without_last_line_end(bytes).split_inclusive(|byte| *byte == b'\n') {
             if block.len() >= WRITE_BLOCK_BYTES {
@@ -33,6 +38,7 @@ impl SmtpConnection {
             block.extend_from_slice(line);
         }
         block.extend_from_slice(b"\r\n.\r\n");
+        block.extend_from_slice(next.as_bytes());
         self.write_block(&block, deadline).await
     }
 
@@ -117,7 +123,7 @@ mod tests {
         };
         let deadline = AttemptDeadline::start(context, INITIAL_TIMEOUT);
         let client = async {
-            connection.write_data(bytes, &deadline).await?;
+            connection.write_data(bytes, "", &deadline).await?;
             connection.read_final_reply(&deadline).await
         };
         let end =

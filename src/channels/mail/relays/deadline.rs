@@ -17,6 +17,7 @@ pub(super) struct AttemptDeadline<'a> {
     pub(super) context: &'a dyn AttemptContext,
     /// The time that an attempt has unless it is extended.
     pub(super) base_timeout: Duration,
+    began: Instant,
     deadlines: Mutex<Deadlines>,
     /// Held during an extension, so that the two futures do not both ask for it.
     extension_lock: tokio::sync::Mutex<()>,
@@ -40,7 +41,18 @@ impl<'a> AttemptDeadline<'a> {
             attempt = attempt.min(granted_end);
         }
         let deadlines = Deadlines { attempt, step: now };
-        Self { context, base_timeout, deadlines: Mutex::new(deadlines), extension_lock: tokio::sync::Mutex::new(()) }
+        Self {
+            context,
+            base_timeout,
+            began: now,
+            deadlines: Mutex::new(deadlines),
+            extension_lock: tokio::sync::Mutex::new(()),
+        }
+    }
+
+    /// Shortly after this time, the attempt is extended and gives its slot away.
+    pub(super) fn slot_held_until(&self) -> Instant {
+        self.began + self.base_timeout * 3 / 8
     }
 
     /// No message begins later, because one whose reply comes too late is sent again.

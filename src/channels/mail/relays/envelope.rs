@@ -1,7 +1,7 @@
 //! Sends the commands before a message, MAIL, RCPT and DATA, and matches each reply to its command.
 //!
-//! A relay that offers PIPELINING gets them in one write, and answers in the same order (RFC 2920 3). A group never holds
-//! commands of two messages, and the connection is used again only after every reply of the group has been read.
+//! A relay that offers PIPELINING gets them in one write, and answers in the same order (RFC 2920 3). The group may travel
+//! behind the previous message: see `line`. The connection is used again only after every reply of the group has been read.
 
 use std::time::Duration;
 
@@ -10,10 +10,40 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::time::Instant;
 
 use super::connection::{SmtpConnection, TransactionState, with_stage_timeout};
+use super::data;
 use super::judge::{RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply, is_session_failure};
+use crate::channels::mail::{EmailAddress, Message};
 
 /// The only reply to DATA that allows the message (RFC 5321 4.1.1.4).
 const START_MAIL_INPUT_CODE: u16 = 354;
+
+pub(super) const DATA_COMMAND: &str = "DATA\r\n";
+
+/// All that the commands say about a message.
+#[derive(Clone)]
+pub(super) struct Envelope {
+    pub(super) from: EmailAddress,
+    pub(super) to: EmailAddress,
+    pub(super) size: usize,
+    pub(super) is_8bit: bool,
+    pub(super) needs_smtputf8: bool,
+}
+
+impl Envelope {
+    pub(super) fn of(message: &Message) -> Self {
+        Self {
+            from: message.from().clone(),
+            to: message.to().clone(),
+            size: data::message_size(message.bytes()),
+            is_8bit: !message.bytes().is_ascii(),
+            needs_smtputf8: message.needs_smtputf8(),
+        }
+    }
+
+    pub(super) fn has_same_recipient(&self, other: &Self) -> bool {
+        self.to == other.to
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SmtpVerb {
@@ -53,18 +83,21 @@ impl SmtpConnection {
         rcpt: &str,
         timeouts: EnvelopeTimeouts,
     ) -> Result<(), RelaySendError> {
-        let needs_reset = std::mem::replace(&mut self.state, TransactionState::Busy) == TransactionState::Refused;
+        let state = std::mem::replace(&mut self.state, TransactionState::Busy);
+        let needs_reset = state == TransactionState::Refused;
         let commands = [
             (SmtpVerb::Rset, "RSET\r\n"),
             (SmtpVerb::Mail, mail),
             (SmtpVerb::Rcpt, rcpt),
-            (SmtpVerb::Data, "DATA\r\n"),
+            (SmtpVerb::Data, DATA_COMMAND),
         ];
         let commands = &commands[usize::from(!needs_reset)..];
         let is_pipelined = self.extensions.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
+        let unsent_group = Some(group.as_str()).filter(|_| state != TransactionState::EnvelopeSent);
+
         for (index, (verb, line)) in commands.iter().enumerate() {
-            let unsent = if is_pipelined { (index == 0).then_some(group.as_str()) } else { Some(*line) };
+            let unsent = if is_pipelined { unsent_group.filter(|_| index == 0) } else { Some(*line) };
             let reply = if index == 0 { timeouts.first_reply } else { timeouts.reply };
             let reason = match self.send_and_read_reply(unsent, EnvelopeTimeouts { reply, ..timeouts }).await {
                 Ok(code) if verb.is_accepted_by(code) => continue,

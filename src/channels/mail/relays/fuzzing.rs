@@ -53,7 +53,7 @@ impl Session {
             Err(error) => return Outcome::retry(error.reason),
         };
         extensions.capabilities &= !EXT_PIPELINING;
-        let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready };
+        let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready, was_quick: false };
         let login = Credentials::Plain { username: "mailer".into(), secret: "secret".into() };
         if let Err(reason) = self.0.log_in(&mut connection, &login, deadline).await {
             return Outcome::retry(reason);
@@ -61,7 +61,9 @@ impl Session {
         let (reply, attempt_deadline) =
             (self.0.stage_timeouts.reply, AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10)));
         match connection
-            .send_message(message, EnvelopeTimeouts { first_reply: reply, reply, deadline }, &attempt_deadline)
+            .send_message(message, EnvelopeTimeouts { first_reply: reply, reply, deadline }, &attempt_deadline, |_| {
+                None
+            })
             .await
         {
             Ok(_) => Outcome::Succeeded,

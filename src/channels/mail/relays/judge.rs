@@ -147,6 +147,16 @@ impl RelaySendError {
             && matches!(self.hint, None | Some(RefusalHint::Limit(RelayLimit::Quota)))
     }
 
+    /// Whether a relay that does not understand an envelope behind a message may have caused this. It could refuse the leader's
+    /// message or the follower's MAIL, or lose the follower's commands. In each case it does not have the message.
+    pub(super) fn may_be_caused_by_pair(&self, is_leader: bool, is_follower: bool) -> bool {
+        match self.step {
+            SmtpStep::EndOfData => is_leader && self.is_permanent() && !self.is_about_mailbox(),
+            SmtpStep::Mail => is_follower && !self.is_4xx(),
+            _ => is_follower && self.is_stale && !self.is_4xx(),
+        }
+    }
+
     pub(super) fn is_about_mailbox(&self) -> bool {
         self.step > SmtpStep::Mail && matches!(self.hint, Some(RefusalHint::NoMailbox | RefusalHint::MailboxFull))
     }

@@ -2,7 +2,7 @@
 //! for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
-//! -> for each relay a `relay_attempt`: `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up,
+//! -> for each relay a `relay_attempt`: `line` and `budget` (whose turn it is) -> `pool` (a kept connection) or `connection` (look-up,
 //! connect, TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT, DATA) and `data` (the message) ->
 //! `blame` and `judge`. `guard` sits between mail-send and the relay and lets only whole, bounded, well-formed replies through.
 //! For a provider, `api` takes the place of `connection` and `transaction`.
@@ -25,6 +25,7 @@ mod guard;
 mod hint;
 mod judge;
 mod limit;
+mod line;
 mod login;
 #[cfg(any(test, fuzzing))]
 mod model;

@@ -59,8 +59,10 @@ pub async fn check_matching(choices: &[u8]) {
                 let (reply, deadline) =
                     (Duration::from_secs(4), AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(60)));
                 let timeouts = EnvelopeTimeouts { first_reply: reply, reply, deadline: deadline.latest_send_start() };
-                let result =
-                    connection.send_message(&numbered_message(current.get()), timeouts, &deadline).await.map(drop);
+                let result = connection
+                    .send_message(&numbered_message(current.get()), timeouts, &deadline, |_| None)
+                    .await
+                    .map(drop);
                 let expected = expected_outcome.get();
                 assert_eq!(Some(result.map_err(|refused| refused.reason)), expected.result);
                 let is_open =

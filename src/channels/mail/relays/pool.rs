@@ -60,6 +60,11 @@ impl<C> Pool<C> {
         None
     }
 
+    /// Whether the connection may carry a further message after the one that it begins now.
+    pub(super) fn allows_another(&self, pooled: &PooledConnection<C>) -> bool {
+        pooled.messages + 1 < self.limits.messages && pooled.opened.elapsed() < self.limits.age
+    }
+
     pub(super) fn idle_count(&self, relay: usize) -> usize {
         self.lock_idle(relay).len()
     }

@@ -5,13 +5,15 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
-use super::attempt::MailProfile;
+use super::attempt::{MailProfile, Priority};
 use super::budget::{AdmissionDecision, RefusalAction, RelayBudget, TicketGuard};
+use super::connection::SmtpConnection;
 use super::deadline::AttemptDeadline;
-use super::envelope::EnvelopeTimeouts;
+use super::envelope::{Envelope, EnvelopeTimeouts};
 use super::hint::RefusalHint;
 use super::judge::{Blame, RefusalVerdict, RelaySendError, SmtpStep, is_session_failure};
 use super::limit::RelayLimit;
+use super::line::{Line, Position};
 use super::pool::PooledConnection;
 use super::relay_order::DEMOTION_PERIOD;
 use super::send::Smtp;
@@ -19,9 +21,9 @@ use super::session::RelaySession;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::{BULK_LIMIT, RELAY_BUSY};
-use crate::model::receipt::Receipt;
+use crate::model::receipt::{ProviderMessageId, Receipt};
 use crate::outbound::set_receipt;
-use crate::queue::READ_RETRY_DELAY;
+use crate::queue::{MEDIUM_BODY_BYTES, READ_RETRY_DELAY};
 use crate::telemetry::metrics::{self, RelayList};
 
 /// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
@@ -36,6 +38,8 @@ const MAX_REFUSALS_PER_SESSION: u32 = 3;
 const BUSY_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The wait of bulk mail above the day's limit, which is counted by the hour.
 const BULK_LIMIT_RETRY_DELAY: Duration = Duration::from_secs(3600);
+
+type Pooled = PooledConnection<RelaySession>;
 
 /// A message at one relay.
 pub(super) struct RelayAttempt<'a> {
@@ -105,6 +109,15 @@ pub(super) enum OutcomeRank {
     Last,
 }
 
+/// The terms of one turn at the relay.
+#[derive(Clone, Copy)]
+struct Offer<'a> {
+    uses_pool: bool,
+    /// The mail has not needed a new connection yet.
+    is_first: bool,
+    position: Option<&'a Position<'a, Pooled>>,
+}
+
 /// The end of one turn at the relay.
 enum OfferOutcome {
     Done(RelayOutcome),
@@ -112,6 +125,8 @@ enum OfferOutcome {
     NeedsPooledConnection,
     /// The pooled connection has ended, or may have carried all that the relay allows in a session.
     NeedsNewConnection,
+    /// The mail led or followed another, and the relay may have refused it only for that.
+    FailedInPair,
 }
 
 impl RelayAttempt<'_> {
@@ -140,10 +155,13 @@ impl RelayAttempt<'_> {
         outcome
     }
 
+    fn rate_interval(&self) -> Option<Duration> {
+        self.smtp.relays[self.relay].rate().interval().or(self.smtp.rate.interval())
+    }
+
     /// Waits until the stated rate allows a message.
     async fn wait_for_rate_limit(&self, until: Instant) -> Result<(), RelayOutcome> {
-        let interval = self.smtp.relays[self.relay].rate().interval().or(self.smtp.rate.interval());
-        let (Some(interval), Some(reads)) = (interval, self.deadline.context.database()) else {
+        let (Some(interval), Some(reads)) = (self.rate_interval(), self.deadline.context.database()) else {
             return Ok(());
         };
         match self.budget.shared.wait_for_turn(reads, interval, self.mail.priority, until).await {
@@ -165,33 +183,80 @@ impl RelayAttempt<'_> {
         self.time_budget * 3 / 8
     }
 
+    fn line(&self) -> &Line<Pooled> {
+        &self.smtp.coordinator.lines[self.relay]
+    }
+
+    /// `None` if the mail neither leads nor follows. At a stated rate, the saved time would gain nothing.
+    fn position_in_line(&self) -> Option<Position<'_, Pooled>> {
+        let slots = self.deadline.context.channel_slots()?;
+        let takes_part = !self.mail.priority.is_bulk() && self.rate_interval().is_none();
+        takes_part.then(|| self.line().position(slots, self.deadline.slot_held_until()))
+    }
+
+    /// Returns the connection on which a leader has sent this mail's envelope, if one has.
+    async fn wait_in_line(&self, position: Option<&Position<'_, Pooled>>) -> Option<Pooled> {
+        let is_fresh = self.mail.priority == Priority::Fresh;
+        position?.wait(&Envelope::of(self.message), is_fresh, || self.deadline.context.give_slot_away()).await
+    }
+
     async fn wait_and_offer(&self) -> RelayOutcome {
         let budget = self.budget;
         let ticket = budget.admission().issue_ticket(self.mail, self.has_fallback, Instant::now());
         let mut guard = TicketGuard { budget, ticket };
+
+        let position = self.position_in_line();
+        let mut followed = self.wait_in_line(position.as_ref()).await;
         let admit_by = self.deadline.step_deadline(self.short_timeout().min(MAX_ADMISSION_WAIT));
         if let Err(outcome) = self.wait_for_rate_limit(admit_by).await {
             return outcome;
         }
-        let (mut uses_pool, mut is_first_offer) = (true, true);
+
+        let mut offer = Offer { uses_pool: true, is_first: true, position: position.as_ref() };
+        let mut has_failed_in_pair = false;
         while Instant::now() <= admit_by + self.time_budget {
-            let idle = move || if uses_pool { self.smtp.coordinator.pool.idle_count(self.relay) } else { 0 };
-            match guard.wait_for_admission(admit_by, idle).await {
+            match self.wait_for_admission(&mut guard, offer, followed.is_some(), admit_by).await {
                 AdmissionDecision::Admit => {}
                 AdmissionDecision::Wait => break,
                 AdmissionDecision::Failed(error) => return RelayOutcome::Refused(error, RefusalVerdict::TryNextRelay),
                 AdmissionDecision::LoginPaused(error, rest) => return RelayOutcome::LoginPaused(error, rest),
             }
-            let offered = self.offer_message(&mut guard, uses_pool, is_first_offer).await;
+
+            let offered = self.offer_message(&mut guard, offer, followed.take()).await;
             budget.update_and_notify(|admission, _| admission.release(&mut guard.ticket));
-            uses_pool = match offered {
+            if has_failed_in_pair && matches!(offered, OfferOutcome::Done(RelayOutcome::Accepted)) {
+                self.pause_pairs();
+            }
+
+            has_failed_in_pair |= matches!(offered, OfferOutcome::FailedInPair);
+            offer.uses_pool = match offered {
                 OfferOutcome::Done(outcome) => return outcome,
                 OfferOutcome::NeedsPooledConnection => true,
-                OfferOutcome::NeedsNewConnection => false,
+                OfferOutcome::NeedsNewConnection | OfferOutcome::FailedInPair => false,
             };
-            is_first_offer &= uses_pool;
+            offer.is_first &= offer.uses_pool;
         }
-        let mut admission = budget.admission();
+        self.defer(&guard)
+    }
+
+    async fn wait_for_admission(
+        &self,
+        guard: &mut TicketGuard<'_>,
+        offer: Offer<'_>,
+        is_follower: bool,
+        until: Instant,
+    ) -> AdmissionDecision {
+        if is_follower {
+            self.budget.admission().admit_follower(&mut guard.ticket, Instant::now());
+            return AdmissionDecision::Admit;
+        }
+        let idle = move || if offer.uses_pool { self.smtp.coordinator.pool.idle_count(self.relay) } else { 0 };
+        guard.wait_for_admission(until, idle).await
+    }
+
+    /// The outcome of a mail whose turn has not come.
+    fn defer(&self, guard: &TicketGuard<'_>) -> RelayOutcome {
+        let mut admission = self.budget.admission();
         let now = Instant::now();
         let stays_stopped = admission.is_paused(&self.mail, now + BUSY_RETRY_DELAY);
         let max_wait = if stays_stopped { self.deadline.context.info().throttled_delay() } else { BUSY_RETRY_DELAY };
@@ -199,65 +264,124 @@ impl RelayAttempt<'_> {
         RelayOutcome::Deferred(admission.reason_to_wait(&self.mail, now), None, wait)
     }
 
-    /// Offers the message over a pooled connection, or else over a new one.
-    async fn offer_message(&self, guard: &mut TicketGuard<'_>, uses_pool: bool, is_first_offer: bool) -> OfferOutcome {
+    /// Offers the message over the connection that it has `followed` on, or over a pooled one, or else over a new one.
+    async fn offer_message(
+        &self,
+        guard: &mut TicketGuard<'_>,
+        offer: Offer<'_>,
+        followed: Option<Pooled>,
+    ) -> OfferOutcome {
         let began = Instant::now();
-        let mut pooled = match self.acquire_connection(uses_pool).await {
+        let is_follower = followed.is_some();
+        let acquired = match followed {
+            Some(pooled) => Ok(pooled),
+            None => self.acquire_connection(offer.uses_pool).await,
+        };
+        let mut pooled = match acquired {
             Ok(pooled) => pooled,
             Err(error) => return self.handle_refusal(guard, error),
         };
         guard
             .budget
             .update_and_notify(|admission, _| admission.observe_connection(&mut guard.ticket, !pooled.is_reused()));
-        let reply = self.smtp.connector.stage_timeouts.reply;
-        let first_reply = if pooled.is_reused() { reply.min(self.short_timeout()) } else { reply };
-        let timeouts = EnvelopeTimeouts { first_reply, reply, deadline: self.deadline.step_deadline(self.time_budget) };
-        let sending = pooled.connection.send_message(&self.smtp.connector, self.message, timeouts, self.deadline);
-        let offered = match self.demote_relay_if_slow(sending).await {
-            Ok(provider_message_id) => {
-                set_receipt(Receipt { relay: self.smtp.relays[self.relay].to_string(), provider_message_id });
-                guard.budget.admission().observe_acceptance(&guard.ticket);
-                guard.budget.refusals().observe_acceptance(&self.mail, began);
-                self.smtp.relay_order.mark_healthy(self.relay);
-                OfferOutcome::Done(RelayOutcome::Accepted)
-            }
+
+        let leader = offer.position.filter(|_| offer.is_first && self.may_lead(&pooled));
+        let mut follower = None;
+        let next_commands = |connection: &SmtpConnection| {
+            let leader = leader?;
+            self.deadline.context.give_slot_away();
+            let (next, commands) = leader.take_follower(|envelope| connection.command_group(envelope))?;
+            follower = Some(next);
+            Some(commands)
+        };
+        let timeouts = self.envelope_timeouts(&pooled);
+        let connector = &self.smtp.connector;
+        let sending = pooled.connection.send_message(connector, self.message, timeouts, self.deadline, next_commands);
+        let result = self.demote_relay_if_slow(sending).await;
+
+        let is_leader = follower.is_some();
+        let offered = match result {
+            Ok(provider_message_id) => self.handle_acceptance(guard, provider_message_id, began),
             Err(error) if error.reason == Reason::Database => {
                 OfferOutcome::Done(RelayOutcome::Deferred(error.reason, None, BUSY_RETRY_DELAY))
             }
+            Err(error) if error.may_be_caused_by_pair(is_leader, is_follower) => OfferOutcome::FailedInPair,
             Err(error) if pooled.is_reused() && error.is_stale => OfferOutcome::NeedsNewConnection,
-            Err(error) if is_first_offer && pooled.messages > pooled.refusals && error.is_possible_session_limit() => {
+            Err(error) if offer.is_first && pooled.messages > pooled.refusals && error.is_possible_session_limit() => {
                 OfferOutcome::NeedsNewConnection
             }
             Err(error) => {
+                // The mail is in doubt, so it cannot show by a second offer whether the pair was the cause.
+                if is_leader && error.code().is_none() {
+                    self.pause_pairs();
+                }
                 pooled.refusals += 1;
                 self.handle_refusal(guard, error)
             }
         };
-        if pooled.connection.is_reusable() {
-            self.release_or_close(pooled, matches!(offered, OfferOutcome::NeedsNewConnection)).await;
+
+        if let (Some(leader), Some(follower), OfferOutcome::Done(RelayOutcome::Accepted)) = (leader, follower, &offered)
+        {
+            pooled.messages += 1;
+            leader.hand_over(follower, pooled);
+        } else if pooled.connection.is_reusable() {
+            self.release_or_close(
+                pooled,
+                !matches!(offered, OfferOutcome::Done(_) | OfferOutcome::NeedsPooledConnection),
+            )
+            .await;
         }
         offered
     }
 
-    async fn release_or_close(&self, pooled: PooledConnection<RelaySession>, is_replaced: bool) {
-        let (coordinator, relay) = (&self.smtp.coordinator, self.relay);
-        let is_worn_out = match &pooled.connection {
-            RelaySession::Smtp(connection) => {
-                pooled.refusals >= MAX_REFUSALS_PER_SESSION
-                    || (connection.client.stream.is_exim && pooled.messages + 1 >= MAX_MESSAGES_PER_EXIM_SESSION)
-            }
-            RelaySession::Api(_) => false,
-        };
+    fn envelope_timeouts(&self, pooled: &Pooled) -> EnvelopeTimeouts {
+        let reply = self.smtp.connector.stage_timeouts.reply;
+        let first_reply = if pooled.is_reused() { reply.min(self.short_timeout()) } else { reply };
+        EnvelopeTimeouts { first_reply, reply, deadline: self.deadline.step_deadline(self.time_budget) }
+    }
+
+    /// Whether this mail may take a follower. One with files would keep the follower waiting.
+    fn may_lead(&self, pooled: &Pooled) -> bool {
+        matches!(&pooled.connection, RelaySession::Smtp(connection) if connection.can_lead())
+            && self.message.bytes().len() <= MEDIUM_BODY_BYTES as usize
+            && self.smtp.coordinator.pool.allows_another(pooled)
+            && !is_worn_out(pooled)
+            && self.line().wants_leaders()
+            && self.budget.admission().has_spare_capacity(&self.mail, Instant::now())
+    }
+
+    fn pause_pairs(&self) {
+        if self.line().pause() {
+            tracing::info!(relay = self.relay, "a mail relay may mishandle pipelined mail, so it gets none for 10 min");
+        }
+    }
+
+    fn handle_acceptance(
+        &self,
+        guard: &TicketGuard<'_>,
+        provider_message_id: Option<ProviderMessageId>,
+        began: Instant,
+    ) -> OfferOutcome {
+        set_receipt(Receipt { relay: self.smtp.relays[self.relay].to_string(), provider_message_id });
+        guard.budget.admission().observe_acceptance(&guard.ticket);
+        guard.budget.refusals().observe_acceptance(&self.mail, began);
+        self.smtp.relay_order.mark_healthy(self.relay);
+        OfferOutcome::Done(RelayOutcome::Accepted)
+    }
+
+    async fn release_or_close(&self, pooled: Pooled, is_replaced: bool) {
+        let coordinator = &self.smtp.coordinator;
+        let idle = coordinator.pool.idle_count(self.relay);
         let is_done = is_replaced
-            || is_worn_out
-            || self.budget.admission().connections.surplus(coordinator.pool.idle_count(relay), Instant::now()) > 0;
-        let unwanted = if is_done { Some(pooled.connection) } else { coordinator.pool.release(relay, pooled) };
+            || is_worn_out(&pooled)
+            || self.budget.admission().connections.surplus(idle, Instant::now()) > 0;
+        let unwanted = if is_done { Some(pooled.connection) } else { coordinator.pool.release(self.relay, pooled) };
         if let Some(connection) = unwanted {
             connection.quit().await;
         }
     }
 
-    async fn acquire_connection(&self, uses_pool: bool) -> Result<PooledConnection<RelaySession>, RelaySendError> {
+    async fn acquire_connection(&self, uses_pool: bool) -> Result<Pooled, RelaySendError> {
         let (Smtp { coordinator, connector, relays, .. }, relay) = (self.smtp, self.relay);
         for expired in coordinator.pool.evict(relay, 0) {
             expired.quit().await;
@@ -329,4 +453,11 @@ impl RelayAttempt<'_> {
             until = Instant::now() + DEMOTION_PERIOD / 2;
         }
     }
+}
+
+/// Whether the message that the connection carries now must be its last, for the relay's sake.
+fn is_worn_out(pooled: &Pooled) -> bool {
+    let RelaySession::Smtp(connection) = &pooled.connection else { return false };
+    pooled.refusals >= MAX_REFUSALS_PER_SESSION
+        || (connection.client.stream.is_exim && pooled.messages + 1 >= MAX_MESSAGES_PER_EXIM_SESSION)
 }

@@ -44,18 +44,19 @@ impl RelaySession {
         }
     }
 
-    /// Sends a message once. The `timeouts` are those of SMTP's envelope.
+    /// Sends a message once. The `timeouts` and `next_commands` concern only SMTP.
     pub(super) async fn send_message(
         &mut self,
         connector: &RelayConnector,
         message: &Message,
         timeouts: EnvelopeTimeouts,
         deadline: &AttemptDeadline<'_>,
+        next_commands: impl FnOnce(&SmtpConnection) -> Option<String>,
     ) -> Result<Option<ProviderMessageId>, RelaySendError> {
         // The history must not show an earlier relay's code beside this one's error.
         set_last_code(None);
         match self {
-            Self::Smtp(connection) => connection.send_message(message, timeouts, deadline).await,
+            Self::Smtp(connection) => connection.send_message(message, timeouts, deadline, next_commands).await,
             Self::Api(connection) => connection.send(connector, message, deadline).await,
         }
     }

@@ -11,15 +11,17 @@ use tokio::time::{Instant, sleep};
 
 use super::budget::{REPLICA_POLL_INTERVAL, RelayBudget};
 use super::config::ConnectionLimits;
-use super::pool::Pool;
+use super::line::Line;
+use super::pool::{Pool, PooledConnection};
 use super::relay::Relay;
 use super::session::RelaySession;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
-/// The budgets and the kept connections, by the relay's position.
+/// The budgets, the lines and the kept connections, by the relay's position.
 pub(super) struct ReplicaCoordinator {
     pub(super) budgets: Vec<RelayBudget>,
+    pub(super) lines: Vec<Line<PooledConnection<RelaySession>>>,
     pub(super) pool: Pool<RelaySession>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -38,7 +40,8 @@ pub(super) fn budget_names(relays: &[Relay]) -> Vec<String> {
 impl ReplicaCoordinator {
     pub(super) fn new(budget_names: Vec<String>, limits: ConnectionLimits) -> Self {
         let pool = Pool::new(limits, budget_names.len());
-        Self { budgets: budget_names.into_iter().map(RelayBudget::new).collect(), pool, task: Mutex::default() }
+        let lines = budget_names.iter().map(|_| Line::default()).collect();
+        Self { budgets: budget_names.into_iter().map(RelayBudget::new).collect(), lines, pool, task: Mutex::default() }
     }
 
     pub(super) fn ensure_polling(self: &Arc<Self>, reads: &Reads) {

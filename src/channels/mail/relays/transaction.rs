@@ -2,15 +2,16 @@
 
 use mail_send::smtp::message::Parameters;
 use postrider_actors::{Reason, ReplyCode};
-use smtp_proto::{EXT_8BIT_MIME, EXT_SIZE, EXT_SMTP_UTF8};
+use smtp_proto::{EXT_8BIT_MIME, EXT_PIPELINING, EXT_SIZE, EXT_SMTP_UTF8};
+use tokio::time::Instant;
 
 use super::attempt::RetryPace;
 use super::connection::{SmtpConnection, TransactionState};
-use super::data;
 use super::deadline::AttemptDeadline;
-use super::envelope::EnvelopeTimeouts;
+use super::envelope::{DATA_COMMAND, Envelope, EnvelopeTimeouts};
 use super::hint::RefusalHint;
 use super::judge::{RelaySendError, SmtpStep, is_session_failure};
+use super::line::MAX_QUICK_REPLY;
 use crate::channels::mail::Message;
 use crate::model::error_kinds::{NO_8BITMIME, TOO_LARGE};
 use crate::model::receipt::ProviderMessageId;
@@ -18,40 +19,78 @@ use crate::model::receipt::ProviderMessageId;
 impl SmtpConnection {
     /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest of the
     /// attempt's time, and then what can be added to it, because a message whose reply comes too late is sent again.
+    ///
+    /// `next_commands` is called just before the content is written. Its commands travel behind the content.
     pub(super) async fn send_message(
         &mut self,
         message: &Message,
         timeouts: EnvelopeTimeouts,
         deadline: &AttemptDeadline<'_>,
+        next_commands: impl FnOnce(&Self) -> Option<String>,
     ) -> Result<Option<ProviderMessageId>, RelaySendError> {
-        let encoded = self.missing_extension(message).and_then(|_| message.to_seven_bit());
+        let encoded = self.missing_extension(&Envelope::of(message)).and_then(|_| message.to_seven_bit());
         let message = encoded.as_ref().unwrap_or(message);
         let unsupported = |reason| RelaySendError {
             hint: Some(RefusalHint::UnsupportedMessage),
             ..RelaySendError::new(SmtpStep::Mail, reason, None)
         };
-        let mail =
-            format!("MAIL FROM:<{}>{}\r\n", message.from(), self.mail_from_parameters(message).map_err(unsupported)?);
-        let rcpt = format!("RCPT TO:<{}>\r\n", message.to());
+        let [mail, rcpt] = self.mail_and_rcpt(&Envelope::of(message)).map_err(unsupported)?;
+
+        self.was_quick = false;
+        let began = Instant::now();
         self.send_envelope(&mail, &rcpt, timeouts).await?;
+        let envelope_took = began.elapsed();
+
         let unwritten = |reason| RelaySendError::new(SmtpStep::Data, reason, None);
         deadline.ensure_time_to_send().await.map_err(unwritten)?;
-        self.write_data(message.bytes(), deadline).await.map_err(unwritten)?;
+        let next = next_commands(self);
+        let content_began = Instant::now();
+        self.write_data(message.bytes(), next.as_deref().unwrap_or_default(), deadline).await.map_err(unwritten)?;
+
         deadline.context.set_retry_pace(RetryPace::Unanswered);
         let result = self.read_final_reply(deadline).await;
-        match result {
-            Ok(_) => self.state = TransactionState::Ready,
-            Err(reason) if !is_session_failure(reason) => self.state = TransactionState::Refused,
-            Err(_) => {}
-        }
         deadline.context.set_retry_pace(RetryPace::Usual);
+
+        // A relay may keep a leader's reply back until it has checked the follower's envelope, so both times count.
+        self.was_quick = result.is_ok() && envelope_took.max(content_began.elapsed()) <= MAX_QUICK_REPLY;
+        self.state = match result {
+            Ok(_) if next.is_some() => TransactionState::EnvelopeSent,
+            Ok(_) => TransactionState::Ready,
+            // After a refusal, the relay may have read the next commands in the old transaction.
+            Err(reason) if next.is_some() || is_session_failure(reason) => TransactionState::Busy,
+            Err(_) => TransactionState::Refused,
+        };
         result.map_err(|reason| self.client.stream.report_failure(SmtpStep::EndOfData, reason))
     }
 
+    /// Whether the next message may have another one's envelope behind it.
+    pub(super) fn can_lead(&self) -> bool {
+        self.was_quick && self.extensions.has_capability(EXT_PIPELINING)
+    }
+
+    /// The commands of an envelope as one group. `None` if the relay cannot accept the message as it is.
+    pub(super) fn command_group(&self, envelope: &Envelope) -> Option<String> {
+        // Asking for the commands would log the size once for each leader.
+        if self.is_too_large(envelope) {
+            return None;
+        }
+        let [mail, rcpt] = self.mail_and_rcpt(envelope).ok()?;
+        Some(mail + &rcpt + DATA_COMMAND)
+    }
+
+    fn mail_and_rcpt(&self, envelope: &Envelope) -> Result<[String; 2], Reason> {
+        let parameters = self.mail_from_parameters(envelope)?;
+        Ok([format!("MAIL FROM:<{}>{parameters}\r\n", envelope.from), format!("RCPT TO:<{}>\r\n", envelope.to)])
+    }
+
+    fn is_too_large(&self, envelope: &Envelope) -> bool {
+        self.extensions.has_capability(EXT_SIZE) && self.extensions.size != 0 && envelope.size > self.extensions.size
+    }
+
     /// Names the extension that the message needs and the relay does not offer.
-    fn missing_extension(&self, message: &Message) -> Option<Reason> {
-        let lacks_8bitmime = !self.extensions.has_capability(EXT_8BIT_MIME) && !message.bytes().is_ascii();
-        if message.needs_smtputf8() && (lacks_8bitmime || !self.extensions.has_capability(EXT_SMTP_UTF8)) {
+    fn missing_extension(&self, envelope: &Envelope) -> Option<Reason> {
+        let lacks_8bitmime = !self.extensions.has_capability(EXT_8BIT_MIME) && envelope.is_8bit;
+        if envelope.needs_smtputf8 && (lacks_8bitmime || !self.extensions.has_capability(EXT_SMTP_UTF8)) {
             return Some(Reason::Smtputf8);
         }
         lacks_8bitmime.then(|| Reason::declared(&NO_8BITMIME))
@@ -62,24 +101,24 @@ impl SmtpConnection {
     ///
     /// Fails if the relay can never accept the message: it is larger than the relay's SIZE (the relay would answer 552,
     /// RFC 1870 6.1), or it needs an extension that the relay does not offer.
-    fn mail_from_parameters(&self, message: &Message) -> Result<Parameters<'static>, Reason> {
+    fn mail_from_parameters(&self, envelope: &Envelope) -> Result<Parameters<'static>, Reason> {
         let mut parameters = Parameters::new();
-        if self.extensions.has_capability(EXT_SIZE) {
-            let (size, limit) = (data::message_size(message.bytes()), self.extensions.size);
-            if limit != 0 && size > limit {
-                tracing::warn!(size, limit, "a message has more bytes than a mail relay accepts");
-                let code = ReplyCode::new(552).map(|code| code.with_kind(&TOO_LARGE));
-                return Err(code.map_or(Reason::declared(&TOO_LARGE), Reason::Code));
-            }
-            parameters.add((String::from("SIZE"), size.to_string()));
+        if self.is_too_large(envelope) {
+            let limit = self.extensions.size;
+            tracing::warn!(size = envelope.size, limit, "a message has more bytes than a mail relay accepts");
+            let code = ReplyCode::new(552).map(|code| code.with_kind(&TOO_LARGE));
+            return Err(code.map_or(Reason::declared(&TOO_LARGE), Reason::Code));
         }
-        if let Some(reason) = self.missing_extension(message) {
+        if self.extensions.has_capability(EXT_SIZE) {
+            parameters.add((String::from("SIZE"), envelope.size.to_string()));
+        }
+        if let Some(reason) = self.missing_extension(envelope) {
             return Err(reason);
         }
-        if !message.bytes().is_ascii() {
+        if envelope.is_8bit {
             parameters.add((String::from("BODY"), String::from("8BITMIME")));
         }
-        if message.needs_smtputf8() {
+        if envelope.needs_smtputf8 {
             parameters.add(String::from("SMTPUTF8"));
         }
         Ok(parameters)
@@ -88,6 +127,6 @@ impl SmtpConnection {
     /// Whether the connection can carry another message: both sides know that the last transaction is over, and no bytes
     /// are outstanding.
     pub(super) fn is_reusable(&self) -> bool {
-        self.state != TransactionState::Busy && self.client.stream.is_idle()
+        matches!(self.state, TransactionState::Ready | TransactionState::Refused) && self.client.stream.is_idle()
     }
 }

@@ -1,5 +1,6 @@
 //! The parts of the mail channels together, from the event to the mailbox, and the hosts that other tests share.
 
+pub mod backlog;
 pub mod club;
 pub mod fixture;
 pub mod idp;

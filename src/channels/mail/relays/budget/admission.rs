@@ -104,6 +104,17 @@ impl AdmissionControl {
         AdmissionDecision::Admit
     }
 
+    /// Gives an attempt the connection on which its envelope has been sent.
+    pub(crate) fn admit_follower(&mut self, ticket: &mut Ticket, now: Instant) {
+        ticket.permit = Some(self.connections.acquire(ticket.mail.priority.is_large(), now));
+    }
+
+    /// Whether no learned limit would stop a further mail. Only then may an attempt get a connection without asking here.
+    pub(crate) fn has_spare_capacity(&self, mail: &MailProfile, now: Instant) -> bool {
+        let mail = MailProfile { bypasses_throttle: false, ..*mail };
+        !self.connections.is_full(false, now) && !self.is_throttled(&mail, now) && !self.logins.is_failing()
+    }
+
     /// Takes the attempt out of the wait queue, or ends its turn.
     pub(crate) fn release(&mut self, ticket: &mut Ticket) {
         self.wait_queue.remove(ticket);

@@ -87,6 +87,14 @@ impl AttemptContext for SimulatedAttempt {
         Some(Instant::now() + time)
     }
 
+    fn channel_slots(&self) -> Option<usize> {
+        Some(32)
+    }
+
+    fn give_slot_away(&self) {
+        self.extended.notify_one();
+    }
+
     fn set_retry_pace(&self, pace: RetryPace) {
         *self.pace.lock().unwrap() = pace;
     }
