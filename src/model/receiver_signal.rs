@@ -18,15 +18,22 @@ pub(crate) enum ReceiverSignal {
     Unavailable,
     /// The attempt failed, and only its channel knows whose fault that was.
     Unclear,
-    /// The attempt says nothing about the receiver. It was never contacted, or the fault is this process's own.
+    /// The attempt says nothing about the receiver. It was never contacted, the fault is this process's own, or a kept
+    /// connection was dead.
     NotContacted,
 }
 
 impl ReceiverSignal {
-    /// `was_sent`: the last request of the attempt is known to have gone out.
-    pub(crate) fn from_verdict(verdict: &Verdict, was_sent: bool) -> Self {
+    /// `was_sent`: the last request of the attempt is known to have gone out. `was_connection_stale`: it got no
+    /// response on a kept connection. The next attempt has a new connection, and shows the receiver's state.
+    pub(crate) fn from_verdict(verdict: &Verdict, was_sent: bool, was_connection_stale: bool) -> Self {
         match *verdict {
             Verdict::Succeeded => Self::Accepted,
+            Verdict::Retry { reason: Reason::Connection | Reason::Tls | Reason::Timeout, .. }
+                if was_connection_stale =>
+            {
+                Self::NotContacted
+            }
             Verdict::Retry { reason, .. } => Self::from_outcome(&Outcome::retry(reason), was_sent),
             Verdict::Failed { reason } => Self::from_outcome(&Outcome::failed(reason), was_sent),
             Verdict::Defer { .. } | Verdict::Cancelled { .. } => Self::NotContacted,

@@ -42,7 +42,8 @@ pub struct HttpsConfig {
     /// The limit for everything, from the start of the call to the body's last byte. 10 s by default.
     pub total_timeout: Duration,
     /// How long a connection is kept for the next request to the same URL after a complete response. Zero keeps none. 4 s
-    /// by default, because common receivers keep theirs longer.
+    /// by default, because common receivers keep theirs longer. The time is shorter for a receiver that announces less
+    /// in `Keep-Alive`, closes its connections sooner, or has failed on a kept one.
     pub keep_for: Duration,
 }
 
@@ -148,7 +149,7 @@ impl HttpsClient {
             connector: TlsConnector::from(Arc::new(tls)),
             connect_timeout: config.connect_timeout,
             total_timeout: config.total_timeout,
-            idle: IdleConnections::new(config.keep_for),
+            idle: IdleConnections::new(config.keep_for, config.keep_for),
             retry_statuses: Vec::new(),
         })
     }
@@ -156,6 +157,12 @@ impl HttpsClient {
     #[cfg(feature = "embed")]
     pub(crate) fn with_retry_statuses(self, retry_statuses: Vec<u16>) -> Self {
         Self { retry_statuses, ..self }
+    }
+
+    /// Keeps connections beyond [`HttpsConfig::keep_for`], for up to `max_idle`, if their receiver keeps them too.
+    #[cfg(feature = "embed")]
+    pub(crate) fn with_max_idle(self, max_idle: Duration) -> Self {
+        Self { idle: self.idle.extended_to(max_idle), ..self }
     }
 
     /// Whether the operator wants a retry of logouts, security events and SCIM changes that `status` would fail.
@@ -267,14 +274,13 @@ impl HttpsClient {
             let connect_deadline = deadline.min(start + self.connect_timeout);
             let resolved = timeout_at(connect_deadline, resolve(&self.resolver, destination, &self.policy)).await;
             let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
-            let mut request = request;
+
             let pool_key = destination.pool_key();
-            while let Some(connection) = self.idle.take(pool_key, &addresses) {
-                match connection.exchange(request).await {
-                    Err(ExchangeError::Unsent(unsent)) => request = *unsent,
-                    result => return self.build_reply(result, deadline, pool_key),
-                }
-            }
+            let request = match self.idle.exchange(pool_key, &addresses, request).await {
+                Err(ExchangeError::Unsent(unsent)) => *unsent,
+                result => return self.build_reply(result, deadline, pool_key),
+            };
+
             // Boxed, because its state is large, and every attempt would otherwise copy it several times.
             let connection = Box::pin(self.open_connection(destination, &addresses, connect_deadline)).await?;
             self.build_reply(connection.exchange(request).await, deadline, pool_key)

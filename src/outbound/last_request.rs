@@ -19,6 +19,8 @@ pub(crate) struct LastRequest {
     pub(crate) cause: Option<ErrorCause>,
     /// It had a connection, so a failure may be about its message.
     pub(crate) was_sent: bool,
+    /// It got no response on a kept connection, which may have been dead before.
+    pub(crate) was_connection_stale: bool,
     /// Behind a pointer, so that the outcomes of other channels stay small.
     pub(crate) receipt: Option<Arc<Receipt>>,
 }
@@ -43,7 +45,15 @@ pub(crate) fn set_receipt(receipt: Receipt) {
 }
 
 pub(super) fn set_request_sent(was_sent: bool) {
-    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().was_sent = was_sent);
+    let _ = LAST_REQUEST.try_with(|last| {
+        let mut last = last.borrow_mut();
+        last.was_sent = was_sent;
+        last.was_connection_stale = false;
+    });
+}
+
+pub(super) fn set_connection_stale() {
+    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().was_connection_stale = true);
 }
 
 /// The fault that this attempt noted last.

@@ -27,6 +27,7 @@ pub(crate) mod inline_roots;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) mod json;
 mod judge;
+mod kept_connections;
 mod last_request;
 mod metered;
 mod named_certificates;

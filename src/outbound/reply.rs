@@ -15,7 +15,7 @@ use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
 
 use super::exchange::{Http1Connection, StreamingResponse, classify_http_error};
-use super::idle_connections::IdleConnections;
+use super::idle_connections::{IdleConnections, announced_limit};
 use super::retry_after::{parse_http_date, retry_after};
 use super::unread_bodies::read_later;
 
@@ -26,7 +26,7 @@ pub const MAX_BODY_BYTES: usize = 64 * 1024;
 const PREVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A complete head. The status counts, even if the body then breaks off. After the whole response, the connection is
-/// kept for a moment for the next attempt to the destination.
+/// kept for the next attempt to the destination.
 ///
 /// If a channel's attempt drops the reply earlier, Postrider reads the rest, so that the receiver's handler can finish.
 /// It reads up to [`MAX_BODY_BYTES`], until the request's deadline. Anywhere else, such as in a task that you spawn,
@@ -51,6 +51,7 @@ struct BodyStream {
     connection: Option<Http1Connection>,
     /// The kept connections to return this one to, and its destination there.
     pool: Option<(IdleConnections, String)>,
+    announced_limit: Option<Duration>,
 }
 
 /// The part of a body that was read.
@@ -83,11 +84,18 @@ impl Reply {
         // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
         let sent = head.headers.get(DATE).and_then(|date| parse_http_date(date.to_str().ok()?, Utc::now()));
         let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
+        let announced_limit = announced_limit(&head.headers);
         Ok(Self {
             status,
             retry_after,
             headers: head.headers,
-            stream: Some(BodyStream { body, received_bytes: 0, connection: streaming.connection, pool }),
+            stream: Some(BodyStream {
+                body,
+                received_bytes: 0,
+                connection: streaming.connection,
+                pool,
+                announced_limit,
+            }),
             read_ahead: VecDeque::new(),
             deadline,
         })
@@ -214,7 +222,7 @@ impl BodyStream {
 
     fn keep_connection(self) {
         if let (Some(connection), Some((pool, destination))) = (self.connection, self.pool) {
-            pool.put(destination, connection);
+            pool.put(destination, connection, self.announced_limit);
         }
     }
 }

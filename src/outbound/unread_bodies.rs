@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::task::TaskTracker;
 
-use super::idle_connections::{max_kept_connections, try_reserve_connection};
+use super::kept_connections::{max_kept_connections, try_reserve_connection};
 use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 

@@ -7,13 +7,13 @@ const readline = require('node:readline')
 const express = require('express')
 
 /** `build` adds the pages. It gets the application, the settings and the server's URL. */
-module.exports = (build) => {
+module.exports = (build, serverOptions = {}) => {
   const input = readline.createInterface({ input: process.stdin })
   input.on('close', () => process.exit())
   input.once('line', (line) => {
     const { identity, ...settings } = JSON.parse(line)
     const application = express()
-    const server = https.createServer({ key: identity, cert: identity }, application)
+    const server = https.createServer({ ...serverOptions, key: identity, cert: identity }, application)
     server.listen(0, '127.0.0.1', () => {
       const { port } = server.address()
       build(application, settings, `https://127.0.0.1:${port}`)

@@ -1,103 +1,169 @@
-//! Keeps connections for a moment, each for the one destination that it has served.
+//! Keeps connections between requests, each for the one destination that it has served.
 //!
-//! A destination is its whole URL, or the URL that all resources of a receiver are below. So one receiver's response can
-//! never be read as another's, even if one host serves both. The rules of an attempt still hold: the name is looked up,
-//! every address of the answer is judged, and a kept connection is used only if it leads to one of them.
+//! A destination is its whole URL, or the URL that all resources of a receiver are below. So one receiver's response
+//! can never be read as another's, even if one host serves both. The rules of an attempt still hold: the name is looked
+//! up, every address of the answer is judged, and a kept connection is used only if it leads to one of them.
+
+mod limit;
+#[cfg(test)]
+mod tests;
 
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, Weak};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use http_body_util::Full;
+use hyper::Request;
+use hyper::body::Bytes;
+use postrider_actors::Reason;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+pub(super) use self::limit::announced_limit;
+use self::limit::{CLOSE_MARGIN, IdleLimit, MIN_IDLE_LIMIT};
 use super::address::PublicAddr;
-use super::exchange::Http1Connection;
+use super::exchange::{ExchangeError, Http1Connection, StreamingResponse};
+use super::kept_connections::KeptConnection;
+use super::last_request::set_connection_stale;
 use crate::model::mutex::IgnorePoison;
-use crate::outbound::open_files::max_idle_connections;
 
 /// The longest that a connection is used, however busy, because the certificate is verified only at its start.
 const MAX_LIFETIME: Duration = Duration::from_secs(60);
-/// The most connections that the process keeps, for all clients and destinations together.
-const MAX_IDLE_CONNECTIONS: usize = 1024;
-
-/// Each connection that outlasts its attempt has one of these permits.
-static IDLE_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_kept_connections()));
-
-pub(super) fn max_kept_connections() -> usize {
-    MAX_IDLE_CONNECTIONS.min(max_idle_connections())
-}
-
-/// Counts a connection that outlasts its attempt. `None` if the process has too many.
-pub(super) fn try_reserve_connection() -> Option<SemaphorePermit<'static>> {
-    IDLE_PERMITS.try_acquire().ok()
-}
+/// A close is noticed within this time, so it must be well below [`CLOSE_MARGIN`].
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A connection that was too old for a request stays for this time, to show that it could have served it. It stays no
+/// longer, because a server that handles one connection at a time makes the new one wait.
+const PROOF_DURATION: Duration = CLOSE_MARGIN.saturating_mul(2);
 
 /// The kept connections, shared by a client and its replies.
 #[derive(Clone)]
 pub(super) struct IdleConnections(Arc<PoolInner>);
 
 struct PoolInner {
-    idle_timeout: Duration,
+    keep_for: Duration,
+    max_idle: Duration,
     state: Mutex<PoolState>,
 }
 
 #[derive(Default)]
 struct PoolState {
-    by_destination: HashMap<String, Vec<IdleConnection>>,
+    by_destination: HashMap<String, DestinationPool>,
     reaper: Option<JoinHandle<()>>,
 }
 
+struct DestinationPool {
+    /// The newest is last.
+    connections: Vec<IdleConnection>,
+    limit: IdleLimit,
+    used_at: Instant,
+}
+
 struct IdleConnection {
-    connection: Http1Connection,
+    kept: KeptConnection,
+    peer: SocketAddr,
     since: Instant,
-    _permit: SemaphorePermit<'static>,
+    expires: Instant,
+    is_limit_announced: bool,
 }
 
 impl IdleConnections {
-    /// Keeps each connection for `idle_timeout` after its last response. Zero keeps none.
-    pub(super) fn new(idle_timeout: Duration) -> Self {
-        Self(Arc::new(PoolInner { idle_timeout, state: Mutex::default() }))
+    /// Uses a connection for `keep_for` after its last response, and for up to `max_idle` if its receiver is known to
+    /// keep it. Zero keeps none.
+    pub(super) fn new(keep_for: Duration, max_idle: Duration) -> Self {
+        Self(Arc::new(PoolInner { keep_for, max_idle, state: Mutex::default() }))
     }
 
-    /// Takes out a connection to one of `addresses` that is still open and on which the peer has sent nothing since.
-    pub(super) fn take(&self, destination: &str, addresses: &[PublicAddr]) -> Option<Http1Connection> {
-        let mut state = self.0.state.locked();
-        let idle = state.by_destination.get_mut(destination)?;
-        let mut found = None;
-        while found.is_none() {
-            let Some(mut last) = idle.pop() else { break };
-            let leads_there = addresses.iter().any(|address| address.socket_addr() == last.connection.peer());
-            if leads_there && last.is_fresh(self.0.idle_timeout) && last.connection.is_reusable() {
-                found = Some(last.connection);
+    /// A new pool that keeps connections for up to `max_idle`.
+    #[cfg(feature = "embed")]
+    pub(super) fn extended_to(&self, max_idle: Duration) -> Self {
+        Self::new(self.0.keep_for, max_idle)
+    }
+
+    /// Sends the request over a kept connection to one of `addresses`. [`ExchangeError::Unsent`] if there is none.
+    pub(super) async fn exchange(
+        &self,
+        destination: &str,
+        addresses: &[PublicAddr],
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<StreamingResponse, ExchangeError> {
+        while let Some((connection, idle)) = self.take(destination, addresses) {
+            let mut guard = ReuseGuard { pool: self, destination, idle, end: ReuseEnd::Silent };
+            let result = connection.exchange(request).await;
+            guard.end = match result {
+                Err(ExchangeError::Failed(Reason::Connection | Reason::Tls)) => ReuseEnd::Broken,
+                _ => ReuseEnd::Harmless,
+            };
+
+            match result {
+                Err(ExchangeError::Unsent(unsent)) => request = *unsent,
+                result => return result,
             }
         }
-        if idle.is_empty() {
-            state.by_destination.remove(destination);
-        }
-        found
+        Err(ExchangeError::Unsent(Box::new(request)))
     }
 
-    /// Keeps the connection if it can serve another request.
-    pub(super) fn put(&self, destination: String, mut connection: Http1Connection) {
-        let Ok(runtime) = Handle::try_current() else { return };
-        if self.0.idle_timeout.is_zero()
-            || connection.created_at().elapsed() >= MAX_LIFETIME
-            || !connection.is_reusable()
-        {
+    /// Takes out a connection that is still open and on which the peer has sent nothing since, with its idle time.
+    fn take(&self, destination: &str, addresses: &[PublicAddr]) -> Option<(Http1Connection, Duration)> {
+        let mut state = self.0.state.locked();
+        let now = Instant::now();
+        let pool = state.by_destination.get_mut(destination)?;
+        pool.used_at = now;
+
+        loop {
+            let mut newest = pool.connections.pop()?;
+            let leads_there = addresses.iter().any(|address| address.socket_addr() == newest.peer);
+            if !leads_there || !newest.check(&mut pool.limit, now) {
+                continue;
+            }
+
+            let idle = now - newest.since;
+            if idle >= pool.limit.usable_for(newest.is_limit_announced) {
+                newest.expires = newest.expires.min(now + PROOF_DURATION);
+                pool.connections = vec![newest];
+                return None;
+            }
+            if let Some(connection) = newest.kept.take() {
+                return Some((connection, idle));
+            }
+        }
+    }
+
+    /// Keeps the connection if it can serve another request. `announced` is the [`announced_limit`] of its response.
+    pub(super) fn put(&self, destination: String, mut connection: Http1Connection, announced: Option<Duration>) {
+        let lifetime_left = MAX_LIFETIME.saturating_sub(connection.created_at().elapsed());
+        let max_idle = self.0.max_idle.min(lifetime_left).min(announced.unwrap_or(Duration::MAX));
+        if max_idle.is_zero() || !connection.is_reusable() {
             return;
         }
-        let Some(_permit) = try_reserve_connection() else { return };
-        let mut state = self.0.state.locked();
-        state.by_destination.entry(destination).or_default().push(IdleConnection {
-            connection,
-            since: Instant::now(),
-            _permit,
+
+        let peer = connection.peer();
+        let Some(kept) = KeptConnection::new(connection) else { return };
+        self.update(destination, |pool, now| {
+            let expires = now + max_idle.min(pool.limit.after_failure(now).unwrap_or(Duration::MAX));
+            let is_limit_announced = announced.is_some();
+            pool.connections.push(IdleConnection { kept, peer, since: now, expires, is_limit_announced });
         });
+    }
+
+    /// Changes a destination's pool, which the reaper then watches. Does nothing outside a runtime.
+    fn update(&self, destination: String, change: impl FnOnce(&mut DestinationPool, Instant)) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        let mut state = self.0.state.locked();
+        let now = Instant::now();
+
+        let pool = state.by_destination.entry(destination).or_insert_with(|| DestinationPool {
+            connections: Vec::new(),
+            limit: IdleLimit::new(self.0.keep_for),
+            used_at: now,
+        });
+        pool.used_at = now;
+        change(pool, now);
+
         if state.reaper.as_ref().is_none_or(JoinHandle::is_finished) {
-            state.reaper = Some(runtime.spawn(reap_stale(Arc::downgrade(&self.0))));
+            let interval = MAX_CHECK_INTERVAL.min(self.0.max_idle / 4);
+            state.reaper = Some(runtime.spawn(reap_stale(Arc::downgrade(&self.0), interval)));
         }
     }
 }
@@ -111,22 +177,67 @@ impl Drop for PoolState {
 }
 
 impl IdleConnection {
-    fn is_fresh(&self, idle_timeout: Duration) -> bool {
-        self.since.elapsed() < idle_timeout && self.connection.created_at().elapsed() < MAX_LIFETIME
+    /// Whether the connection is worth keeping. `limit` learns from its state.
+    fn check(&self, limit: &mut IdleLimit, now: Instant) -> bool {
+        let Some(is_open) = self.kept.is_open() else { return false };
+        if is_open {
+            limit.observe_open(now - self.since, self.is_limit_announced);
+        } else {
+            limit.observe_close(now - self.since, self.is_limit_announced);
+        }
+        is_open && now < self.expires
     }
 }
 
-/// Closes connections that were kept too long. Ends when none is left, and with the client.
-async fn reap_stale(shared: Weak<PoolInner>) {
+/// Learns from a request on a kept connection. It does so when it drops, because a timeout drops the request's future.
+struct ReuseGuard<'a> {
+    pool: &'a IdleConnections,
+    destination: &'a str,
+    idle: Duration,
+    end: ReuseEnd,
+}
+
+enum ReuseEnd {
+    /// The receiver has sent something, or the request was not written.
+    Harmless,
+    Broken,
+    Silent,
+}
+
+impl Drop for ReuseGuard<'_> {
+    fn drop(&mut self) {
+        let is_stale = match self.end {
+            ReuseEnd::Harmless => return,
+            ReuseEnd::Broken => true,
+            // A busy receiver gets nearly all requests over kept connections, and an overload must shrink its window.
+            ReuseEnd::Silent => self.idle >= MIN_IDLE_LIMIT,
+        };
+
+        self.pool.update(self.destination.to_owned(), |pool, now| {
+            pool.connections.clear();
+            if is_stale {
+                pool.limit.observe_failure(self.idle, now);
+            }
+        });
+        if is_stale {
+            set_connection_stale();
+        }
+    }
+}
+
+/// Closes connections that were kept too long, and forgets unused destinations. Ends when none is left, and with the
+/// client.
+async fn reap_stale(shared: Weak<PoolInner>, interval: Duration) {
     loop {
-        let Some(wait) = shared.upgrade().map(|shared| shared.idle_timeout / 4) else { return };
-        tokio::time::sleep(wait).await;
+        tokio::time::sleep(interval).await;
         let Some(shared) = shared.upgrade() else { return };
         let mut state = shared.state.locked();
-        for idle in state.by_destination.values_mut() {
-            idle.retain_mut(|idle| idle.is_fresh(shared.idle_timeout) && idle.connection.is_reusable());
-        }
-        state.by_destination.retain(|_, idle| !idle.is_empty());
+        let now = Instant::now();
+
+        state.by_destination.retain(|_, pool| {
+            pool.connections.retain(|connection| connection.check(&mut pool.limit, now));
+            now - pool.used_at < shared.max_idle || pool.limit.after_failure(now).is_some()
+        });
         if state.by_destination.is_empty() {
             state.reaper = None;
             return;

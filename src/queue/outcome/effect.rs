@@ -167,6 +167,7 @@ pub(in crate::queue) fn receiver_signal(ended: &Ended<Effect>) -> ReceiverSignal
     ReceiverSignal::from_verdict(
         &ended.verdict,
         ended.effect.as_ref().map_or(was_cut_short, |effect| effect.last_request.was_sent),
+        ended.effect.as_ref().is_some_and(|effect| effect.last_request.was_connection_stale),
     )
 }
 

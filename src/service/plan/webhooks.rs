@@ -1,6 +1,7 @@
 //! Builds the webhook channel.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{GENERATE_KEY_HINT, build_client};
 use crate::channels::Webhook;
@@ -10,9 +11,14 @@ use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys::{self, Key};
 
+/// Common load balancers close an idle connection after 60 s. Only webhooks keep theirs so long: a connection that a
+/// NAT has forgotten costs a timeout and a backoff, and a logout or a revocation must not wait for those.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(55);
+
 pub(crate) fn build_channel(settings: &Settings, key: WebhookKey) -> Result<Arc<dyn Channel>, Failure> {
     let hold_after = Some(settings.webhook_hold_after).filter(|duration| !duration.is_zero());
-    let webhook = Webhook::new(build_client(settings)?, key).with_hold_after(hold_after);
+    let client = build_client(settings)?.with_max_idle(MAX_IDLE_TIME);
+    let webhook = Webhook::new(client, key).with_hold_after(hold_after);
     Ok(Arc::new(webhook.with_limits(settings.shared_limits())))
 }
 

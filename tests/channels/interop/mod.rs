@@ -9,6 +9,7 @@ mod finished;
 mod fixture;
 mod harness;
 mod host;
+mod keep_alive;
 mod mailing;
 mod own_relay;
 mod packages;
