@@ -24,7 +24,7 @@ use super::exchange::{ExchangeError, Http1Connection, StreamingResponse};
 use super::idle_connections::IdleConnections;
 use super::refusal_log;
 use super::reply::Reply;
-use super::resolver::resolve;
+use super::resolver::{DnsAnswerGuard, resolve};
 use super::tls::{self, TlsSetupError};
 use crate::model::boxed::BoxFuture;
 
@@ -271,6 +271,7 @@ impl HttpsClient {
         request: Request<Full<Bytes>>,
     ) -> BoxFuture<'a, Result<Reply, Reason>> {
         Box::pin(async move {
+            let mut answers = DnsAnswerGuard { resolver: &self.resolver, destination, has_response: false };
             let connect_deadline = deadline.min(start + self.connect_timeout);
             let resolved = timeout_at(connect_deadline, resolve(&self.resolver, destination, &self.policy)).await;
             let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
@@ -278,12 +279,17 @@ impl HttpsClient {
             let pool_key = destination.pool_key();
             let request = match self.idle.exchange(pool_key, &addresses, request).await {
                 Err(ExchangeError::Unsent(unsent)) => *unsent,
-                result => return self.build_reply(result, deadline, pool_key),
+                result => {
+                    answers.has_response = result.is_ok();
+                    return self.build_reply(result, deadline, pool_key);
+                }
             };
 
             // Boxed, because its state is large, and every attempt would otherwise copy it several times.
             let connection = Box::pin(self.open_connection(destination, &addresses, connect_deadline)).await?;
-            self.build_reply(connection.exchange(request).await, deadline, pool_key)
+            let result = connection.exchange(request).await;
+            answers.has_response = result.is_ok();
+            self.build_reply(result, deadline, pool_key)
         })
     }
 

@@ -39,6 +39,22 @@ pub(super) async fn resolve(
     check_addresses(ips, destination, policy)
 }
 
+/// Lets a destination's DNS answers expire early unless it responds, because it may have moved. It does so when it
+/// drops, because a timeout drops the attempt's future.
+pub(super) struct DnsAnswerGuard<'a> {
+    pub(super) resolver: &'a DnsResolver,
+    pub(super) destination: &'a Destination,
+    pub(super) has_response: bool,
+}
+
+impl Drop for DnsAnswerGuard<'_> {
+    fn drop(&mut self) {
+        if let (false, Host::Domain(name)) = (self.has_response, self.destination.host()) {
+            self.resolver.expire_early(name);
+        }
+    }
+}
+
 fn check_addresses(
     ips: Vec<IpAddr>,
     destination: &Destination,

@@ -19,6 +19,7 @@ use std::time::Duration;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::timeout;
 
+use self::cache::MAX_TTL;
 pub use self::machine::NameFiles;
 use self::machine::SystemDnsConfig;
 use self::query::DnsQueryError;
@@ -27,6 +28,9 @@ use self::servers::NameServers;
 /// How long to wait for the second address family once the first has an address. Some name servers never answer
 /// questions for IPv6 addresses.
 const SECOND_FAMILY_TIMEOUT: Duration = Duration::from_millis(300);
+/// The oldest answer for a relay's name that is used. A password reset must not wait for the old address of a relay
+/// that has moved, and only a new connection needs a look-up.
+const MAX_RELAY_ANSWER_AGE: Duration = Duration::from_secs(5);
 
 pub(crate) enum DnsResolver {
     /// By this server alone.
@@ -60,8 +64,17 @@ impl DnsResolver {
     pub(crate) async fn resolve_absolute(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
         let name = parse_fqdn(name)?;
         match self {
-            Self::Server(servers) => lookup_addresses(servers, &name).await,
-            Self::System(system) => lookup_addresses(&system.servers(), &name).await,
+            Self::Server(servers) => lookup_addresses(servers, &name, MAX_TTL).await,
+            Self::System(system) => lookup_addresses(&system.servers(), &name, MAX_TTL).await,
+        }
+    }
+
+    /// Lets the kept answers for an absolute name expire early, because they led to no response.
+    pub(super) fn expire_early(&self, name: &str) {
+        let Ok(name) = parse_fqdn(name) else { return };
+        match self {
+            Self::Server(servers) => servers.expire_early(&name),
+            Self::System(system) => system.servers().expire_early(&name),
         }
     }
 
@@ -78,7 +91,7 @@ impl DnsResolver {
     /// first and then uses the search suffixes.
     pub(crate) async fn resolve_with_hosts_and_search(&self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
         let system = match self {
-            Self::Server(servers) => return lookup_addresses(servers, &parse_fqdn(name)?).await,
+            Self::Server(servers) => return lookup_addresses(servers, &parse_fqdn(name)?, MAX_RELAY_ANSWER_AGE).await,
             Self::System(system) => system,
         };
         let in_hosts_file = system.lookup_in_hosts(name);
@@ -88,7 +101,7 @@ impl DnsResolver {
         let servers = system.servers();
         let mut last = LookupError::NoAddress;
         for candidate in system.search_candidates(name) {
-            match lookup_addresses(&servers, &candidate).await {
+            match lookup_addresses(&servers, &candidate, MAX_RELAY_ANSWER_AGE).await {
                 // A server may know nothing of one suffix and answer for the next. A silent server stays silent.
                 Err(error) if error != LookupError::NoAnswer(DnsQueryError::Timeout) => last = error,
                 ended => return ended,
@@ -105,11 +118,13 @@ fn parse_fqdn(name: &str) -> Result<Name, LookupError> {
 }
 
 /// Looks up both families. The addresses alternate, so that the second one tried is of the other family.
-async fn lookup_addresses(servers: &NameServers, name: &Name) -> Result<Vec<IpAddr>, LookupError> {
+async fn lookup_addresses(servers: &NameServers, name: &Name, max_age: Duration) -> Result<Vec<IpAddr>, LookupError> {
     if let Some(known) = resolve_special_use_name(name) {
         return known;
     }
-    let (mut v4, mut v6) = (pin!(servers.query(name, RecordType::A)), pin!(servers.query(name, RecordType::AAAA)));
+
+    let mut v4 = pin!(servers.query(name, RecordType::A, max_age));
+    let mut v6 = pin!(servers.query(name, RecordType::AAAA, max_age));
     let (v4, v6) = tokio::select! {
         v4 = &mut v4 => { let v6 = await_second_family(&v4, v6).await; (v4, v6) }
         v6 = &mut v6 => { let v4 = await_second_family(&v6, v4).await; (v4, v6) }

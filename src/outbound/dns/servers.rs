@@ -46,10 +46,15 @@ impl NameServers {
     }
 
     /// The first answer that counts. "This name does not exist" counts. After SERVFAIL, REFUSED or silence, the next
-    /// server is asked.
-    pub(super) async fn query(&self, name: &Name, kind: RecordType) -> Result<Vec<IpAddr>, DnsQueryError> {
+    /// server is asked. A kept answer counts if it is younger than `max_age`.
+    pub(super) async fn query(
+        &self,
+        name: &Name,
+        kind: RecordType,
+        max_age: Duration,
+    ) -> Result<Vec<IpAddr>, DnsQueryError> {
         let question = (name.clone(), kind);
-        if let Some(addresses) = self.cache.get(&question) {
+        if let Some(addresses) = self.cache.get(&question, max_age) {
             return Ok(addresses);
         }
         let asked_at = Instant::now();
@@ -58,6 +63,12 @@ impl NameServers {
             .unwrap_or(Err(DnsQueryError::Timeout))?;
         self.cache.insert(question, &records, asked_at);
         Ok(records.addresses)
+    }
+
+    pub(super) fn expire_early(&self, name: &Name) {
+        for kind in [RecordType::A, RecordType::AAAA] {
+            self.cache.expire_early(&(name.clone(), kind));
+        }
     }
 
     async fn query_staggered(&self, name: &Name, kind: RecordType) -> Result<AddressRecords, DnsQueryError> {

@@ -84,6 +84,26 @@ async fn each_attempt_judges_a_cached_answer_and_a_change_counts_within_five_sec
 }
 
 #[tokio::test]
+async fn an_answer_is_kept_for_thirty_seconds_unless_connecting_fails() {
+    clock::simulate();
+    let ca = Ca::new();
+    let dns = Dns::start(|_, _, before| Found::at(&[if before == 0 { "127.0.0.9" } else { "127.0.0.1" }])).await;
+    let receiver = Receiver::answering(ca.certify(&["rp.example"]), http("200 OK", &[], "")).await;
+    let target = destination(&format!("https://rp.example:{}/", receiver.port()));
+    let client = client_asking(&ca, &dns);
+    for _ in 0..2 {
+        assert_eq!(post_fails(&client, &target).await, Reason::Connection);
+    }
+    assert_eq!(dns.count(RecordType::A), 1, "a receiver that is down does not flood the name server");
+
+    for (seconds, questions) in [(1, 2), (28, 2), (2, 3)] {
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        assert_eq!(post_status(&client, &target).await, 200);
+        assert_eq!((dns.count(RecordType::A), dns.count(RecordType::AAAA)), (questions, questions));
+    }
+}
+
+#[tokio::test]
 async fn an_answer_without_time_to_live_is_never_shared() {
     clock::simulate();
     let dns = Dns::saying(Found::fleeting(&["127.0.0.1"])).await;
