@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider_actors::{Backoff, Outcome};
 
-use super::world::{BusyUntilByReceiver, World};
+use super::world::{LoadByServer, World};
 
 pub(super) struct BaselineResult {
     /// For each message.
@@ -40,7 +40,7 @@ pub(super) fn simulate_baseline(world: &World, begins: impl Fn(usize) -> Duratio
 
     let mut plain =
         BaselineResult { arrivals: vec![None; world.messages.len()], tries: vec![0; world.receivers.len()] };
-    let mut workload = BusyUntilByReceiver::default();
+    let mut workload = LoadByServer::default();
     let heads = (0..world.messages.len()).filter(|id| world.messages[*id].after.is_none());
     let mut planned: BTreeSet<_> = heads.map(|id| first(id, Duration::ZERO)).collect();
     while let Some(PlannedAttempt { at, id, number, expires }) = planned.pop_first() {

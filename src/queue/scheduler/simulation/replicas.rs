@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
 use super::table::{LEASE_DURATION, SimulatedTables};
-use super::world::{BusyUntilByReceiver, FailureMode, World};
+use super::world::{FailureMode, LoadByServer, World};
 use crate::outbound::LastRequest;
 use crate::queue::scheduler::*;
 
@@ -69,7 +69,7 @@ struct Simulation<'a> {
     replicas: Vec<SimulatedReplica>,
     events: BTreeMap<(Duration, usize), SimulationEvent>,
     scheduled_events: usize,
-    workload: BusyUntilByReceiver,
+    workload: LoadByServer,
     run: SimulationResult,
 }
 
@@ -104,7 +104,7 @@ pub(super) fn simulate(world: &World, defect: Option<InjectedDefect>) -> Simulat
         replicas,
         events: BTreeMap::new(),
         scheduled_events: 0,
-        workload: BusyUntilByReceiver::default(),
+        workload: LoadByServer::default(),
         run,
     };
     world

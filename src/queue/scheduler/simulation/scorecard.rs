@@ -38,7 +38,7 @@ impl Scenario {
     fn overloaded(count: usize, millis: u64, gateway: Option<Duration>) -> Self {
         let mut scenario = Self::healthy(millis, 300);
         scenario.receiver.workers =
-            Some(ReceiverWorkers { count, gateway_timeout: gateway, slow_from: Duration::ZERO });
+            Some(ReceiverWorkers { count, gateway_timeout: gateway, ..ReceiverWorkers::default() });
         scenario
     }
 
@@ -95,6 +95,18 @@ fn overload_scenarios() -> [(&'static str, Scenario); 6] {
         ("one worker, 3 s a request", Scenario::overloaded(1, 3000, None)),
         ("four workers, 4 s a request", Scenario::overloaded(4, 4000, None)),
         ("two workers, 1.5 s a request, 504 after 5 s", Scenario::overloaded(2, 1500, Some(SECOND * 5))),
+    ]
+}
+
+/// Backlogs that are long enough for the largest window, also with three replicas.
+fn long_backlog_scenarios() -> [(&'static str, Scenario); 3] {
+    let long = |backlog, scenario| Scenario { backlog, urgent: 0..41, ..scenario };
+    let mut collapsing = long(14_000, Scenario::overloaded(4, 500, None));
+    collapsing.receiver.workers.as_mut().unwrap().collapses_after = 12_000;
+    [
+        ("a long backlog, 0.1 s a request", long(20_000, Scenario::healthy(100, 0))),
+        ("a long backlog, four workers, 0.2 s a request", long(2000, Scenario::overloaded(4, 200, None))),
+        ("a long backlog, 0.1 s and then four workers, 0.5 s a request", collapsing),
     ]
 }
 
@@ -202,6 +214,11 @@ fn the_scorecard_is_up_to_date() {
         .chain(recovery_scenarios())
         .chain(other_scenarios());
     let mut rows: Vec<_> = scenarios.map(|(name, scenario)| build_row(name, scenario.worlds())).collect();
+    for (name, scenario) in long_backlog_scenarios() {
+        // Each replica has a window of its own, so a sum would hide what their number costs.
+        rows.push(build_row(&format!("{name}; one replica"), scenario.worlds().take(1)));
+        rows.push(build_row(&format!("{name}; three replicas"), scenario.worlds().skip(2)));
+    }
     rows.push(build_row("30 random worlds, messages live for 5 min", (0..30).map(World::from_seed)));
     check_rows("HTTPS receivers", &rows);
 }

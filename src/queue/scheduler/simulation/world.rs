@@ -11,6 +11,8 @@ use crate::model::seeded_rng::SeededRng;
 /// The maximum age in a drawn world.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The latency of a receiver before it becomes slow.
+const QUICK_LATENCY: Duration = Duration::from_millis(100);
 
 /// The way in which a receiver fails all messages for a time, or one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,13 +41,15 @@ impl FailureMode {
 }
 
 /// Requests wait in line for these workers, which also finish the requests that their sender has given up.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ReceiverWorkers {
     pub(super) count: usize,
     /// A gateway answers 504 after this time.
     pub(super) gateway_timeout: Option<Duration>,
     /// Until then, a request takes them only 0.1 s.
     pub(super) slow_from: Duration,
+    /// So many first requests need no worker, and take 0.1 s. Then the receiver collapses.
+    pub(super) collapses_after: usize,
 }
 
 /// A receiver accepts this many requests in any `period`, and answers further ones with a bare 429.
@@ -55,14 +59,22 @@ pub(super) struct RateLimit {
     pub(super) period: Duration,
 }
 
-/// For each receiver, the times at which its workers, or the requests of its rate limit, are free again.
-pub(super) type BusyUntilByReceiver = BTreeMap<usize, Vec<Duration>>;
+#[derive(Debug, Default)]
+pub(super) struct ServerLoad {
+    /// The times at which its workers, or the requests of its rate limit, are free again.
+    free_at: Vec<Duration>,
+    requests: usize,
+}
+
+pub(super) type LoadByServer = BTreeMap<usize, ServerLoad>;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SimulatedReceiver {
     pub(super) latency: Duration,
     /// `None` if it handles any number of requests at once.
     pub(super) workers: Option<ReceiverWorkers>,
+    /// It uses the workers of this other receiver.
+    pub(super) shares_server_with: Option<usize>,
     pub(super) rate_limit: Option<RateLimit>,
     pub(super) fault: Option<(FailureMode, Range<Duration>)>,
     /// The receiver works during this part of its fault.
@@ -209,9 +221,10 @@ impl World {
         message: &SimulatedMessage,
         number: u32,
         at: Duration,
-        workload: &mut BusyUntilByReceiver,
+        workload: &mut LoadByServer,
     ) -> (Outcome, Duration) {
-        let SimulatedReceiver { latency, workers, rate_limit, .. } = self.receivers[message.owner];
+        let SimulatedReceiver { latency, workers, shares_server_with, rate_limit, .. } = self.receivers[message.owner];
+        let server = workload.entry(shares_server_with.unwrap_or(message.owner)).or_default();
         match (self.failure_at(message, number, at), workers) {
             (Some(FailureMode::Silent | FailureMode::Unreachable), _) => {
                 (Outcome::retry(Reason::Timeout), REQUEST_TIMEOUT)
@@ -221,10 +234,10 @@ impl World {
                 (Outcome::Retry { reason: status_reason(429), not_before: Some(wait) }, latency)
             }
             (None, None) => match rate_limit {
-                Some(limit) => (limit.serve(workload.entry(message.owner).or_default(), at), latency),
+                Some(limit) => (limit.serve(&mut server.free_at, at), latency),
                 None => (Outcome::Succeeded, latency),
             },
-            (None, Some(workers)) => workers.serve(workload.entry(message.owner).or_default(), at, latency),
+            (None, Some(workers)) => workers.serve(server, at, latency),
         }
     }
 }
@@ -245,10 +258,15 @@ impl RateLimit {
 }
 
 impl ReceiverWorkers {
-    fn serve(self, free_at: &mut Vec<Duration>, at: Duration, latency: Duration) -> (Outcome, Duration) {
-        let latency = if at < self.slow_from { Duration::from_millis(100) } else { latency };
-        free_at.resize(self.count, Duration::ZERO);
-        let next = free_at.iter_mut().min().unwrap();
+    fn serve(self, server: &mut ServerLoad, at: Duration, latency: Duration) -> (Outcome, Duration) {
+        server.requests += 1;
+        if server.requests <= self.collapses_after {
+            return (Outcome::Succeeded, QUICK_LATENCY);
+        }
+
+        let latency = if at < self.slow_from { QUICK_LATENCY } else { latency };
+        server.free_at.resize(self.count, Duration::ZERO);
+        let next = server.free_at.iter_mut().min().unwrap();
         *next = at.max(*next) + latency;
         let took = *next - at;
         match self.gateway_timeout {
