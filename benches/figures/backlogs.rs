@@ -50,7 +50,7 @@ pub const LOADS: [Load; 4] = [
         is_ordered: false,
         backlog: 14_000,
         warm_up: SHORT_WARM_UP,
-        // Postrider's largest window is 64. The peer has no such limit for a receiver.
+        // Postrider gives a receiver over 64 attempts only while its latency stays flat. The peer has no such rule.
         peer_jobs: &[JOBS, 64],
     },
     Load {

@@ -18,7 +18,8 @@ use super::kept_connections::{max_kept_connections, try_reserve_connection};
 use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 
-/// As many as the largest window, which does not count these bodies.
+/// As many as a full window, which does not count these bodies. Further bodies show as latency, so the window is not
+/// extended for handlers that only seem quick.
 const MAX_PLACES_PER_OWNER: u32 = 64;
 
 /// The places of the process. They count as kept connections, and leave half of those to the receivers that end their

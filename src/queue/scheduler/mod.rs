@@ -7,12 +7,14 @@
 
 mod body_size;
 mod busy_polling;
+mod extension;
 mod lane;
 mod outages;
 mod plan;
 mod positions;
 mod receiver;
 mod retry_after;
+mod servers;
 #[cfg(test)]
 mod simulation;
 mod statement;
@@ -115,6 +117,7 @@ impl Scheduler {
         let owners: Vec<_> = claimed.iter().map(|row| self.turns.add_attempt(&row.lease.delivery.owner)).collect();
         let begin = |(ClaimedDelivery { lease: mut granted, facts }, owner): (ClaimedDelivery, Arc<str>)| {
             let window_at_start = self.turns.begin_attempt(&owner);
+            self.turns.observe_request(&owner, &granted.delivery, now);
             if self.turns.receiver_mut(&owner).is_some_and(|receiver| receiver.is_paused) {
                 // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
                 granted.waited = Duration::ZERO;

@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::extension::WindowExtension;
 use super::lane::LaneState;
 use super::window::ConcurrencyWindow;
 use crate::model::outage::OutageDetector;
@@ -51,6 +52,7 @@ impl SignalSummary {
 #[derive(Debug, Default)]
 pub(super) struct ReceiverHealth {
     pub(super) window: ConcurrencyWindow,
+    pub(super) extension: WindowExtension,
     pub(super) outage: OutageDetector,
     /// The attempts in a row that found it unavailable.
     failures: u32,

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
+use postrider_actors::Delivery;
 
 use super::SchedulerPolicy;
 use super::lane::LaneAllowance;
 use super::positions::OwnerSweep;
 use super::receiver::ReceiverHealth;
+use super::servers::ServerUsers;
 use super::statement::{DueOwner, OwnerShare, QueuePosition};
-use super::window::{ConcurrencyWindow, DEFAULT_MAX_WINDOW_SIZE, ReceiverCondition, WindowSnapshot};
+use super::window::{DEFAULT_MAX_WINDOW_SIZE, ReceiverCondition, WindowSnapshot};
 use crate::model::receiver_signal::ReceiverSignal;
 
 /// If more owners than this are in line, the sweep waits, and each owner that was served makes room for the next.
@@ -23,6 +25,10 @@ const FAILING_SLOTS_DIVISOR: u32 = 4;
 /// For this many slots, each attempt of an owner needs one more slot to be free. The busiest owners then always leave
 /// some slots to an owner that comes later.
 const SLOTS_PER_SPARE: u32 = 128;
+/// Extensions are used only while less than one part in this many of the slots is busy.
+const EXTENSION_SLOTS_DIVISOR: u32 = 2;
+/// An extension ends after this time without an attempt, even if deliveries wait, as during a hold.
+const UNUSED_EXTENSION_RETENTION: Duration = Duration::from_secs(1);
 /// How long a receiver's window and condition are kept after its last attempt. A failure must outlast the longest usual backoff.
 const IDLE_RECEIVER_RETENTION: Duration = Duration::from_secs(2 * 3600);
 
@@ -49,6 +55,9 @@ pub(super) struct SlotAllocator {
     /// Owners with no due delivery and no attempt. They are kept apart, so that allocation does not walk them.
     idle: HashMap<Arc<str>, OwnerEntry>,
     load: InFlightByCondition,
+    /// The attempts in flight beyond the default window, summed over all owners.
+    extended_load: u32,
+    servers: ServerUsers,
     /// The last place in line that was given out.
     last_ticket: u64,
     sweep: OwnerSweep,
@@ -112,14 +121,13 @@ impl SlotAllocator {
             && let Some(Reverse((in_flight, rank, nth))) = next.pop()
         {
             let (name, owner, waiting) = line[nth];
-            let window = &owner.receiver.window;
             let has_more_due = allocated[nth] < waiting.max_due;
             let lane_allows =
                 !waiting.is_paced || lanes.get(name).is_some_and(|lane| allocated[nth] < lane.max_attempts);
-            if has_more_due && lane_allows && self.has_room(window, in_flight, &load) {
+            if has_more_due && lane_allows && self.has_room(&owner.receiver, in_flight, &load) {
                 allocated[nth] += 1;
                 slots -= 1;
-                load[window.condition as usize] += 1;
+                load[owner.receiver.window.condition as usize] += 1;
                 next.push(Reverse((in_flight + 1, rank, nth)));
             }
         }
@@ -142,16 +150,29 @@ impl SlotAllocator {
     }
 
     /// Whether an owner with `in_flight` attempts may begin another: within its window, without taking the last free slots,
-    /// and within the part of the slots that failing receivers share.
-    fn has_room(&self, window: &ConcurrencyWindow, in_flight: u32, load: &InFlightByCondition) -> bool {
+    /// and within the part of the slots that failing receivers share. Or else within its extension.
+    fn has_room(&self, receiver: &ReceiverHealth, in_flight: u32, load: &InFlightByCondition) -> bool {
         let SchedulerPolicy { is_adaptive, slots, .. } = self.policy;
-        let leaves_spares =
-            in_flight.saturating_mul((slots / SLOTS_PER_SPARE).max(1)) < slots.saturating_sub(load.iter().sum());
+        let window = &receiver.window;
+        let free = slots.saturating_sub(load.iter().sum());
+        // The slots of extensions count as spares, so that an extension makes no other owner's share smaller.
+        let spares = free + self.extended_load;
+        let leaves_spares = in_flight < free && in_flight.saturating_mul((slots / SLOTS_PER_SPARE).max(1)) < spares;
+
         !is_adaptive
+            || self.has_room_in_extension(receiver, in_flight, load.iter().sum())
             || (in_flight < window.size()
                 && (in_flight == 0 || leaves_spares || self.configured_max_in_flight().is_some())
                 && (window.condition == ReceiverCondition::Healthy
                     || load[window.condition as usize] < slots.div_ceil(FAILING_SLOTS_DIVISOR)))
+    }
+
+    /// Whether an owner with a full window may begin another attempt, beside `load` attempts of all owners.
+    fn has_room_in_extension(&self, receiver: &ReceiverHealth, in_flight: u32, load: u32) -> bool {
+        (DEFAULT_MAX_WINDOW_SIZE..receiver.extension.size()).contains(&in_flight)
+            && receiver.window.size() == DEFAULT_MAX_WINDOW_SIZE
+            && receiver.window.condition == ReceiverCondition::Healthy
+            && load < self.policy.slots / EXTENSION_SLOTS_DIVISOR
     }
 
     /// The most attempts of one owner, if that follows from explicit settings.
@@ -167,7 +188,7 @@ impl SlotAllocator {
     fn eligible_owners(&self, now: Instant) -> impl Iterator<Item = (&Arc<str>, &OwnerEntry, &DueBacklog)> {
         self.owners.iter().filter_map(move |(name, owner)| {
             let waiting = owner.waiting.as_ref().filter(|waiting| waiting.cooldown_until <= Some(now))?;
-            self.has_room(&owner.receiver.window, owner.in_flight, &self.load).then_some((name, owner, waiting))
+            self.has_room(&owner.receiver, owner.in_flight, &self.load).then_some((name, owner, waiting))
         })
     }
 
@@ -226,9 +247,15 @@ impl SlotAllocator {
         rests.filter(|until| *until > now).map(|until| until - now).chain(self.sweep.time_until_next_step(now)).min()
     }
 
-    /// Whether other deliveries of the owner wait for a slot, or its window has shrunk.
+    /// Whether other deliveries of the owner wait for a slot, its window has shrunk, or other owners need the slots of
+    /// its extension.
     pub(super) fn must_yield(&self, owner: &str) -> bool {
-        let is_over = |owner: &OwnerEntry| self.policy.is_adaptive && owner.in_flight > owner.receiver.window.size();
+        let other_load = self.load.iter().sum::<u32>().saturating_sub(1);
+        let is_over = |owner: &OwnerEntry| {
+            self.policy.is_adaptive
+                && owner.in_flight > owner.receiver.window.size()
+                && !self.has_room_in_extension(&owner.receiver, owner.in_flight - 1, other_load)
+        };
         self.owners.get(owner).is_some_and(|owner| owner.waiting.is_some() || is_over(owner))
     }
 }
@@ -290,11 +317,17 @@ impl SlotAllocator {
                 (waiting.cooldown_until, waiting.max_due) = (None, if is_complete { 0 } else { waiting.max_due });
             }
             let is_idle = owner.waiting.is_none() && owner.in_flight == 0;
+            let has_rested = owner.ended_at.is_some_and(|at| at + UNUSED_EXTENSION_RETENTION <= now);
+            if is_idle || (owner.in_flight == 0 && has_rested) {
+                // The receiver may be scaled down before its next backlog.
+                owner.receiver.extension.end();
+            }
             _ = if is_idle { self.idle.insert(name, owner) } else { self.owners.insert(name, owner) };
         }
         self.idle.retain(|_, owner| {
             self.policy.is_adaptive && owner.ended_at.is_some_and(|at| at + IDLE_RECEIVER_RETENTION > now)
         });
+        self.servers.forget_old_requests(now);
     }
 
     fn enqueue_owner(&mut self, found: &DueOwner, from: QueuePosition, max_due: u32) {
@@ -319,7 +352,11 @@ impl SlotAllocator {
 
     pub(super) fn add_attempt(&mut self, name: &str) -> Arc<str> {
         let name = self.owners.get_key_value(name).map_or_else(|| name.into(), |(known, _)| Arc::clone(known));
-        self.get_or_insert_owner(Arc::clone(&name)).in_flight += 1;
+        let owner = self.get_or_insert_owner(Arc::clone(&name));
+        owner.in_flight += 1;
+        if owner.in_flight > DEFAULT_MAX_WINDOW_SIZE {
+            self.extended_load += 1;
+        }
         name
     }
 
@@ -331,6 +368,23 @@ impl SlotAllocator {
         Some(at_start)
     }
 
+    /// Limits extensions by the payload and the server of an attempt that has begun.
+    pub(super) fn observe_request(&mut self, owner: &Arc<str>, delivery: &Delivery, now: Instant) {
+        if !self.policy.is_adaptive {
+            return;
+        }
+        if let Some(receiver) = self.receiver_mut(owner) {
+            receiver.extension.observe_payload(delivery.payload.len());
+        }
+
+        let Some(other) = self.servers.observe_request(owner, &delivery.destination, now) else { return };
+        for name in [owner, &other] {
+            if let Some(receiver) = self.receiver_mut(name) {
+                receiver.extension.suspend(now);
+            }
+        }
+    }
+
     pub(super) fn end_attempt(
         &mut self,
         name: &str,
@@ -339,14 +393,22 @@ impl SlotAllocator {
         now: Instant,
     ) {
         self.load[at_start.condition as usize] -= 1;
-        let (is_adaptive, max_size) =
-            (self.policy.is_adaptive, self.configured_max_in_flight().unwrap_or(DEFAULT_MAX_WINDOW_SIZE));
+        let is_adaptive = self.policy.is_adaptive;
+        let configured_max = self.configured_max_in_flight();
         let Some(owner) = self.owners.get_mut(name) else { return };
+        if owner.in_flight > DEFAULT_MAX_WINDOW_SIZE {
+            self.extended_load -= 1;
+        }
         (owner.in_flight, owner.ended_at) = (owner.in_flight - 1, Some(now));
         owner.waiting.iter_mut().for_each(|waiting| waiting.cooldown_until = None);
+
         if is_adaptive && let Some((signal, took)) = end {
+            let max_size = configured_max.unwrap_or(DEFAULT_MAX_WINDOW_SIZE);
             owner.receiver.window.observe_attempt(at_start, signal, took, max_size);
             owner.receiver.window.expire_overload(signal, now);
+            if configured_max.is_none() {
+                owner.receiver.extension.observe_attempt(at_start.in_flight, signal, took, now);
+            }
         } else if !is_adaptive && owner.in_flight == 0 && owner.waiting.is_none() {
             self.owners.remove(name);
         }
@@ -357,6 +419,7 @@ impl SlotAllocator {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::queue::scheduler::simulation::fake_lease;
 
     fn due_owner(owner: &str) -> DueOwner {
         DueOwner {
@@ -416,10 +479,89 @@ mod tests {
     fn a_busy_owner_leaves_more_slots_free_on_a_larger_channel() {
         for (slots, spares) in [(32, 3), (256, 6)] {
             let turns = adaptive_allocator(slots);
-            let has_room = |free: u32| turns.has_room(&ConcurrencyWindow::default(), 3, &[slots - free, 0, 0]);
+            let has_room = |free: u32| turns.has_room(&ReceiverHealth::default(), 3, &[slots - free, 0, 0]);
             assert!(has_room(spares + 1), "{slots} slots");
             assert!(!has_room(spares), "{slots} slots");
         }
+    }
+
+    fn begin_attempts(turns: &mut SlotAllocator, owner: &str, count: u32) -> Vec<WindowSnapshot> {
+        let names: Vec<_> = (0..count).map(|_| turns.add_attempt(owner)).collect();
+        names.iter().map(|name| turns.begin_attempt(name).unwrap()).collect()
+    }
+
+    /// The slots that the only owner in line would get.
+    fn offered_slots(turns: &SlotAllocator, now: Instant) -> u32 {
+        let shares = turns.allocate(OwnerPreference::LongestWaiting, usize::MAX, &BTreeMap::new(), now);
+        shares.iter().map(|share| share.slots).sum()
+    }
+
+    /// Gives `ann` an endless backlog, and ends many rounds of her attempts with the same latency.
+    fn after_quick_rounds(policy: SchedulerPolicy, now: Instant) -> SlotAllocator {
+        let mut turns = SlotAllocator::new(SchedulerPolicy { is_adaptive: true, ..policy });
+        turns.add_due_owners(&[due_owner("ann")], None, false, now);
+        for _ in 0..20 {
+            let count = offered_slots(&turns, now);
+            for at_start in begin_attempts(&mut turns, "ann", count) {
+                turns.end_attempt("ann", at_start, Some((ReceiverSignal::Accepted, Duration::from_millis(100))), now);
+            }
+        }
+        turns
+    }
+
+    #[test]
+    fn extensions_leave_half_of_the_slots_free() {
+        let now = Instant::now();
+        for (slots, others, offered) in [(768, 0, 384), (768, 60, 324), (512, 0, 256), (128, 0, 64), (4096, 0, 384)] {
+            let mut turns = after_quick_rounds(SchedulerPolicy { slots, ..SchedulerPolicy::default() }, now);
+            begin_attempts(&mut turns, "bob", others);
+            assert_eq!(offered_slots(&turns, now), offered, "{slots} slots");
+        }
+    }
+
+    #[test]
+    fn an_operators_limit_gets_no_extension() {
+        let now = Instant::now();
+        let mut policy = SchedulerPolicy { slots: 768, ..SchedulerPolicy::default() };
+        policy.limits.owner_in_flight = NonZeroU32::new(64);
+        let mut turns = SlotAllocator::new(SchedulerPolicy { is_adaptive: true, ..policy });
+        for count in [4, 8, 16, 32, 64, 64, 64] {
+            for at_start in begin_attempts(&mut turns, "ann", count) {
+                turns.end_attempt("ann", at_start, Some((ReceiverSignal::Accepted, Duration::from_millis(100))), now);
+            }
+        }
+        let has_room = |in_flight| turns.has_room(&turns.owners["ann"].receiver, in_flight, &[in_flight, 0, 0]);
+        assert_eq!([63, 64].map(has_room), [true, false]);
+    }
+
+    #[test]
+    fn a_large_payload_ends_an_extension() {
+        let now = Instant::now();
+        let mut turns = after_quick_rounds(SchedulerPolicy { slots: 768, ..SchedulerPolicy::default() }, now);
+        let delivery = Delivery { payload: "x".repeat(256 << 10), ..fake_lease(0, 0, 0).delivery };
+        turns.observe_request(&"ann".into(), &delivery, now);
+        assert_eq!(offered_slots(&turns, now), 64);
+    }
+
+    #[test]
+    fn an_extension_ends_after_a_second_without_attempts() {
+        let now = Instant::now();
+        let mut turns = after_quick_rounds(SchedulerPolicy { slots: 768, ..SchedulerPolicy::default() }, now);
+        for (millis, offered) in [(999, 384), (1000, 64)] {
+            turns.add_due_owners(&[due_owner("ann")], None, false, now + Duration::from_millis(millis));
+            assert_eq!(offered_slots(&turns, now), offered);
+        }
+    }
+
+    #[test]
+    fn keys_give_up_the_slots_of_an_extension_when_other_owners_are_busy() {
+        let now = Instant::now();
+        let mut turns = after_quick_rounds(SchedulerPolicy { slots: 768, ..SchedulerPolicy::default() }, now);
+        begin_attempts(&mut turns, "ann", 384);
+        turns.add_due_owners(&[], None, true, now);
+        assert!(!turns.must_yield("ann"));
+        begin_attempts(&mut turns, "bob", 1);
+        assert!(turns.must_yield("ann"));
     }
 
     #[test]

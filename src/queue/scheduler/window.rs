@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use crate::model::receiver_signal::ReceiverSignal;
 
 /// The window of a receiver that this process does not know yet, and the least of one that can be reached and is not overloaded.
-const INITIAL_WINDOW_SIZE: f64 = 4.0;
-/// The largest window, unless slots or a limit for each owner are set.
+pub(super) const INITIAL_WINDOW_SIZE: f64 = 4.0;
+/// The largest window, unless slots or a limit for each owner are set. An [extension](super::extension) may add to it.
 pub(super) const DEFAULT_MAX_WINDOW_SIZE: u32 = 64;
 /// A receiver is silent if an attempt fails after this long, unless the one before it succeeded.
 const SLOW_FAILURE_THRESHOLD: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ const LIKELY_OVERLOAD_FAILURES: u32 = 32;
 /// After an overload, the window does not grow for this many successes, so that the receiver can empty its own queue.
 const SUCCESSES_BEFORE_REGROWTH: u32 = 8;
 /// An overload is forgotten after this time, or the window of a receiver that is never idle would not double again.
-const OVERLOAD_RETENTION: Duration = Duration::from_secs(600);
+pub(super) const OVERLOAD_RETENTION: Duration = Duration::from_secs(600);
 
 /// How a receiver's last attempt ended. The two kinds of failure have separate shares of the slots, so that a receiver
 /// does not queue behind silent ones after a single error.
@@ -50,6 +50,7 @@ pub(super) struct WindowSnapshot {
     halvings: u32,
     /// At least half of it was in use, so a success says something about its size.
     was_used: bool,
+    pub(super) in_flight: u32,
     pub(super) condition: ReceiverCondition,
 }
 
@@ -93,7 +94,8 @@ impl ConcurrencyWindow {
 
     /// `in_flight` includes the attempt that begins.
     pub(super) const fn snapshot(&self, in_flight: u32) -> WindowSnapshot {
-        WindowSnapshot { halvings: self.halvings, was_used: in_flight >= self.size() / 2, condition: self.condition }
+        let was_used = in_flight >= self.size() / 2;
+        WindowSnapshot { halvings: self.halvings, was_used, in_flight, condition: self.condition }
     }
 
     /// The window doubles with each round of successes, and after its first halving it grows by one. Attempts that began

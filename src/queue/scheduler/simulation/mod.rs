@@ -5,6 +5,7 @@
 //! `SCHEDULER_SEEDS=0..400` chooses other seeds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod large_windows;
 mod plain;
 mod replicas;
 mod scorecard;

@@ -291,12 +291,14 @@ impl<'a> SimulatedTables<'a> {
         row.lapses = if row.token.is_some() { row.lapses + 1 } else { 0 };
         (row.token, row.attempt, row.due_at, row.since) =
             (Some(self.tokens), row.attempt + 1, self.now + LEASE_DURATION, since);
-        let lease = Lease {
+        let mut lease = Lease {
             attempt: row.attempt,
             attempt_since_retry: row.attempt,
             age: self.now - since,
             ..fake_lease(id, message.owner, self.tokens)
         };
+        let server = self.world.receivers[message.owner].shares_server_with.unwrap_or(message.owner);
+        lease.delivery.destination = format!("https://server-{server}.example/");
 
         ClaimedDelivery {
             lease,

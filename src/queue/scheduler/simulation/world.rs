@@ -73,7 +73,7 @@ pub(super) struct SimulatedReceiver {
     pub(super) latency: Duration,
     /// `None` if it handles any number of requests at once.
     pub(super) workers: Option<ReceiverWorkers>,
-    /// It uses the workers of this other receiver.
+    /// It has the host name and the workers of this other receiver.
     pub(super) shares_server_with: Option<usize>,
     pub(super) rate_limit: Option<RateLimit>,
     pub(super) fault: Option<(FailureMode, Range<Duration>)>,

@@ -1,6 +1,7 @@
 //! Tests the default limits of the built-in channels with the whole actor tree.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use postrider::{Subsystem, SubsystemConfig};
@@ -77,11 +78,46 @@ impl WindowFixture {
 
 #[tokio::test]
 async fn a_receiver_starts_with_four_attempts_and_gets_up_to_64_while_it_answers_well() {
-    let site = WindowFixture::start(96, 1, 600, Outcome::Succeeded).await;
+    // These slots leave no room for an extension, which would depend on the time that each answer takes.
+    let site = WindowFixture::start(64, 1, 600, Outcome::Succeeded).await;
     for (answers, under_way) in [(0, 4), (4, 8), (400, 64)] {
         site.has_under_way(answers, under_way).await;
     }
     site.end().await;
+}
+
+#[tokio::test]
+async fn a_receiver_whose_latency_stays_flat_gets_more_than_64_attempts() {
+    let postgres = postgres().await;
+    let in_flight = Arc::new(AtomicUsize::new(0));
+    let peak = Arc::new(AtomicUsize::new(0));
+    let seen_peak = Arc::clone(&peak);
+    let script = Script::new(move |_| {
+        let in_flight = Arc::clone(&in_flight);
+        seen_peak.fetch_max(in_flight.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+        async move {
+            tokio::time::sleep(Duration::from_millis(150)).await;
+            in_flight.fetch_sub(1, Ordering::Relaxed);
+            Outcome::Succeeded
+        }
+    });
+
+    let slots = 384.try_into().unwrap();
+    let channels = channels(&script)
+        .with_policies(|policy| policy.with_adaptive_limits(true).with_default_slots_per_sender(slots));
+    let config = SubsystemConfig { engine: patient().engine, ..SubsystemConfig::default() };
+    let subsystem = Subsystem::spawn(postgres.database.options(), channels, config).await.unwrap();
+
+    // The backlog never ends, so a busy machine only takes longer until one round is as quick as the best before it.
+    let mut asked = 0;
+    eventually(SOON, "over 64 attempts are in flight", async || {
+        if asked < script.log().len() + 300 {
+            asked += postgres.ask("laws", vec![delivery("roomy", "subject"); 300]).await.len();
+        }
+        peak.load(Ordering::Relaxed) > 64
+    })
+    .await;
+    subsystem.shut_down().await;
 }
 
 #[tokio::test]
