@@ -177,8 +177,8 @@ impl ChannelPolicy {
 
     /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,
     /// gets up to 64 while it answers well, and falls back when it is overloaded. While its latency stays flat and half
-    /// of the slots are free, it gets up to 384. [`Limits::owner_in_flight`] replaces both numbers, and so do all slots
-    /// if the engine's number is set.
+    /// of the slots are free, the processes share up to 384. [`Limits::owner_in_flight`] replaces both numbers, and so do
+    /// all slots if the engine's number is set.
     /// Owners take turns, and those that fail share at most half of the slots. A receiver that fails every attempt gets
     /// one a second.
     pub fn with_adaptive_limits(self, adapts: bool) -> Self {

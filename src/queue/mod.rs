@@ -411,6 +411,8 @@ impl Queue for PgQueue {
             return Ok(Vec::new());
         }
         let state = &*self.channel_state(channel);
+        let other_senders = self.membership.other_senders(channel);
+        state.with_scheduler(|scheduler, _| scheduler.set_other_replicas(other_senders));
         if state.with_scheduler(|scheduler, now| scheduler.renew_promise_if_due(now))
             && let Err(error) = claim::promise::write_polling_promise(self, channel).await
         {

@@ -42,6 +42,8 @@ pub(in crate::queue) struct Membership {
     left_to_others: Mutex<HashSet<String>>,
     /// The channels in which a replica with the host's own tables sends, as of the last heartbeat.
     sent_by_host: Mutex<HashSet<String>>,
+    /// The number of other replicas that send in each channel, as of the last heartbeat.
+    other_senders: Mutex<HashMap<String, usize>>,
     /// The end of [`YIELD_TO_HOST_DURATION`], by channel.
     yields_until: Mutex<HashMap<String, Instant>>,
     /// The faults that the next heartbeat reports, by channel.
@@ -64,6 +66,10 @@ impl Membership {
             && self.yields_until.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
     }
 
+    pub(in crate::queue) fn other_senders(&self, channel: &ChannelName) -> usize {
+        self.other_senders.locked().get(channel.as_str()).copied().unwrap_or_default()
+    }
+
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
         let replicas = match self.is_registered.load(Ordering::Relaxed) {
             true => self.write_heartbeat(&mut *connection, id).await?,
@@ -77,6 +83,9 @@ impl Membership {
         }
         *self.sent_by_host.locked() =
             self.services.keys().filter(|channel| replicas.is_served_by_host(channel)).cloned().collect();
+        *self.other_senders.locked() =
+            self.services.keys().map(|channel| (channel.clone(), replicas.count_other_senders(own, channel))).collect();
+
         let mut left = BTreeMap::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
             if let Some(why) = replicas.why_idle(own, channel)

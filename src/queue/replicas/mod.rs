@@ -92,6 +92,11 @@ impl Replicas {
         }
     }
 
+    fn count_other_senders(&self, own: &Replica, channel: &str) -> usize {
+        let others = self.iter().filter(|replica| replica.id != own.id && replica.channels.contains_key(channel));
+        others.filter(|replica| self.why_idle(replica, channel).is_none()).count()
+    }
+
     /// Says which replicas could not claim or record at their last heartbeat, and why: a full disk, for example.
     pub fn faults(&self) -> BTreeSet<String> {
         self.iter()
@@ -176,5 +181,25 @@ impl Replicas {
             message += &format!(", so {id} sends nothing here until that one ends");
         }
         Some(SettingsMismatch { replica, channel, blocks_sending, message })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_other_replicas_that_send_in_a_channel_count_as_its_other_senders() {
+        let replica = |(id, channel, is_off): (&str, &str, bool)| Replica {
+            id: id.to_owned(),
+            release: String::new(),
+            started_at: DateTime::UNIX_EPOCH,
+            channels: [(channel.to_owned(), ChannelServingState { is_off, ..ChannelServingState::default() })].into(),
+        };
+        let rows =
+            [("own", "hooks", false), ("sends", "hooks", false), ("off", "hooks", true), ("else", "mail", false)];
+
+        let replicas = Replicas(rows.map(replica).into());
+        assert_eq!(replicas.count_other_senders(&replicas.0[0], "hooks"), 1);
     }
 }

@@ -4,14 +4,14 @@
 //! workers would queue them until they time out. A queue shows earlier in the latency, as in TCP Vegas. So each *round*
 //! of responses is compared with a *baseline*, and the extension grows only while the two are alike.
 //!
-//! Each process judges alone, so a receiver that collapses has the requests of every replica's extension to work off.
+//! A receiver that collapses must work off the requests of all replicas, so they divide the largest size among them.
 
 use std::time::{Duration, Instant};
 
 use super::window::{DEFAULT_MAX_WINDOW_SIZE, INITIAL_WINDOW_SIZE, OVERLOAD_RETENTION};
 use crate::model::receiver_signal::ReceiverSignal;
 
-/// The most attempts of a window and its extension together.
+/// The most attempts of extended windows, in all replicas together.
 const MAX_EXTENDED_SIZE: u32 = 384;
 /// An extended window holds no more payload than a plain one with the largest webhooks.
 const MAX_PAYLOAD_BYTES: usize = DEFAULT_MAX_WINDOW_SIZE as usize * (256 << 10);
@@ -63,6 +63,11 @@ impl WindowExtension {
     /// The size of a full window with this extension.
     pub(super) const fn size(&self) -> u32 {
         DEFAULT_MAX_WINDOW_SIZE + self.extra
+    }
+
+    /// The part of that size that this process may use, beside so many other replicas.
+    pub(super) fn usable_size(&self, other_replicas: u32) -> u32 {
+        self.size().min(MAX_EXTENDED_SIZE / other_replicas.saturating_add(1))
     }
 
     /// Notes the payload of an attempt that begins.

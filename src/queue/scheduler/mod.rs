@@ -280,6 +280,11 @@ impl Scheduler {
         &mut self.facts
     }
 
+    /// Notes how many other replicas send in the channel.
+    pub(super) fn set_other_replicas(&mut self, count: usize) {
+        self.turns.other_replicas = count.try_into().unwrap_or(u32::MAX);
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.attempts.is_empty()
     }

@@ -57,6 +57,8 @@ pub(super) struct SlotAllocator {
     load: InFlightByCondition,
     /// The attempts in flight beyond the default window, summed over all owners.
     extended_load: u32,
+    /// The other replicas that send in the channel.
+    pub(super) other_replicas: u32,
     servers: ServerUsers,
     /// The last place in line that was given out.
     last_ticket: u64,
@@ -169,7 +171,7 @@ impl SlotAllocator {
 
     /// Whether an owner with a full window may begin another attempt, beside `load` attempts of all owners.
     fn has_room_in_extension(&self, receiver: &ReceiverHealth, in_flight: u32, load: u32) -> bool {
-        (DEFAULT_MAX_WINDOW_SIZE..receiver.extension.size()).contains(&in_flight)
+        (DEFAULT_MAX_WINDOW_SIZE..receiver.extension.usable_size(self.other_replicas)).contains(&in_flight)
             && receiver.window.size() == DEFAULT_MAX_WINDOW_SIZE
             && receiver.window.condition == ReceiverCondition::Healthy
             && load < self.policy.slots / EXTENSION_SLOTS_DIVISOR

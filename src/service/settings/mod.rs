@@ -358,9 +358,9 @@ pub struct Settings {
     pub webhook_hold_after: Duration,
 
     /// Concurrency limit: the most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender
-    /// if that is set; otherwise each process gives a receiver 4 at first, up to 64 while it answers well, and up to
-    /// 384 while its latency stays flat. This limit, --owner-per-second and --hold-after apply to mail only if you name
-    /// its channel, as in email=1.
+    /// if that is set; otherwise each process gives a receiver 4 at first, up to 64 while it answers well, and its
+    /// part of 384 while its latency stays flat. This limit, --owner-per-second and --hold-after apply to mail only if
+    /// you name its channel, as in email=1.
     #[arg(long, env = "POSTRIDER_OWNER_IN_FLIGHT", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = parse_channel_number::<NonZeroU32>)]
     #[arg(help_heading = LIMITS_HEADING)]

@@ -154,7 +154,7 @@ fn receivers_that_grow_and_collapse_together_delay_no_other() {
 
 #[test]
 #[ignore = "slow: make test-long"]
-fn a_receiver_that_collapses_times_out_for_about_a_minute_for_each_replica() {
+fn a_receiver_that_collapses_times_out_for_about_a_minute_however_many_replicas_send() {
     for replicas in [1, 3] {
         let mut world = empty_world(replicas);
         add_receiver(&mut world, with_workers(4, QUICK * 5, 12_000), Duration::ZERO, 14_000);
@@ -164,6 +164,6 @@ fn a_receiver_that_collapses_times_out_for_about_a_minute_for_each_replica() {
         let first_timeout = timeouts.map(|sent| sent.ended).min().unwrap();
         let arrivals = sent.iter().map(|attempts| arrival_time(attempts).expect("no message is lost"));
         let took = arrivals.filter(|at| *at > first_timeout + SECOND).min().unwrap() - first_timeout;
-        assert!(took <= SECOND * 60 * replicas as u32, "{replicas} replicas: {took:?}");
+        assert!(took <= SECOND * 60, "{replicas} replicas: {took:?}");
     }
 }

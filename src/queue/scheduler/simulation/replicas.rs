@@ -74,12 +74,14 @@ struct Simulation<'a> {
 }
 
 fn new_scheduler(world: &World) -> Scheduler {
-    Scheduler::new(SchedulerPolicy {
+    let mut scheduler = Scheduler::new(SchedulerPolicy {
         max_age: Some(world.max_age),
         slots: world.slots,
         is_adaptive: true,
         ..SchedulerPolicy::default()
-    })
+    });
+    scheduler.set_other_replicas(world.replicas - 1);
+    scheduler
 }
 
 pub(super) fn simulate(world: &World, defect: Option<InjectedDefect>) -> SimulationResult {
