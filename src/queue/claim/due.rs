@@ -91,7 +91,8 @@ pub(super) async fn lease_due_deliveries(
         }
         claimed.push(delivery);
     }
-    Ok(LeaseResult { claimed, facts, singles_left, searched_at: first.try_get("searched_at")? })
+    let needs_turns = first.try_get("needs_turns")?;
+    Ok(LeaseResult { claimed, facts, singles_left, needs_turns, searched_at: first.try_get("searched_at")? })
 }
 
 fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx::Error> {
@@ -105,20 +106,29 @@ fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx:
     Ok(())
 }
 
-/// The variants of `claim.sql` that one channel has used. Three switches give eight variants, and each is built only once.
+/// The variants of `claim.sql` that one channel has used. Four switches give 16 variants, and each is built only once.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct ClaimSqlCache {
-    variants: [OnceLock<Arc<str>>; 8],
+    variants: [OnceLock<Arc<str>>; 16],
 }
 
 impl ClaimSqlCache {
     fn get_or_build(&self, request: &LeaseRequest) -> Arc<str> {
+        let direct = request.is_direct;
         let by_owner = request.is_by_owner;
         let listed = !request.exempt.is_empty();
         let for_mail = request.is_mail;
-        let variant = 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
+        let variant =
+            8 * usize::from(direct) + 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
         let text = self.variants[variant].get_or_init(|| {
-            format!(include_str!("claim.sql"), by_owner = by_owner, listed = listed, for_mail = for_mail).into()
+            format!(
+                include_str!("claim.sql"),
+                direct = direct,
+                by_owner = by_owner,
+                listed = listed,
+                for_mail = for_mail
+            )
+            .into()
         });
         Arc::clone(text)
     }

@@ -7,6 +7,7 @@
 
 mod body_size;
 mod busy_polling;
+mod direct;
 mod extension;
 mod lane;
 mod outages;
@@ -80,6 +81,8 @@ pub(super) struct Scheduler {
     latest_cooldown_until: Option<Instant>,
     /// The last claim of the longest due mail has filled all free slots.
     has_mail_backlog: bool,
+    /// Until then, no claim begins with a [`direct`] lease.
+    direct_cooldown_until: Option<Instant>,
     next_poll_at: Option<Instant>,
     busy_polling: BusyPolling,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
@@ -413,7 +416,13 @@ mod tests {
         let claimed = vec![ClaimedDelivery { lease, facts: ClaimedRowFacts { body_bytes, ..Default::default() } }];
 
         let mut claim = scheduler.begin_claim(slots, postrider_actors::Search::All, now);
-        let leased = LeaseResult { claimed, facts: ChannelFacts::default(), singles_left: false, searched_at: None };
+        let leased = LeaseResult {
+            claimed,
+            facts: ChannelFacts::default(),
+            singles_left: false,
+            needs_turns: false,
+            searched_at: None,
+        };
         scheduler.apply_result(&mut claim, StatementResult::Leased(leased), now);
         scheduler.finish_claim(claim, LEASE_DURATION, now).remove(0)
     }

@@ -15,7 +15,8 @@ pub(in crate::queue) type QueuePosition = Option<DateTime<Utc>>;
 /// The deliveries or owners that one search reads.
 pub(in crate::queue) const SEARCH_LIMIT: usize = 256;
 
-/// A claim runs them in this order. Most claims need only `Lease`, or `Find` and `Lease`.
+/// A claim runs them in this order, after a direct `Lease` if it tries one. Most claims need only `Lease`, or `Find`
+/// and `Lease`.
 #[derive(Debug)]
 pub(in crate::queue) enum ClaimStatement {
     /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than `max_body_bytes`.
@@ -101,6 +102,9 @@ pub(in crate::queue) struct LeaseRequest {
     pub(in crate::queue) slots: usize,
     /// If not, the only share is of the whole channel. It takes nothing if the channel has lanes.
     pub(in crate::queue) is_by_owner: bool,
+    /// It takes nothing unless fewer than `slots` deliveries are due, each for another owner: see
+    /// [`direct`](super::direct).
+    pub(in crate::queue) is_direct: bool,
     /// Deliveries that need no turn.
     pub(in crate::queue) exempt: Vec<Uuid>,
     /// Other replicas count these attempts.
@@ -128,6 +132,8 @@ pub(in crate::queue) struct LeaseResult {
     pub(in crate::queue) facts: ChannelFacts,
     /// More suspects or large bodies were due. They were left out, but took up slots of other deliveries.
     pub(in crate::queue) singles_left: bool,
+    /// A direct lease has taken nothing, because too many deliveries were due, or two of one owner.
+    pub(in crate::queue) needs_turns: bool,
     /// The time of the claim; `None` if a hold or a lane kept it from reading the longest due.
     pub(in crate::queue) searched_at: Option<DateTime<Utc>>,
 }

@@ -194,6 +194,22 @@ impl SlotAllocator {
         })
     }
 
+    /// How many different owners, up to `wanted`, may each begin an attempt, whichever they are. Zero while an owner
+    /// waits.
+    pub(super) fn room_for_any_owners(&self, wanted: u32, now: Instant) -> u32 {
+        let [healthy, refusing, silent] = self.load;
+        let failing_slots = self.policy.slots.div_ceil(FAILING_SLOTS_DIVISOR);
+        let room = wanted.min(failing_slots.saturating_sub(refusing.max(silent)));
+
+        // The last of them finds the others in flight. An idle owner needs no test, because each window allows one
+        // attempt.
+        let load = [healthy + room.saturating_sub(1), refusing, silent];
+        let may_begin =
+            |owner: &OwnerEntry| owner.waiting.is_none() && self.has_room(&owner.receiver, owner.in_flight, &load);
+        let is_sweeping = self.sweep.time_until_next_step(now).is_some();
+        if !is_sweeping && self.owners.values().all(may_begin) { room } else { 0 }
+    }
+
     /// The first `limit` owners in line whose lanes must be asked.
     pub(super) fn next_paced_owners(&self, preference: OwnerPreference, limit: usize, now: Instant) -> Vec<Arc<str>> {
         let mut paced: Vec<_> = self.eligible_owners(now).filter(|(.., waiting)| waiting.is_paced).collect();

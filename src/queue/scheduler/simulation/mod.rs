@@ -228,6 +228,21 @@ fn no_world_starves_an_owner_or_loses_a_message() {
 }
 
 #[test]
+fn a_lone_message_takes_one_statement_and_a_burst_keeps_to_the_window() {
+    let receiver = world::SimulatedReceiver { latency: SECOND / 10, ..world::SimulatedReceiver::default() };
+    let mut world = World { replicas: 1, slots: 768, receivers: vec![receiver], ..World::from_seed(0) };
+    world.messages.clear();
+    world.deaths.clear();
+    world.record_message(0, SECOND * 3 / 2, Duration::ZERO, (0, SERVICE_UNAVAILABLE), false);
+    world.record_backlog(0, SECOND * 5 / 2, 10, (0, SERVICE_UNAVAILABLE));
+
+    let sent = replicas::simulate(&world, None).sent;
+    let statements_before = |id: usize| (sent[id][0].began - world.messages[id].committed).as_millis() - 1;
+    assert_eq!(statements_before(0), 1);
+    assert_eq!((1..=10).filter(|id| statements_before(*id) <= 3).count(), 4);
+}
+
+#[test]
 fn the_checks_find_each_planted_defect() {
     // Each search starts at a seed that has found the defect. It goes on from there if the worlds have changed.
     for (defect, promise, first) in [

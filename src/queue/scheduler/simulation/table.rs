@@ -169,6 +169,11 @@ impl<'a> SimulatedTables<'a> {
             || self.lane_state(owner) != LaneState::Free
     }
 
+    /// Cleanup deletes the lanes that are free.
+    fn has_lanes(&self) -> bool {
+        (0..self.world.receivers.len()).any(|owner| self.is_paced(owner))
+    }
+
     pub(super) fn end_hold(&mut self, owner: usize) {
         let lane = self.lanes.entry(owner).or_default();
         lane.turn_at = if lane.is_failing { lane.turn_at.min(self.now) } else { lane.turn_at };
@@ -176,7 +181,8 @@ impl<'a> SimulatedTables<'a> {
     }
 
     pub(super) fn run_statement(&mut self, replica: usize, statement: ClaimStatement) -> StatementResult {
-        let (at, facts) = (to_timestamp(self.now), ChannelFacts::default());
+        let at = to_timestamp(self.now);
+        let facts = ChannelFacts { has_lanes: self.has_lanes(), has_postponed: false };
         match statement {
             ClaimStatement::Find { from, rows, .. } => {
                 let mut owners = BTreeMap::new();
@@ -213,10 +219,14 @@ impl<'a> SimulatedTables<'a> {
             ClaimStatement::Probe(owners) => {
                 StatementResult::Probes(owners.iter().map(|owner| self.choose_probe(owner)).collect())
             }
+            ClaimStatement::Lease(request) if request.is_direct => {
+                StatementResult::Leased(self.lease_directly(&request, facts))
+            }
             ClaimStatement::Lease(request) => StatementResult::Leased(LeaseResult {
                 claimed: self.lease_requested(&request),
                 facts,
                 singles_left: false,
+                needs_turns: false,
                 searched_at: None,
             }),
             ClaimStatement::WriteLanes(updates) => {
@@ -268,6 +278,21 @@ impl<'a> SimulatedTables<'a> {
         let expired: Vec<_> = expired.map(|id| Uuid::from_u128(id as u128)).collect();
         let probe = line().rev().take(32).find(|id| self.rows[*id].attempt == 0 || !expired.is_empty());
         ProbeChoice { owner: owner.to_owned(), from: probe.map(|id| to_timestamp(self.rows[id].ready_at)), expired }
+    }
+
+    fn lease_directly(&mut self, request: &LeaseRequest, facts: ChannelFacts) -> LeaseResult {
+        let due = self.ready_ids(&self.due, request.shares[0].from).filter(|id| self.is_due(id));
+        let found = Vec::from_iter(due.take(if facts.has_lanes { 0 } else { request.slots }));
+        let owners = BTreeSet::from_iter(found.iter().map(|id| self.world.messages[*id].owner));
+        let needs_turns = found.len() == request.slots || owners.len() < found.len();
+
+        LeaseResult {
+            claimed: found.into_iter().filter(|_| !needs_turns).map(|id| self.lease_delivery(id)).collect(),
+            facts,
+            singles_left: false,
+            needs_turns,
+            searched_at: (!facts.has_lanes).then(|| to_timestamp(self.now)),
+        }
     }
 
     fn lease_requested(&mut self, request: &LeaseRequest) -> Vec<ClaimedDelivery> {
