@@ -41,6 +41,7 @@ pub struct ChannelPolicy {
     has_adaptive_limits: bool,
     is_mail: bool,
     has_one_provider: bool,
+    owner_details_sql: Option<&'static str>,
 }
 
 impl ChannelPolicy {
@@ -63,6 +64,7 @@ impl ChannelPolicy {
             has_adaptive_limits: false,
             is_mail: false,
             has_one_provider: false,
+            owner_details_sql: None,
         }
     }
 
@@ -140,6 +142,16 @@ impl ChannelPolicy {
     /// Says that all deliveries go to the same provider, so its outage ends for all of them at once.
     pub(crate) fn with_one_provider(self) -> Self {
         Self { has_one_provider: true, ..self }
+    }
+
+    /// Lets the claim of a lone delivery also read what its attempt needs. `sql` is an expression of `d.owner`, of the
+    /// type `text`.
+    pub(crate) fn with_owner_details_sql(self, sql: &'static str) -> Self {
+        Self { owner_details_sql: Some(sql), ..self }
+    }
+
+    pub(crate) fn owner_details_sql(&self) -> Option<&'static str> {
+        self.owner_details_sql
     }
 
     pub(crate) fn has_one_provider(&self) -> bool {

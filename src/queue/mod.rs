@@ -272,6 +272,7 @@ impl PgQueue {
                 is_adaptive: policy.has_adaptive_limits(),
                 is_mail: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
+                owner_details_sql: policy.owner_details_sql(),
             };
             (policy.name().clone(), scheduling)
         });

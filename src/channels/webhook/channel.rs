@@ -11,6 +11,7 @@ use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
 use super::credentials::UnsealError;
+use super::targets::ENDPOINT_OF_OWNER_SQL;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
@@ -104,6 +105,7 @@ impl Channel for Webhook {
         ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_adaptive_limits(true)
+            .with_owner_details_sql(ENDPOINT_OF_OWNER_SQL)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(DeclaredBy::Webhook.kinds())

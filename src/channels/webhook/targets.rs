@@ -1,8 +1,9 @@
 //! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
 //! rotation has the new secret.
 //!
-//! One statement reads the endpoints of all attempts that wait, and they are kept for a second. If that read fails or its
-//! attempt is dropped, the next attempt reads for all the others.
+//! The claim of a lone message returns its endpoint too. Otherwise one statement reads the endpoints of all attempts
+//! that wait, and they are kept for a second. If that read fails or its attempt is dropped, the next attempt reads for
+//! all the others.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -22,9 +23,36 @@ use crate::queue::{Reads, read_timeout_error};
 /// An attempt that begins this long after a change of its endpoint sees the change.
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
+/// Selects [`TargetEndpoint`]s from the endpoints `e`.
+macro_rules! select_targets_sql {
+    () => {
+        concat!(
+            "select ",
+            credential_columns!(),
+            ", e.customer_url,
+                    pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
+                    pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint
+                        as failing_for
+               from postrider.webhook_endpoints e"
+        )
+    };
+}
+
+/// The endpoint of the delivery `d`, as JSON. A host can enqueue for an owner that is no UUID, and its cast would fail
+/// the claim. Planner hint: the array and the order choose the primary key, also while the table is small.
+pub(super) const ENDPOINT_OF_OWNER_SQL: &str = concat!(
+    "(select pg_catalog.row_to_json(target)::text from (",
+    select_targets_sql!(),
+    " where e.id = any (array[case when d.owner like '________-____-____-____-____________'
+                                    and pg_catalog.translate(d.owner, '0123456789abcdef', '') = '----'
+                                   then d.owner::uuid end])
+      order by e.id) target)"
+);
+
 /// The part of an endpoint that a send needs.
-#[derive(Debug, sqlx::FromRow)]
+#[derive(Debug, serde::Deserialize, sqlx::FromRow)]
 pub(crate) struct TargetEndpoint {
+    #[serde(flatten)]
     #[sqlx(flatten)]
     pub(super) credentials: Credentials,
     /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
@@ -72,6 +100,11 @@ impl EndpointCache {
 
     /// The endpoint of a delivery, or `None` if it was removed.
     pub(super) async fn get_for_lease(&self, lease: &Lease) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
+        let details = self.reads.take_owner_details(lease, CACHE_TTL);
+        if let Some(target) = details.and_then(|json| serde_json::from_str(&json).ok()) {
+            return Ok(Some(Arc::new(target)));
+        }
+
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
         let target = match self.get(id, lease.age).await? {
@@ -157,18 +190,7 @@ impl EndpointCache {
 }
 
 async fn read_endpoints(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<TargetEndpoint>, sqlx::Error> {
-    sqlx::query_as(concat!(
-        "select ",
-        credential_columns!(),
-        ", e.customer_url,
-                pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
-                pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint as failing_for
-           from postrider.webhook_endpoints e
-          where e.id = any ($1)"
-    ))
-    .bind(ids)
-    .fetch_all(connection)
-    .await
+    sqlx::query_as(concat!(select_targets_sql!(), " where e.id = any ($1)")).bind(ids).fetch_all(connection).await
 }
 
 #[cfg(test)]

@@ -131,7 +131,8 @@ claimed as (
            -- An earlier attempt may have reached the receiver.
            {for_mail} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered,
-           d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds)
+           d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds,
+           {owner_details} as owner_details)
 
 -- 6. Return the state of the channel beside each lease, or alone if there is no lease.
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
@@ -168,3 +169,5 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- direct      the whole channel's candidates are leased only if they are fewer than $7, and each has another owner
 -- listed      $12 is not empty
 -- for_mail    this is a mail channel. Otherwise $13 and $14 are null
+--
+-- owner_details becomes the channel's own expression in a direct lease, and otherwise null: see owner_details.rs.

@@ -18,7 +18,9 @@
 //! sent before the first attempt ends, so the commit waits for the disk. If commits must wait for a standby, the caller waits for
 //! the standby after every claim: see [`standby`](super::standby).
 
+use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use chrono::{DateTime, Utc};
 use sqlx::postgres::PgRow;
@@ -49,7 +51,9 @@ pub(super) async fn lease_due_deliveries(
     let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
     let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
     let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
-    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request)))
+    let owner_details_sql = context.state.policy.owner_details_sql.filter(|_| request.is_direct);
+    let sent_at = Instant::now();
+    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request, owner_details_sql)))
         .bind(context.channel.as_str()) // $1
         .bind(interval(context.lease)) // $2
         .bind(request.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
@@ -81,6 +85,7 @@ pub(super) async fn lease_due_deliveries(
     }
 
     let mut claimed = Vec::with_capacity(rows.len());
+    let mut owner_details = HashMap::new();
     for row in &rows {
         let Some(mut delivery) = claimed_row::read_claimed_delivery(row, column::DELIVERY_START, context.channel)?
         else {
@@ -89,8 +94,15 @@ pub(super) async fn lease_due_deliveries(
         if request.is_mail {
             read_mail_facts(row, &mut delivery.facts)?;
         }
+        if owner_details_sql.is_some()
+            && let Some(details) = row.try_get("owner_details")?
+        {
+            owner_details.insert(delivery.lease.token, (details, sent_at));
+        }
         claimed.push(delivery);
     }
+    context.state.owner_details.replace(owner_details);
+
     let needs_turns = first.try_get("needs_turns")?;
     Ok(LeaseResult { claimed, facts, singles_left, needs_turns, searched_at: first.try_get("searched_at")? })
 }
@@ -113,7 +125,7 @@ pub(in crate::queue) struct ClaimSqlCache {
 }
 
 impl ClaimSqlCache {
-    fn get_or_build(&self, request: &LeaseRequest) -> Arc<str> {
+    fn get_or_build(&self, request: &LeaseRequest, owner_details_sql: Option<&str>) -> Arc<str> {
         let direct = request.is_direct;
         let by_owner = request.is_by_owner;
         let listed = !request.exempt.is_empty();
@@ -123,6 +135,7 @@ impl ClaimSqlCache {
         let text = self.variants[variant].get_or_init(|| {
             format!(
                 include_str!("claim.sql"),
+                owner_details = owner_details_sql.unwrap_or("null::text"),
                 direct = direct,
                 by_owner = by_owner,
                 listed = listed,

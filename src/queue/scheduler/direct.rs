@@ -13,6 +13,9 @@ use super::Scheduler;
 pub(super) const MAX_DIRECT_DELIVERIES: usize = 16;
 /// Claims begin in turns for this long after one that needed them. That covers several polls of a busy channel.
 pub(super) const DIRECT_COOLDOWN: Duration = Duration::from_millis(100);
+/// The cooldown after a direct lease has failed. That statement also reads the channel's own tables, which a claim in
+/// turns does not need.
+pub(super) const DIRECT_FAILURE_COOLDOWN: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     /// How many deliveries a claim with these free `slots` may lease directly. Zero if it must begin in turns.
@@ -118,6 +121,17 @@ mod tests {
             change(&mut scheduler, now);
             assert!(!begins_directly(&mut scheduler, now), "change {nth}");
         }
+    }
+
+    #[test]
+    fn leases_are_direct_again_a_minute_after_one_has_failed() {
+        let now = Instant::now();
+        let mut scheduler = idle_scheduler(now);
+        let mut failed = scheduler.begin_claim(32, Search::Ahead, now);
+        scheduler.next_statement(&mut failed, now);
+
+        assert!(!begins_directly(&mut scheduler, now + DIRECT_FAILURE_COOLDOWN / 2));
+        assert!(begins_directly(&mut scheduler, now + DIRECT_FAILURE_COOLDOWN));
     }
 
     #[test]

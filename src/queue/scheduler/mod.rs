@@ -64,6 +64,8 @@ pub(super) struct SchedulerPolicy {
     pub(super) is_mail: bool,
     /// All deliveries go to the mail relays, or to the provider of a simple channel.
     pub(super) has_one_provider: bool,
+    /// A direct lease returns the value of this expression with each delivery.
+    pub(super) owner_details_sql: Option<&'static str>,
 }
 
 #[derive(Debug, Default)]

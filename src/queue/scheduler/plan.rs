@@ -15,7 +15,7 @@ use postrider_actors::{DeliveryId, Lease, Search};
 use super::Scheduler;
 use super::body_size::BodySize;
 use super::busy_polling::FAST_POLL_INTERVAL;
-use super::direct::{DIRECT_COOLDOWN, MAX_DIRECT_DELIVERIES};
+use super::direct::{DIRECT_COOLDOWN, DIRECT_FAILURE_COOLDOWN, MAX_DIRECT_DELIVERIES};
 use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
 use super::turns::{ClaimedShare, OwnerPreference};
@@ -224,11 +224,14 @@ impl Scheduler {
 
     /// `None` if the claim must begin in turns. A search from the front always does, because it renews the line of
     /// owners.
-    fn plan_direct_lease(&self, claim: &ClaimProgress, now: Instant) -> Option<LeaseRequest> {
+    fn plan_direct_lease(&mut self, claim: &ClaimProgress, now: Instant) -> Option<LeaseRequest> {
         let room = self.room_for_direct_lease(claim.slots, now);
         if room == 0 || claim.from.is_none() {
             return None;
         }
+
+        // A statement that fails reports no result, so this stays in that case.
+        self.direct_cooldown_until = Some(now + DIRECT_FAILURE_COOLDOWN);
 
         // The further row shows whether more are due.
         let slots = room + 1;
@@ -318,6 +321,7 @@ impl Scheduler {
                 self.direct_cooldown_until = Some(now + DIRECT_COOLDOWN);
                 return;
             };
+            self.direct_cooldown_until = None;
             self.cursors.for_any_size().advance(searched_at, None);
             claim.steps_left = &[];
         }
@@ -356,7 +360,7 @@ impl Scheduler {
             let served = claim.claimed_by_owner();
             self.turns.requeue_served_owners(&claim.shares, &served, now);
             if claim.claimed.len() > served.len().min(MAX_DIRECT_DELIVERIES) {
-                self.direct_cooldown_until = Some(now + DIRECT_COOLDOWN);
+                self.direct_cooldown_until = self.direct_cooldown_until.max(Some(now + DIRECT_COOLDOWN));
             }
         }
         self.choose_next_preference(&claim, now);

@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod overload;
+mod targets;
 
 use std::collections::HashMap;
 use std::process::Stdio;
