@@ -26,6 +26,7 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::PgQueue;
 use crate::queue::channel_state::ChannelState;
 use crate::queue::claim::give_back::{TokenMark, new_token_mark};
+use crate::queue::connection::database_error::classify_sqlx_error;
 use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::PlanCacheMode;
 use crate::queue::connection::purpose::{CallPriority, CallPurpose, ConnectionUse};
@@ -80,15 +81,32 @@ impl ClaimContext<'_> {
 
     /// Leases up to `slots` deliveries over one connection, and commits without waiting for a standby.
     async fn run_round(&self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
-        let mut guard = self.acquire_connection().await?;
-        let mark = new_token_mark();
-        let connection = guard.get()?;
+        // A search ahead usually follows a commit, so the server is there. The polls still test their connection, and
+        // so notice a server that has vanished while the channel was idle.
+        let mut skips_ping = self.search == Search::Ahead;
+        loop {
+            let mut guard = self.acquire_connection(skips_ping).await?;
+            let result = self.lease_on_connection(guard.get()?, slots).await;
+            let is_closed = result.as_ref().is_err_and(|error| !classify_sqlx_error(error).refuses());
+            let result = guard.finish(result);
+            if !(skips_ping && is_closed) {
+                return result;
+            }
 
-        // An earlier round or a handover may have committed leases although its response was lost.
-        if let Err(error) = self.queue.give_back_marked(connection, self.channel).await {
-            return guard.finish(Err(error));
+            // A ping would have replaced a session that the server has ended, without a pause or a warning.
+            skips_ping = false;
         }
+    }
 
+    async fn lease_on_connection(
+        &self,
+        connection: &mut PgConnection,
+        slots: NonZeroUsize,
+    ) -> Result<Vec<Lease>, sqlx::Error> {
+        // An earlier round or a handover may have committed leases although its response was lost.
+        self.queue.give_back_marked(connection, self.channel).await?;
+
+        let mark = new_token_mark();
         let leasing = async {
             self.state.with_scheduler(|scheduler, _| scheduler.clear_next_poll());
             let Some(granted) = self.reserve_rate_budget(connection, slots).await? else { return Ok(Vec::new()) };
@@ -100,8 +118,7 @@ impl ClaimContext<'_> {
             Ok(leases)
         };
         // If this response is lost too, the next round finds the leases by their mark.
-        let result = self.state.marks_to_return.run_marked(mark, leasing).await;
-        guard.finish(result)
+        self.state.marks_to_return.run_marked(mark, leasing).await
     }
 
     /// Runs the statements that the scheduler plans. The result of each decides the next.
@@ -182,10 +199,12 @@ impl ClaimContext<'_> {
     }
 
     /// Channels without an attempt in flight take turns on one connection. A busy channel does not wait for that turn.
-    async fn acquire_connection(&self) -> Result<ConnectionGuard, QueueError> {
+    async fn acquire_connection(&self, skips_ping: bool) -> Result<ConnectionGuard, QueueError> {
         let is_idle = self.state.with_scheduler(|scheduler, _| scheduler.is_idle());
         let priority = if is_idle { CallPriority::IdleClaim } else { CallPriority::Urgent };
-        let purpose = CallPurpose::for_channel(ConnectionUse::Claims, PlanCacheMode::Generic).with_priority(priority);
+        let purpose = CallPurpose::for_channel(ConnectionUse::Claims, PlanCacheMode::Generic)
+            .with_priority(priority)
+            .skip_ping_if(skips_ping);
         self.queue.pool.acquire(Some(self.state.connection_permit(ConnectionUse::Claims)), purpose).await
     }
 

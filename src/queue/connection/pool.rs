@@ -29,6 +29,9 @@ use crate::queue::connection::purpose::{CallPurpose, SessionSetup};
 use crate::queue::queue_error;
 
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A call that [skips the ping](CallPurpose::skips_ping) trusts a connection for this long, which is from one poll to
+/// the next.
+const MAX_IDLE_WITH_SKIPPED_PING: Duration = Duration::from_millis(1200);
 /// A connection is closed at this age, because the server's session grows with use.
 const MAX_LIFETIME: Duration = Duration::from_secs(30 * 60);
 
@@ -161,7 +164,7 @@ impl Pool {
     async fn acquire_prepared_session(self: &Arc<Self>, purpose: CallPurpose) -> Result<PooledSession, sqlx::Error> {
         loop {
             let mut session = self.wait_for_session(purpose).await?;
-            if session.prepare(purpose.setup).await {
+            if session.prepare(purpose).await {
                 return Ok(session);
             }
             // The connections that have been idle for longer are probably dead too, and testing each could cost another second.
@@ -299,15 +302,19 @@ impl Pool {
 
 impl PooledSession {
     /// Makes the settings that a call needs, or else tests a connection that has been idle. False if the server does not answer.
-    async fn prepare(&mut self, setup: SessionSetup) -> bool {
+    async fn prepare(&mut self, purpose: CallPurpose) -> bool {
+        let setup = purpose.setup;
         let mut changes = if self.setup == setup { String::new() } else { setup.to_sql() };
         if self.time_since_replan > REPLAN_INTERVAL {
             changes.push_str("discard plans");
             self.time_since_replan = Duration::ZERO;
         }
-        let is_fresh = self.last_used_at.elapsed() < MAX_IDLE_WITHOUT_PING;
+
+        let idle_for = self.last_used_at.elapsed();
+        let is_fresh = idle_for < MAX_IDLE_WITHOUT_PING;
         let works = if changes.is_empty() {
-            is_fresh || responds_to_ping(&mut self.connection).await
+            let is_trusted = purpose.skips_ping && idle_for < MAX_IDLE_WITH_SKIPPED_PING;
+            is_fresh || is_trusted || responds_to_ping(&mut self.connection).await
         } else {
             // A server that has just answered may be slow, but is hardly gone.
             let time = if is_fresh { Duration::MAX } else { PING_TIMEOUT };

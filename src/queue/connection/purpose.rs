@@ -53,6 +53,9 @@ pub(in crate::queue) struct CallPurpose {
     pub(super) priority: CallPriority,
     /// The call surely leaves no transaction open, so its connection needs no test afterwards.
     pub(super) skips_transaction_check: bool,
+    /// The caller repeats the call if its connection turns out to be closed, so one that was used lately needs no test
+    /// before.
+    pub(super) skips_ping: bool,
 }
 
 impl CallPurpose {
@@ -72,6 +75,10 @@ impl CallPurpose {
 
     pub(in crate::queue) fn skip_transaction_check(self) -> Self {
         Self { skips_transaction_check: true, ..self }
+    }
+
+    pub(in crate::queue) fn skip_ping_if(self, skips_ping: bool) -> Self {
+        Self { skips_ping, ..self }
     }
 
     pub(super) fn with_plan_cache_mode(self, plans: PlanCacheMode) -> Self {

@@ -1,6 +1,6 @@
 //! The actors hold no more connections than their work needs, and hold up no login with them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use postrider::primary::Primary;
 use postrider::queue::Effect;
@@ -13,6 +13,7 @@ use crate::queue::by_hand::delivery;
 use crate::queue::harness::{Postgres, postgres};
 use crate::queue::scripted::{Script, patient, subsystem};
 use support::eventually;
+use support::relay::Relay;
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -140,4 +141,42 @@ async fn a_pool_for_a_host_lends_no_connection_inside_a_transaction() {
     assert_ne!(name, "forgotten");
     sqlx::raw_sql("begin; select 1 / 0").execute(&pool).await.unwrap_err();
     sqlx::raw_sql("select").execute(&pool).await.expect("no failed transaction is left");
+}
+
+/// Claims after the connection has been idle for long enough that a poll tests it. Returns the number of leases.
+async fn claim_after_pause(queue: &postrider::queue::PgQueue, search: Search) -> usize {
+    let began = Instant::now();
+    eventually(SOON, "the connection is idle", async || began.elapsed() > Duration::from_millis(110)).await;
+    queue.claim(&channel().name, 1.try_into().unwrap(), SOON, search).await.unwrap().len()
+}
+
+#[tokio::test]
+async fn a_poll_tests_its_idle_connection_and_a_claim_after_a_hint_does_not() {
+    let postgres = postgres().await;
+    let relay = Relay::start(&postgres.database.options()).await;
+    let queue = postrider::queue::PgQueue::new(postrider::queue::pool(&relay.options().into(), SOON, 2));
+    let round_trips = async |search| {
+        let before = relay.exchanges();
+        claim_after_pause(&queue, search).await;
+        relay.exchanges() - before
+    };
+
+    // The first claim prepares its statement, and a stall of the machine can add a test.
+    let has_saved_one = async || [round_trips(Search::All).await, round_trips(Search::Ahead).await] == [2, 1];
+    eventually(SOON, "only the poll needs a second round trip", has_saved_one).await;
+}
+
+#[tokio::test]
+async fn a_claim_after_a_hint_replaces_a_session_that_was_ended() {
+    let postgres = postgres().await;
+    // Over a Unix socket the write would fail, and such a call is always repeated.
+    let relay = Relay::start(&postgres.database.options()).await;
+    let queue = postrider::queue::PgQueue::new(postrider::queue::pool(&relay.options().into(), SOON, 2));
+    postgres.record(wishes(2, None)).await;
+    assert_eq!(claim_after_pause(&queue, Search::All).await, 1);
+
+    let end = "select bool_and(pg_terminate_backend(pid, 60000)) from pg_stat_activity
+                where datname = current_database() and query like '-- Leases due deliveries%'";
+    assert!(postgres.database.scalar::<bool>(end).await);
+    assert_eq!(claim_after_pause(&queue, Search::Ahead).await, 1);
 }
