@@ -106,7 +106,7 @@ pub mod internal {
     pub use crate::local_wait::{LocalWaitError, finish_locally, in_attempt, wait_locally};
     pub use crate::running::{
         MIN_TIME_LEFT_FOR_RETRY, attempt_deadline, attempt_start, begin_test_attempt, cap_wait_before_expiry,
-        channel_backoff, channel_slots, give_slot_away, min_retry_wait, set_delivery_expiry, set_max_retry_wait,
+        channel_backoff, channel_slots, min_retry_wait, release_slot, set_delivery_expiry, set_max_retry_wait,
     };
     pub use crate::task::{SupervisedTask, TaskFuture};
 }

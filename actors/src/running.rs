@@ -202,6 +202,11 @@ pub fn set_max_retry_wait(running: &RunningAttempt, wait: Duration) {
     let _ = running.0.max_retry_wait.set(wait);
 }
 
+/// Gives the attempt's slot to another delivery, as [`RunningAttempt::extend`] does. The time limit stays.
+pub fn release_slot(running: &RunningAttempt) {
+    running.0.extended.notify_one();
+}
+
 /// The backoff of the attempt's channel.
 pub fn channel_backoff(running: &RunningAttempt) -> Backoff {
     running.0.backoff
@@ -210,11 +215,6 @@ pub fn channel_backoff(running: &RunningAttempt) -> Backoff {
 /// The slots of both senders of the attempt's channel.
 pub fn channel_slots(running: &RunningAttempt) -> usize {
     running.0.slots_per_sender.saturating_mul(2)
-}
-
-/// Gives the attempt's slot to another delivery, as an extension does.
-pub fn give_slot_away(running: &RunningAttempt) {
-    running.0.extended.notify_one();
 }
 
 /// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].

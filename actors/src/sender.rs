@@ -1,8 +1,8 @@
 //! A sender: performs attempts in its slots and sends their outcomes to the channel's claimer.
 //!
 //! Attempts are tasks in a set that the sender's state owns, so they are aborted if the sender dies for any reason. A
-//! slot becomes free only when its attempt's outcome is settled, or when the attempt gives it away, as one does that got
-//! more time than usual.
+//! slot becomes free only when its attempt's outcome is settled, or when the attempt gives it away: if it got more time
+//! than usual, or if its transport asks for that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::reason::Reason;
 use crate::running::RunningAttempt;
 use crate::stats::{ActorHandle, ActorStats};
 
-/// The most attempts that a sender has beside its slots, because they gave theirs away. Each may hold a connection.
+/// The most attempts that a sender has beside its slots. Each may hold a connection.
 const MAX_EXTENDED_ATTEMPTS: usize = 25;
 
 pub(crate) struct Sender<E: Send + Sync + 'static> {

@@ -6,7 +6,7 @@ use crate::fixture::{Message, ServeFixture};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::steady::{self, Meter, SHORT_WARM_UP, Steady};
+use crate::steady::{self, LONG_WARM_UP, Meter, SHORT_WARM_UP, Steady};
 use support::program;
 use support::{TempDirExt, temp_dir};
 
@@ -59,7 +59,9 @@ async fn send(site: &mut ServeFixture, answer_after: Duration, accounts: i64, se
     site.relay.answer_after(answer_after);
     site.resume().await;
     let backlog = Some(accounts - *sent);
-    let meter = Meter { database: &site.database, sender: site.serve().id(), warm_up: SHORT_WARM_UP, backlog };
+    // At a slow relay, the mails before the first borrowed connection take seconds.
+    let warm_up = if answer_after.is_zero() { SHORT_WARM_UP } else { LONG_WARM_UP };
+    let meter = Meter { database: &site.database, sender: site.serve().id(), warm_up, backlog };
     let mut arrived = 0;
     let count = async || {
         arrived += site.relay.take().len() as i64;

@@ -38,6 +38,7 @@ pub struct ChannelPolicy {
     built_in_errors: &'static [ErrorKind],
     service: ChannelServingState,
     default_slots_per_sender: NonZeroUsize,
+    can_exceed_slots: bool,
     has_adaptive_limits: bool,
     is_mail: bool,
     has_one_provider: bool,
@@ -61,6 +62,7 @@ impl ChannelPolicy {
             built_in_errors: &[],
             service: ChannelServingState::default(),
             default_slots_per_sender: NonZeroUsize::MIN,
+            can_exceed_slots: false,
             has_adaptive_limits: false,
             is_mail: false,
             has_one_provider: false,
@@ -177,14 +179,24 @@ impl ChannelPolicy {
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) are used too.
     pub fn with_least_slots_per_sender(mut self, slots: NonZeroUsize) -> Self {
         self.timing.least_slots_per_sender = Some(slots);
-        self
+        self.exceeding_slots(false)
     }
 
     /// Gives each of the channel's two senders this many slots if
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
     /// if the process may not open enough files.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
-        Self { default_slots_per_sender: slots, ..self }
+        Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
+    }
+
+    /// Sets whether attempts may give their slots away while their receiver has room. Setting the slots ends that,
+    /// because a number that the host has chosen is a limit.
+    pub(crate) fn exceeding_slots(self, can_exceed_slots: bool) -> Self {
+        Self { can_exceed_slots, ..self }
+    }
+
+    pub(crate) fn can_exceed_slots(&self) -> bool {
+        self.can_exceed_slots
     }
 
     /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,

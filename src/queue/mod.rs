@@ -273,6 +273,7 @@ impl PgQueue {
                 is_mail: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
                 owner_details_sql: policy.owner_details_sql(),
+                can_exceed_slots: policy.can_exceed_slots(),
             };
             (policy.name().clone(), scheduling)
         });

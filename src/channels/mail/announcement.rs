@@ -11,6 +11,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::custom;
+use super::relays::OWN_BULK_CONNECTIONS;
 use super::transport::{LinkContext, MailTransport, PreparedMail};
 use crate::channels::UNREADABLE_PAYLOAD_DELAY;
 use crate::channels::mail::content;
@@ -31,8 +32,8 @@ use crate::model::event::RecordError;
 use crate::model::names;
 use crate::queue::{Effect, Reads};
 
-/// Few, so that an announcement leaves a relay's connections to recovery links.
-const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(2).unwrap();
+/// Few, so that an announcement leaves a relay's connections to recovery links. It borrows more if the relay has room.
+const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(OWN_BULK_CONNECTIONS / 2).unwrap();
 
 const RECIPIENTS_PER_PAGE: u32 = 2000;
 
@@ -94,6 +95,7 @@ impl Channel for Announcement {
     fn policy(&self) -> ChannelPolicy {
         let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .exceeding_slots(true)
             .with_max_age(Self::MAX_AGE)
             .with_errors(DeclaredBy::Mail.kinds())
             .with_directory_tables(self.directory.as_ref().map(|directory| directory.tables()))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
 use postrider_actors::internal::{
-    attempt_deadline, attempt_start, channel_backoff, channel_slots, give_slot_away, set_max_retry_wait,
+    attempt_deadline, attempt_start, channel_backoff, channel_slots, release_slot, set_max_retry_wait,
 };
 use postrider_actors::{
     Attempted, DeliveryId, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport,
@@ -148,8 +148,14 @@ impl AttemptContext for MailAttempt<'_> {
         self.running.map(channel_slots)
     }
 
-    fn give_slot_away(&self) {
-        self.running.inspect(|running| give_slot_away(running));
+    fn can_exceed_slots(&self) -> bool {
+        self.running.is_some() && self.reads.can_exceed_slots(self.lease)
+    }
+
+    fn release_slot(&self) {
+        if let Some(running) = self.running {
+            release_slot(running);
+        }
     }
 
     fn set_retry_pace(&self, pace: RetryPace) {

@@ -7,8 +7,9 @@ use crate::queue::PgQueue;
 
 const SENDERS_PER_CHANNEL: usize = 2;
 
-/// Writes the slots of each sender into the policies. `configured` is the engine's number. If that is 1, the channels' defaults
-/// apply, all cut by the same factor if together they exceed `max_slots`.
+/// Writes the slots of each sender into the policies. `configured` is the engine's number. If that is 1, the channels'
+/// defaults apply, all cut by the same factor if together they exceed `max_slots`. Only a channel with its whole
+/// default may go beyond it.
 pub(in crate::host) fn allocate(channels: &Channels, configured: NonZeroUsize, max_slots: usize) -> Channels {
     let defaults = channels.iter_with_policies().map(|(_, policy)| policy.default_slots_per_sender().get() as f64);
     let part = (max_slots as f64 / (SENDERS_PER_CHANNEL as f64 * defaults.sum::<f64>())).min(1.0);
@@ -23,7 +24,8 @@ pub(in crate::host) fn allocate(channels: &Channels, configured: NonZeroUsize, m
         let default = NonZeroUsize::new((policy.default_slots_per_sender().get() as f64 * part) as usize);
         let slots = default.filter(|_| is_default).unwrap_or(configured);
         let slots = policy.least_slots_per_sender().map_or(slots, |min| min.max(slots));
-        policy.with_least_slots_per_sender(slots)
+        let can_exceed_slots = policy.can_exceed_slots() && is_default && part >= 1.0;
+        policy.with_least_slots_per_sender(slots).exceeding_slots(can_exceed_slots)
     })
 }
 

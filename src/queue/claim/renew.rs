@@ -26,6 +26,11 @@ impl Reads {
         (claimed_at.checked_add(left), facts)
     }
 
+    /// Whether the attempt may give its slot away without having taken longer than usual.
+    pub(crate) fn can_exceed_slots(&self, lease: &Lease) -> bool {
+        self.queue().channel_state(&lease.delivery.channel).policy.can_exceed_slots
+    }
+
     /// Keeps the queue from shortening the wait after this attempt below `wait`.
     pub(crate) fn set_min_retry_delay(&self, lease: &Lease, wait: Duration) {
         let state = self.queue().channel_state(&lease.delivery.channel);

@@ -66,6 +66,8 @@ pub(super) struct SchedulerPolicy {
     pub(super) has_one_provider: bool,
     /// A direct lease returns the value of this expression with each delivery.
     pub(super) owner_details_sql: Option<&'static str>,
+    /// Attempts may give their slots away while their receiver has room.
+    pub(super) can_exceed_slots: bool,
 }
 
 #[derive(Debug, Default)]

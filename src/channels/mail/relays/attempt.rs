@@ -198,8 +198,13 @@ pub(crate) trait AttemptContext: Send + Sync {
         None
     }
 
-    /// Lets the channel begin another attempt beside this one.
-    fn give_slot_away(&self) {}
+    /// Whether the channel may have more attempts in flight than it has slots.
+    fn can_exceed_slots(&self) -> bool {
+        false
+    }
+
+    /// Gives the attempt's slot to the channel's next mail.
+    fn release_slot(&self) {}
 
     /// Sets how soon the next attempt may follow, if this one ends now without success.
     fn set_retry_pace(&self, _pace: RetryPace) {}

@@ -12,6 +12,7 @@
 mod api;
 mod attempt;
 mod blame;
+mod borrowing;
 mod budget;
 mod config;
 mod configured_rate;
@@ -49,6 +50,7 @@ mod wire;
 #[cfg(feature = "embed")]
 pub(crate) use self::api::{KeyStatus, example_url};
 pub(crate) use self::attempt::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
+pub(crate) use self::budget::OWN_BULK_CONNECTIONS;
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub use self::judge::{Stage, judge};
 #[cfg(feature = "embed")]

@@ -197,7 +197,7 @@ impl RelayAttempt<'_> {
     /// Returns the connection on which a leader has sent this mail's envelope, if one has.
     async fn wait_in_line(&self, position: Option<&Position<'_, Pooled>>) -> Option<Pooled> {
         let is_fresh = self.mail.priority == Priority::Fresh;
-        position?.wait(&Envelope::of(self.message), is_fresh, || self.deadline.context.give_slot_away()).await
+        position?.wait(&Envelope::of(self.message), is_fresh, || self.deadline.context.release_slot()).await
     }
 
     async fn wait_and_offer(&self) -> RelayOutcome {
@@ -289,7 +289,7 @@ impl RelayAttempt<'_> {
         let mut follower = None;
         let next_commands = |connection: &SmtpConnection| {
             let leader = leader?;
-            self.deadline.context.give_slot_away();
+            self.deadline.context.release_slot();
             let (next, commands) = leader.take_follower(|envelope| connection.command_group(envelope))?;
             follower = Some(next);
             Some(commands)

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use postrider_actors::{Outcome, Reason};
@@ -11,6 +12,7 @@ use tokio_rustls::TlsConnector;
 
 use super::api::{DeniedTrackingOverrides, KeyStatus};
 use super::attempt::{AttemptContext, FixedDeadlineContext};
+use super::borrowing::LoanRole;
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::configured_rate::ConfiguredRate;
 use super::connection::RelayConnector;
@@ -44,6 +46,8 @@ pub struct Smtp {
     pub(super) connector: Arc<RelayConnector>,
     pub(super) coordinator: Arc<ReplicaCoordinator>,
     pub(super) relay_order: Arc<RelayOrder>,
+    /// The attempts other than bulk mail, also those of clones with other relays.
+    pub(super) urgent_in_flight: Arc<AtomicUsize>,
     hasher: RandomState,
     total_timeout: Duration,
     pub(super) rate: ConfiguredRate,
@@ -90,6 +94,7 @@ impl Smtp {
             relays: config.relays,
             list: RelayList::Main,
             connector: Arc::new(connector),
+            urgent_in_flight: Arc::default(),
             hasher: RandomState::new(),
             total_timeout: config.total_timeout,
             rate: ConfiguredRate::default(),
@@ -152,11 +157,17 @@ impl Smtp {
             self.coordinator.ensure_polling(reads);
         }
         let deadline = AttemptDeadline::start(context, self.total_timeout);
+        let loan_role = LoanRole::begin(self, message.bytes().len(), context);
         let result = tokio::select! {
             biased;
             result = self.try_each_relay(&message, &deadline) => result,
             never = deadline.keep_extending() => never,
+            never = loan_role.borrow_connection(context) => never,
         };
+        if matches!(result, RelayOutcome::Accepted) {
+            loan_role.observe_acceptance();
+        }
+
         let (outcome, cause) = match result {
             RelayOutcome::Accepted => (Outcome::Succeeded, None),
             RelayOutcome::Deferred(reason, cause, wait) => (Outcome::Deferred { reason, wait }, cause),

@@ -1,5 +1,6 @@
 //! Sending to scripted relays, in clear and under TLS, all on loopback.
 
+mod borrowing;
 mod budget;
 mod cases;
 mod judge;

@@ -7,6 +7,7 @@ use postrider_actors::Reason;
 use tokio::time::Instant;
 
 use super::connections::ConnectionLimiter;
+use super::loans::BulkLoans;
 use super::logins::LoginBackoff;
 use super::requests::{MIN_REQUEST_LIFETIME, ReplicaRequestTracker, ReplicaRequests};
 use super::throttle::Throttle;
@@ -54,6 +55,7 @@ pub(crate) struct AdmissionControl {
     wait_queue: WaitQueue,
     issued_tickets: u64,
     pub(crate) connections: ConnectionLimiter,
+    pub(crate) loans: BulkLoans,
     logins: LoginBackoff,
     throttle: Option<Throttle>,
     pub(crate) requests: ReplicaRequestTracker,
@@ -86,6 +88,9 @@ impl AdmissionControl {
             if is_stalled {
                 self.requests.request_priority(now + MIN_REQUEST_LIFETIME);
             }
+            return AdmissionDecision::Wait;
+        }
+        if !is_stalled && self.loans.is_at_connection_limit(self.connections.in_use()) {
             return AdmissionDecision::Wait;
         }
         // At a relay that is slow to greet, urgent mail cannot wait for the connections to double.
@@ -175,6 +180,7 @@ impl AdmissionControl {
         now: Instant,
     ) -> RefusalAction {
         let Some(permit) = ticket.permit else { return RefusalAction::CountAttempt };
+        self.loans.observe_refusal(error, now);
         if error.step == SmtpStep::Login && error.code().is_some() && error.limit() != Some(RelayLimit::Connections) {
             self.logins.observe_refusal(error, now);
             if error.limit().is_some() {
@@ -183,6 +189,7 @@ impl AdmissionControl {
         }
         if self.is_possible_connection_limit(permit, error) {
             if self.connections.try_lower_ceiling(permit, idle, now) {
+                self.loans.observe_limit(now);
                 return if permit.is_connected { RefusalAction::Defer } else { RefusalAction::KeepWaiting };
             }
             if error.limit().is_some() || error.code() == Some(421) {
@@ -274,6 +281,9 @@ impl AdmissionControl {
     /// Follows the requests of all replicas. Returns how many of the `idle` connections to close.
     pub(crate) fn apply_replica_requests(&mut self, requests: ReplicaRequests, idle: usize, now: Instant) -> usize {
         self.requests.pause_non_urgent_mail(now + requests.priority);
+        if requests != ReplicaRequests::default() {
+            self.loans.observe_limit(now);
+        }
         let open = self.connections.connected + idle;
         let is_wanted = !requests.connection.is_zero();
         if is_wanted && open > 1 && self.requests.try_yield_connection(now) {
@@ -283,6 +293,6 @@ impl AdmissionControl {
         if !requests.priority.is_zero() && (is_wanted || !self.is_in_use()) {
             return idle;
         }
-        self.connections.surplus(idle, now).min(idle)
+        self.connections.surplus(idle, now).max(self.loans.surplus(open, now)).min(idle)
     }
 }

@@ -1,11 +1,12 @@
 //! Divides one relay's connections and sending rate among all mail, urgent mail first.
 //!
-//! `admission` decides which attempt goes next. It asks the `wait_queue`, the `connections`, the `logins`, the `throttle` and the
-//! `requests` of replicas. This file lets attempts wait for that decision. `shared` has the part of the budget that replicas keep in
-//! the database.
+//! `admission` decides which attempt goes next. It asks the `wait_queue`, the `connections`, the `logins`, the
+//! `throttle`, the `loans` to bulk mail and the `requests` of replicas. This file lets attempts wait for that decision.
+//! `shared` has the part of the budget that replicas keep in the database.
 
 mod admission;
 mod connections;
+mod loans;
 mod logins;
 mod requests;
 mod shared;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use self::admission::AdmissionControl;
 pub(super) use self::admission::{AdmissionDecision, RefusalAction};
+pub(crate) use self::loans::OWN_BULK_CONNECTIONS;
 use self::shared::SharedBudget;
 use self::wait_queue::Ticket;
 use super::blame::RefusalTracker;
@@ -35,6 +37,7 @@ const ADMISSION_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct RelayBudget {
     admission: Mutex<AdmissionControl>,
     changed: Notify,
+    loans_changed: Notify,
     refusals: Mutex<RefusalTracker>,
     pub(super) shared: SharedBudget,
 }
@@ -45,11 +48,15 @@ pub(super) struct TicketGuard<'a> {
     pub(super) ticket: Ticket,
 }
 
+/// A connection that a bulk mail has borrowed.
+pub(super) struct LoanGuard<'a>(&'a RelayBudget);
+
 impl RelayBudget {
     pub(super) fn new(relay: String) -> Self {
         Self {
             admission: Mutex::default(),
             changed: Notify::new(),
+            loans_changed: Notify::new(),
             refusals: Mutex::default(),
             shared: SharedBudget::new(relay),
         }
@@ -68,6 +75,31 @@ impl RelayBudget {
         let result = change(&mut self.admission(), Instant::now());
         self.changed.notify_waiters();
         result
+    }
+
+    /// Notes that the relay has accepted a bulk mail whose attempt `began` then, which may earn a loan.
+    pub(super) fn observe_bulk_acceptance(&self, began: Instant) {
+        let now = Instant::now();
+        self.admission().loans.observe_acceptance(now - began, now);
+        self.loans_changed.notify_waiters();
+    }
+
+    /// Waits beside a send, so it needs no deadline of its own. `urgent` counts the replica's urgent mails in flight.
+    pub(super) async fn wait_for_loan(&self, urgent: impl Fn() -> usize) -> LoanGuard<'_> {
+        loop {
+            let changed = self.loans_changed.notified();
+            if self.admission().loans.try_lend(urgent(), Instant::now()) {
+                return LoanGuard(self);
+            }
+            changed.await;
+        }
+    }
+}
+
+impl Drop for LoanGuard<'_> {
+    fn drop(&mut self) {
+        self.0.admission().loans.end_loan();
+        self.0.loans_changed.notify_waiters();
     }
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::REPLICA_POLL_INTERVAL;
 use super::admission::{AdmissionControl, AdmissionDecision, RefusalAction};
 use super::requests::ReplicaRequests;
 use super::wait_queue::Ticket;
+use super::{OWN_BULK_CONNECTIONS, REPLICA_POLL_INTERVAL};
 use crate::channels::mail::relays::attempt::{MailProfile, Priority};
 use crate::channels::mail::relays::hint::RefusalHint;
 use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, classify_unexpected_reply};
@@ -107,6 +107,8 @@ fn offer_mail(
 struct Replica {
     admission: AdmissionControl,
     idle: usize,
+    /// The bulk mails in flight beyond the slots.
+    lent: usize,
     waiting: Vec<Ticket>,
     /// Each with the start of its step, and whether it has a connection.
     running: VecDeque<(Ticket, Instant, bool)>,
@@ -119,6 +121,26 @@ impl Replica {
             ..mail_profile(priority, priority as u64)
         };
         self.waiting.push(self.admission.issue_ticket(mail, false, now));
+    }
+
+    /// Each loan frees a slot, which the next bulk mail takes.
+    fn borrow_connections(&mut self, now: Instant) {
+        let tickets = self.waiting.iter().chain(self.running.iter().map(|(ticket, ..)| ticket));
+        let urgent = tickets.filter(|ticket| ticket.mail.is_urgent() && ticket.since <= now).count();
+        while self.admission.loans.try_lend(urgent, now) {
+            self.lent += 1;
+            self.enqueue_mail(Priority::Bulk, now);
+        }
+    }
+
+    /// Ends a bulk mail's attempt. Returns whether it had a loan, and so leaves no slot to the next.
+    fn end_loan(&mut self, ticket: &Ticket) -> bool {
+        let had_loan = ticket.mail.priority == Priority::Bulk && self.lent > 0;
+        if had_loan {
+            self.lent -= 1;
+            self.admission.loans.end_loan();
+        }
+        had_loan
     }
 
     fn start_attempts(&mut self, now: Instant) {
@@ -146,9 +168,13 @@ impl Replica {
                 continue;
             }
             let is_accepted = is_connected && relay.try_accept(ticket, now);
+            let mut comes_again = !is_accepted;
             if is_accepted {
                 self.admission.observe_acceptance(&ticket);
-                if ticket.mail.priority != Priority::Fresh {
+                if ticket.mail.priority == Priority::Bulk {
+                    self.admission.loans.observe_acceptance(now - ticket.since, now);
+                }
+                if ticket.mail.priority != Priority::Fresh && !self.end_loan(&ticket) {
                     self.enqueue_mail(ticket.mail.priority, now);
                 }
             } else {
@@ -158,6 +184,7 @@ impl Replica {
                     limit_error(SmtpStep::Greeting, RelayLimit::Connections)
                 };
                 let action = self.admission.observe_refusal(&ticket, error, self.idle, now);
+                comes_again = action == RefusalAction::KeepWaiting || !self.end_loan(&ticket);
                 // The next mail of a batch takes the slot at once.
                 if action != RefusalAction::KeepWaiting && ticket.mail.priority == Priority::Fresh {
                     ticket.since = now + if action == RefusalAction::Defer { DEFERRAL_DELAY } else { BACKOFF_DELAY };
@@ -170,7 +197,7 @@ impl Replica {
                 false => {}
             }
             self.admission.release(&mut ticket);
-            self.waiting.extend((!is_accepted).then_some(ticket));
+            self.waiting.extend(comes_again.then_some(ticket));
         }
     }
 }
@@ -210,6 +237,7 @@ fn run(capacity: RelayCapacity, batch: Priority, slots: usize) -> LimitedRelay {
                 let closed = replica.admission.apply_replica_requests(all, replica.idle, now);
                 (replica.idle, relay.open) = (replica.idle - closed, relay.open - closed);
             }
+            replica.borrow_connections(now);
             replica.start_attempts(now);
         }
     }
@@ -248,12 +276,12 @@ fn assert_throughput_and_latency(
 #[test]
 fn at_a_limited_rate_resets_come_first_and_bulk_mail_gets_the_rest() {
     let buckets = [10, 14, 50].map(|rate| (RelayCapacity::Bucket(f64::from(rate)), rate));
-    assert_throughput_and_latency(Priority::Bulk, 4, (0.8, 0.1), &buckets);
+    assert_throughput_and_latency(Priority::Bulk, OWN_BULK_CONNECTIONS, (0.8, 0.1), &buckets);
     // These relays save up nothing during a stop, so each stop costs its second.
-    assert_throughput_and_latency(Priority::Bulk, 4, (0.7, 0.1), &[(RelayCapacity::Window(50), 50)]);
+    assert_throughput_and_latency(Priority::Bulk, OWN_BULK_CONNECTIONS, (0.7, 0.1), &[(RelayCapacity::Window(50), 50)]);
     assert_throughput_and_latency(
         Priority::Bulk,
-        4,
+        OWN_BULK_CONNECTIONS,
         (0.45, 0.2),
         &[(RelayCapacity::Window(10), 10), (RelayCapacity::Window(14), 14)],
     );
@@ -263,10 +291,43 @@ fn at_a_limited_rate_resets_come_first_and_bulk_mail_gets_the_rest() {
 fn replicas_share_few_connections_and_use_them_all() {
     assert_throughput_and_latency(
         Priority::Bulk,
-        4,
+        OWN_BULK_CONNECTIONS,
         (0.9, 0.1),
         &[2, 3, 4].map(|max| (RelayCapacity::Connections(max as usize), max * 10)),
     );
+}
+
+#[test]
+fn bulk_mail_borrows_connections_from_a_relay_without_limits() {
+    let cases = [(RelayCapacity::Connections(usize::MAX), 360)];
+    assert_throughput_and_latency(Priority::Bulk, OWN_BULK_CONNECTIONS, (0.95, 0.1), &cases);
+}
+
+/// Each of these relays has room for the slots of both replicas, but not for their loans.
+#[test]
+fn loans_that_meet_a_limit_delay_one_reset_at_most() {
+    let connections = [10, 12, 18, 24, 30].map(RelayCapacity::Connections);
+    for capacity in connections.into_iter().chain([RelayCapacity::Bucket(100.0), RelayCapacity::Window(200)]) {
+        let relay = run(capacity, Priority::Bulk, OWN_BULK_CONNECTIONS);
+        let late: Vec<_> = relay.reset_latencies.iter().filter(|latency| **latency > 3 * STEP_LATENCY).collect();
+        assert_eq!(relay.reset_latencies.len(), 53, "{capacity:?}");
+        assert!(late.len() <= 1 && late.iter().all(|latency| latency.as_secs() < 2), "{capacity:?}: {late:?}");
+        assert!(relay.accepted >= 78 * RUN_SECONDS && relay.refused <= 36, "{capacity:?}: {} refused", relay.refused);
+    }
+}
+
+#[test]
+fn borrowed_connections_are_closed_when_another_replica_needs_one() {
+    let admission = &mut AdmissionControl::default();
+    let now = Instant::now();
+    for _ in 0..200 {
+        admission.loans.observe_acceptance(STEP_LATENCY, now);
+    }
+    assert_eq!(admission.apply_replica_requests(ReplicaRequests::default(), 18, now), 0);
+
+    let request = ReplicaRequests { connection: STEP_LATENCY, ..ReplicaRequests::default() };
+    assert_eq!(admission.apply_replica_requests(request, 18, now), 14);
+    assert!(!admission.loans.try_lend(0, now));
 }
 
 #[test]
@@ -281,7 +342,12 @@ fn a_reset_passes_a_batch_that_is_not_marked_as_bulk() {
 
 #[test]
 fn a_relay_without_limits_keeps_every_slot_busy() {
-    assert_throughput_and_latency(Priority::Bulk, 4, (0.99, 0.1), &[(RelayCapacity::Connections(usize::MAX), 80)]);
+    assert_throughput_and_latency(
+        Priority::Bulk,
+        OWN_BULK_CONNECTIONS,
+        (0.99, 0.1),
+        &[(RelayCapacity::Connections(usize::MAX), 80)],
+    );
 }
 
 #[test]

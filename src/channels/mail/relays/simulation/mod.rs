@@ -4,6 +4,7 @@
 //! `RELAY_SEEDS=0..10000` chooses other seeds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod newsletters;
 mod ordinary_days;
 mod outages;
 mod queue;

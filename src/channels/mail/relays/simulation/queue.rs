@@ -18,7 +18,7 @@ use super::replicas::{self, Replica};
 use super::world::{MailKind, SessionStep, World};
 use crate::channels::mail::Message;
 use crate::channels::mail::relays::attempt::{AttemptContext, AttemptInfo, RetryPace};
-use crate::channels::mail::relays::model;
+use crate::channels::mail::relays::{OWN_BULK_CONNECTIONS, model};
 use crate::model::outage::EndedAttempt;
 use crate::model::seeded_rng::SeededRng;
 
@@ -48,6 +48,7 @@ pub(super) struct RunResult {
     pub(super) logs: Vec<Vec<Transaction>>,
     pub(super) attempts: Vec<Vec<AttemptTrace>>,
     pub(super) failed_sessions: usize,
+    pub(super) max_connections: usize,
 }
 
 struct SimulatedChannel {
@@ -76,7 +77,7 @@ struct SimulatedQueue {
 struct SimulatedAttempt {
     info: AttemptInfo,
     pace: Mutex<RetryPace>,
-    /// The attempt has got more time, so it gives its slot away.
+    /// The attempt has got more time or a loan, so it gives its slot away.
     extended: Notify,
 }
 
@@ -91,7 +92,11 @@ impl AttemptContext for SimulatedAttempt {
         Some(32)
     }
 
-    fn give_slot_away(&self) {
+    fn can_exceed_slots(&self) -> bool {
+        self.info.is_bulk
+    }
+
+    fn release_slot(&self) {
         self.extended.notify_one();
     }
 
@@ -119,7 +124,7 @@ pub(super) fn run_on_replicas(replicas: usize, world: &World, is_plain: bool) ->
         let queue = Rc::new(SimulatedQueue {
             relays: SimulatedRelays::start(world),
             replicas: (!is_plain).then(|| replicas::start(replicas, world.relays.len())),
-            channels: [32, 4].map(|free_slots| (channel(free_slots).into(), Notify::new())),
+            channels: [32, OWN_BULK_CONNECTIONS].map(|free_slots| (channel(free_slots).into(), Notify::new())),
             claims: world.mails.iter().map(|_| None).collect::<Vec<_>>().into(),
         });
         let mut deliveries = JoinSet::new();
@@ -135,6 +140,7 @@ pub(super) fn run_on_replicas(replicas: usize, world: &World, is_plain: bool) ->
         RunResult {
             logs: queue.relays.logs.take(),
             failed_sessions: queue.relays.failed_sessions.get(),
+            max_connections: queue.relays.max_connections.get(),
             observed: queue.relays.stop(),
             attempts: attempts.into_iter().map(|(_, trace)| trace).collect(),
         }

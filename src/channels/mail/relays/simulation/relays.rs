@@ -55,15 +55,21 @@ pub(super) struct SimulatedRelays {
     first_rcpt_at: RefCell<BTreeMap<(usize, usize), Duration>>,
     /// The connections that got no further than the greeting or the login.
     pub(super) failed_sessions: Cell<usize>,
+    open_connections: Cell<usize>,
+    /// The most that were open at once, at all relays together.
+    pub(super) max_connections: Cell<usize>,
 }
 
 /// A connection to the relay with this port in the world that runs on this thread, if one does.
 pub(in crate::channels::mail::relays) fn connect(port: u16) -> Option<DuplexStream> {
     let relays = RUNNING.with_borrow(Clone::clone)?;
     let (ours, theirs) = duplex(8192);
-    tokio::task::spawn_local(
-        async move { relays.serve_connection(usize::from(port) - 1, BufReader::new(theirs)).await },
-    );
+    tokio::task::spawn_local(async move {
+        relays.open_connections.update(|open| open + 1);
+        relays.max_connections.update(|max| max.max(relays.open_connections.get()));
+        relays.serve_connection(usize::from(port) - 1, BufReader::new(theirs)).await;
+        relays.open_connections.update(|open| open - 1);
+    });
     Some(ours)
 }
 
@@ -80,6 +86,8 @@ impl SimulatedRelays {
             quota_used: RefCell::default(),
             first_rcpt_at: RefCell::default(),
             failed_sessions: Cell::new(0),
+            open_connections: Cell::new(0),
+            max_connections: Cell::new(0),
         });
         RUNNING.set(Some(Rc::clone(&relays)));
         relays
