@@ -1,5 +1,6 @@
 //! The items that the program, the tests and the fuzz targets share with the library. **No release promises them.**
 
+pub use crate::channels::mail::announcement::reference_announcement;
 pub use crate::channels::receivers::owners_to_hold;
 pub use crate::model::cause::parse_cause_filter;
 pub use crate::queue::inspect::problems::TEST_SUBJECT;

@@ -9,6 +9,7 @@ mod accounts;
 mod action_result;
 mod address_removal;
 mod addresses;
+pub(crate) mod announcement_batch;
 mod announcements;
 mod clients;
 mod credentials;

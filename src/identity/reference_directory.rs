@@ -169,6 +169,7 @@ impl Directory for ReferenceDirectory {
         account: AccountId,
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
         reference_lookups::mark_lookup();
+        // `announcement_batch` has the same conditions, for several recipients.
         let found = statement::query_as(
             "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
                from postrider_identity.notifications n

@@ -11,6 +11,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::custom;
+use super::recipient_reader::RecipientReader;
 use super::relays::OWN_BULK_CONNECTIONS;
 use super::transport::{LinkContext, MailTransport, PreparedMail};
 use crate::channels::UNREADABLE_PAYLOAD_DELAY;
@@ -21,6 +22,7 @@ use crate::channels::origin::{tables_for_event, with_directory_mark};
 use crate::channels::start_queue::StartQueue;
 use crate::host::channel::{Channel, ChannelPolicy, Page};
 use crate::identity::ReferenceDirectory;
+use crate::identity::announcement_batch::RecipientMail;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::AnnouncementSent;
 use crate::identity::directory::ids::{AccountId, AnnouncementId};
@@ -55,6 +57,8 @@ pub struct Announcement {
     directory: Option<Arc<dyn Directory>>,
     links: Option<Links>,
     mailer: Option<Arc<Mailer>>,
+    /// The directory is known to be [`ReferenceDirectory`] itself. One that only wraps it may change its answers.
+    reads_in_batches: bool,
 }
 
 impl std::fmt::Debug for Announcement {
@@ -69,25 +73,31 @@ impl Announcement {
 
     /// Sends with `mailer`.
     pub fn new(directory: Arc<dyn Directory>, links: Links, mailer: Mailer) -> Self {
-        Self { directory: Some(directory), links: Some(links), mailer: Some(Arc::new(mailer)) }
+        Self { directory: Some(directory), links: Some(links), mailer: Some(Arc::new(mailer)), reads_in_batches: false }
     }
 
     /// Sends only [bulk mail](super::Mail::bulk), and needs no directory, pages or link keys. Announcements wait for a
     /// process that was set up with [`Announcement::new`].
     pub fn without_links(mailer: Mailer) -> Self {
-        Self { directory: None, links: None, mailer: Some(Arc::new(mailer)) }
+        Self { directory: None, links: None, mailer: Some(Arc::new(mailer)), reads_in_batches: false }
     }
 
     /// For a process that records announcements and sends none. If it claims a delivery anyway, it defers it for another
     /// replica.
     pub fn recording(directory: Arc<dyn Directory>) -> Self {
-        Self { directory: Some(directory), links: None, mailer: None }
+        Self { directory: Some(directory), links: None, mailer: None, reads_in_batches: false }
     }
 
     /// Its name.
     pub fn channel_name() -> ChannelName {
         names::parse_channel_name(names::ANNOUNCEMENT)
     }
+}
+
+/// Like [`Announcement::new`] with [`ReferenceDirectory`], but attempts that begin together read their recipients in
+/// one statement.
+pub fn reference_announcement(links: Links, mailer: Mailer) -> Announcement {
+    Announcement { reads_in_batches: true, ..Announcement::new(Arc::new(ReferenceDirectory), links, mailer) }
 }
 
 #[async_trait]
@@ -141,6 +151,7 @@ impl Channel for Announcement {
             mailer,
             reads: reads.clone(),
             file_reads: StartQueue::for_long_reads(),
+            recipient_reader: self.reads_in_batches.then(RecipientReader::default),
             prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
@@ -160,6 +171,27 @@ impl Transport<Effect> for DeferringTransport {
     }
 }
 
+async fn read_recipient(
+    transport: &MailTransport,
+    directory: &dyn Directory,
+    announcement: AnnouncementId,
+    account: AccountId,
+) -> Result<Option<RecipientMail>, QueueError> {
+    if let Some(reader) = &transport.recipient_reader {
+        return reader.read(&transport.reads, (announcement, account)).await;
+    }
+
+    let found = transport.reads.with_connection(async |connection| {
+        let mail = directory.announcement(&mut *connection, announcement, account).await?;
+        let language = match transport.mailer.renderer.has_languages() {
+            true => directory.language(connection, account).await?,
+            false => None,
+        };
+        Ok(mail.map(|mail| RecipientMail { mail, language }))
+    });
+    found.await
+}
+
 async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
         return custom::prepare_mail(transport, lease).await;
@@ -167,21 +199,16 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
     let Some(LinkContext { directory, links }) = &transport.link_context else {
         return Ok(PreparedMail::missing_link_key());
     };
-    let found = transport.reads.with_connection(async |connection| {
-        let mail = directory.announcement(&mut *connection, announcement, account).await?;
-        let language = match transport.mailer.renderer.has_languages() {
-            true => directory.language(connection, account).await?,
-            false => None,
-        };
-        Ok(mail.map(|mail| (mail, language.unwrap_or_default())))
-    });
-    let Some((mail, language)) = found.await? else {
+
+    let found = read_recipient(transport, &**directory, announcement, account).await?;
+    let Some(RecipientMail { mail, language }) = found else {
         let prepared =
             transport.handle_missing_recipient(lease, directory.tables(), &NOT_A_RECIPIENT, move |connection| {
                 ReferenceDirectory.announcement(connection, announcement, account)
             });
         return prepared.await;
     };
+
     let unsubscribe = (!mail.essential).then(|| {
         let token = links.keys.unsubscribe_token(account);
         links.pages.unsubscribe(&token)
@@ -194,6 +221,7 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
     let content =
         content::Announcement { handle: mail.handle, subject: mail.subject, text: mail.text, page, unsubscribe };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
+    let language = language.filter(|_| transport.mailer.renderer.has_languages()).unwrap_or_default();
     let delivery = lease.delivery.id;
     let message = transport.mailer.build_or_offload(bytes, move |mailer| {
         Ok(mailer.build_message(delivery, Duration::ZERO, &letter, &language)?)

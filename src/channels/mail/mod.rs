@@ -1,7 +1,7 @@
 //! E-mail: the channels [`Email`] and [`Announcement`]. They render, compose and sign messages, and hand them to relays
 //! by SMTP or through a provider's HTTP API.
 
-mod announcement;
+pub(crate) mod announcement;
 pub mod content;
 mod custom;
 mod dkim;
@@ -12,6 +12,7 @@ mod message;
 mod needed_keys;
 mod owners;
 mod receivers;
+mod recipient_reader;
 pub(crate) mod relays;
 pub mod smtp;
 mod transport;

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::channels::mail::content::Content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::mailer::{build_failure_outcome, no_relay_outcome};
+use crate::channels::mail::recipient_reader::RecipientReader;
 use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
 use crate::channels::mail::unsent::BuildMessageError;
 use crate::channels::mail::{Letter, Mailer, Message};
@@ -80,6 +81,8 @@ pub(super) struct MailTransport {
     pub(super) reads: Reads,
     /// Mail with files queues here for its body, so that a reset does not wait behind all of it for a connection.
     pub(super) file_reads: StartQueue,
+    /// Set if announcements are read from the reference tables, without asking the directory.
+    pub(super) recipient_reader: Option<RecipientReader>,
     /// Reads and composes the channel's letter. Its connection is released when this returns.
     pub(super) prepare: for<'a> fn(&'a Self, &'a Lease) -> BoxFuture<'a, Result<PreparedMail, QueueError>>,
 }

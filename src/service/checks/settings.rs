@@ -77,7 +77,7 @@ impl Settings {
 /// `None` if no seal key, sender's domain or template is set.
 fn check_custom_mail(settings: &Settings) -> Option<CheckResult> {
     const CHECK_NAME: &str = "mail settings";
-    let plan = || MailChannels::new(settings, HostComponents::default().directory());
+    let plan = || MailChannels::new(settings, None);
     Some(match settings.has_custom_mail().then(plan)? {
         Ok(_) => CheckResult::pass(CHECK_NAME, "seal keys, domains and templates can be used"),
         Err(failure) => CheckResult::from_failure(CHECK_NAME, &failure),

@@ -8,6 +8,7 @@ use url::Url;
 use super::GENERATE_KEY_HINT;
 use super::relay_lists::RelayLists;
 use super::relay_url::setting_name;
+use crate::channels::mail::announcement::reference_announcement;
 use crate::channels::mail::content::Letterhead;
 use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
 #[cfg(feature = "cli")]
@@ -16,6 +17,7 @@ use crate::channels::mail::relays::{Smtp, SmtpConfig, SmtpSetupError};
 use crate::channels::mail::{DkimSigner, EmailAddress, Mailbox, Mailer, SealKey};
 use crate::channels::{Announcement, Email};
 use crate::host::channel::Channel;
+use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::keys::text_file::{self, SMALL};
 use crate::service::failure::{Exit, Failure};
@@ -36,7 +38,8 @@ pub(crate) struct MailChannels {
 }
 
 impl MailChannels {
-    pub(crate) fn new(settings: &Settings, directory: Arc<dyn Directory>) -> Result<Self, Failure> {
+    /// Without a `host_directory`, the channels read the reference tables.
+    pub(crate) fn new(settings: &Settings, host_directory: Option<Arc<dyn Directory>>) -> Result<Self, Failure> {
         let (pages, link_keys) = (settings.build_link_pages()?, settings.read_link_keys()?);
         if link_keys.is_some() && pages.is_none() {
             let what = "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
@@ -70,8 +73,13 @@ impl MailChannels {
         let bulk_mailer = mailer(RelayList::Bulk)?;
         let channels: Vec<Arc<dyn Channel>> = match links {
             Some(links) => {
-                let email = Email::new(directory.clone(), links.clone(), email_mailer);
-                vec![Arc::new(email), Arc::new(Announcement::new(directory, links, bulk_mailer))]
+                let directory = host_directory.clone().unwrap_or_else(|| Arc::new(ReferenceDirectory));
+                let email = Email::new(directory, links.clone(), email_mailer);
+                let announcement = match host_directory {
+                    Some(directory) => Announcement::new(directory, links, bulk_mailer),
+                    None => reference_announcement(links, bulk_mailer),
+                };
+                vec![Arc::new(email), Arc::new(announcement)]
             }
             None => {
                 vec![Arc::new(Email::without_links(email_mailer)), Arc::new(Announcement::without_links(bulk_mailer))]

@@ -174,7 +174,7 @@ impl StartupPlan {
             channels.push(Arc::new(logout.with_limits(settings.shared_limits())));
         }
         if identity.is_some() || settings.has_relay() {
-            let mail_plan = MailChannels::new(settings, parts.directory())?;
+            let mail_plan = MailChannels::new(settings, parts.directory.clone())?;
             channels.extend(mail_plan.channels);
             (link_keys, mail_description) = (mail_plan.link_keys, mail_plan.description);
         }

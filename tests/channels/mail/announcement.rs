@@ -2,16 +2,29 @@
 //! e-mail.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use postrider::identity::{AccountState, delete_account, set_announcements, set_state};
+use postrider::channels::Email;
+use postrider::identity::{AccountState, ReferenceDirectory, delete_account, set_announcements, set_state};
+use postrider::internal::reference_announcement;
+use postrider::{Channel, Channels};
 
 use crate::mail::delivery::fixture::{Mail, SOON};
 use crate::mail::delivery::idp::Idp;
 use support::eventually;
 
+/// The mail channels as `serve` has them, which read the recipients of announcements in batches.
+fn batching_channels(idp: &Idp) -> Channels {
+    let mailer = || idp.mailer(Some(idp.smtp()));
+    let email = Email::new(Arc::new(ReferenceDirectory), idp.links.clone(), mailer());
+    let channels: Vec<Arc<dyn Channel>> =
+        vec![Arc::new(email), Arc::new(reference_announcement(idp.links.clone(), mailer()))];
+    Channels::new(channels).unwrap()
+}
+
 #[tokio::test]
 async fn an_announcement_leaves_out_those_who_opted_out_unless_it_is_essential() {
-    for essential in [false, true] {
+    for (essential, in_batches) in [(false, false), (true, false), (false, true), (true, true)] {
         let idp = Idp::new().await;
         let (_, _) = idp.account_with_address("ada").await;
         let (out, _) = idp.account_with_address("out").await;
@@ -33,11 +46,13 @@ async fn an_announcement_leaves_out_those_who_opted_out_unless_it_is_essential()
             "update postrider_identity.email_addresses set is_primary = false, removed_at = now() where account_id = '{gone}'"
         ))
         .await;
-        idp.deliver().await;
+        let subsystem = idp.start_with(if in_batches { batching_channels(&idp) } else { idp.channels() }).await;
+        idp.settled().await;
+        subsystem.shut_down().await;
         let arrived: BTreeSet<String> = idp.mailbox.received().into_iter().map(|one| one.to).collect();
         let expected: &[&str] = if essential { &["ada", "out", "since"] } else { &["ada"] };
         let expected: BTreeSet<String> = expected.iter().map(|handle| format!("{handle}@rcpt.example")).collect();
-        assert_eq!(arrived, expected, "essential: {essential}");
+        assert_eq!(arrived, expected, "essential: {essential}, in batches: {in_batches}");
         assert_eq!(idp.counts("announcement").await["succeeded"] as u64, reach.mailed());
     }
 }
@@ -107,6 +122,91 @@ async fn a_purged_account_gets_nothing_of_what_was_announced() {
     idp.deliver().await;
     assert_eq!(idp.mailbox.received().len(), 1);
     idp.only_mail("bob@rcpt.example");
+}
+
+/// Twelve readers wait for an announcement. Each read of it notes its statement, and waits for the advisory lock 1.
+async fn announce_with_noted_reads() -> Idp {
+    let idp = Idp::new().await;
+    let add_readers = "
+        insert into postrider_identity.accounts (id, handle)
+        select gen_random_uuid(), 'user' || n from generate_series(1, 12) n;
+        insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
+        select gen_random_uuid(), a.id, a.handle || '@rcpt.example', true, now() from postrider_identity.accounts a";
+    idp.database.execute(add_readers).await;
+    idp.announce("News", false).await;
+
+    let note_reads = "
+        create table public.reads (at timestamptz);
+        create function public.note() returns boolean language plpgsql as $$ begin
+            perform pg_advisory_xact_lock_shared(1);
+            insert into public.reads values (statement_timestamp());
+            return true;
+        end $$;
+        alter table postrider_identity.announcements rename to stored;
+        create view postrider_identity.announcements as select * from postrider_identity.stored where public.note()";
+    idp.database.execute(note_reads).await;
+    idp
+}
+
+const WAITING_READS: &str = "
+    from pg_stat_activity where datname = current_database() and wait_event = 'advisory' and query like '%essential%'";
+
+async fn count_waiting_reads(idp: &Idp) -> i64 {
+    idp.database.scalar(&format!("select count(*) {WAITING_READS}")).await
+}
+
+#[tokio::test]
+async fn attempts_share_a_read_that_holds_up_no_link_and_misses_no_unsubscribe() {
+    let idp = announce_with_noted_reads().await;
+    let mut gate = idp.connect().await;
+    sqlx::query("select pg_advisory_lock(1)").execute(&mut gate).await.unwrap();
+    let subsystem = idp.start_with(batching_channels(&idp)).await;
+    eventually(SOON, "a read waits", async || count_waiting_reads(&idp).await > 0).await;
+
+    let address = idp.unverified_beside(idp.account("late").await, "late@rcpt.example").await;
+    idp.ask_to_verify(address).await;
+    eventually(SOON, "the link has arrived", async || !idp.mailbox.received_by("late@rcpt.example").is_empty()).await;
+    assert_eq!(count_waiting_reads(&idp).await, 1);
+
+    let unclaimed = "select owner::uuid from postrider.deliveries where channel = 'announcement' and attempt = 0";
+    let unclaimed = sqlx::query_scalar(unclaimed).fetch_all(&mut gate).await.unwrap();
+    assert_eq!(unclaimed.len(), 8);
+    for account in unclaimed {
+        set_announcements(&mut gate, account, false).await.unwrap();
+    }
+    drop(gate);
+    idp.settled().await;
+    subsystem.shut_down().await;
+
+    let mut news = idp.mailbox.received();
+    news.retain(|mail| mail.to.starts_with("user"));
+    assert_eq!(news.iter().map(|mail| &mail.to).collect::<BTreeSet<_>>().len(), 4);
+    let statements: i64 = idp.database.scalar("select count(distinct at) from public.reads").await;
+    assert!(statements < 12, "{statements} statements");
+}
+
+#[tokio::test]
+async fn neither_a_failed_read_nor_a_bad_address_fails_the_rest_of_a_batch() {
+    let idp = announce_with_noted_reads().await;
+    let spoil = "update postrider_identity.email_addresses set address = 'no <good@@' where address like 'user1@%'";
+    idp.database.execute(spoil).await;
+    let mut gate = idp.connect().await;
+    sqlx::query("select pg_advisory_lock(1)").execute(&mut gate).await.unwrap();
+    let subsystem = idp.start_with(batching_channels(&idp)).await;
+    eventually(SOON, "a read waits", async || count_waiting_reads(&idp).await > 0).await;
+
+    idp.database.execute(&format!("select pg_cancel_backend(pid) {WAITING_READS}")).await;
+    let deferred = "select count(*) from postrider.deliveries where last_error = 'database'";
+    eventually(SOON, "the reader is deferred", async || idp.database.scalar::<i64>(deferred).await == 1).await;
+    drop(gate);
+    idp.database
+        .execute("update postrider.deliveries set due_at = now(), ready_at = now() where last_error = 'database'")
+        .await;
+    idp.settled().await;
+    subsystem.shut_down().await;
+
+    let counts = idp.counts("announcement").await;
+    assert_eq!((counts["succeeded"], counts["failed"], idp.mailbox.received().len()), (11, 1, 11));
 }
 
 /// A verification link is sent while announcements are pending or being sent: 100,000 in the full size, and more than

@@ -98,6 +98,7 @@ impl Channel for Email {
             mailer: Arc::clone(&self.mailer),
             reads: reads.clone(),
             file_reads: StartQueue::for_long_reads(),
+            recipient_reader: None,
             prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
         })
     }
