@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Mutex};
+use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 use super::exchange::Http1Connection;
 use super::open_files::max_idle_connections;
@@ -16,6 +18,9 @@ use crate::model::mutex::IgnorePoison;
 /// Unread bodies may take half of these. The other half must hold the largest window, or a busy receiver would need
 /// new handshakes all the time.
 const MAX_KEPT_CONNECTIONS: usize = 1024;
+/// A connection that was used more lately stays. If more receivers take turns than the pool holds, each connection would
+/// otherwise be evicted just before its next use.
+const MIN_IDLE_FOR_EVICTION: Duration = Duration::from_secs(4);
 
 static OF_PROCESS: LazyLock<KeptConnections> = LazyLock::new(|| KeptConnections::new(max_kept_connections()));
 
@@ -23,7 +28,7 @@ pub(super) fn max_kept_connections() -> usize {
     MAX_KEPT_CONNECTIONS.min(max_idle_connections())
 }
 
-/// Counts a connection that outlasts its attempt. `None` if the process has too many, and none of them is idle.
+/// Counts a connection that outlasts its attempt. `None` if the process has too many, and none has been idle for long.
 pub(super) fn try_reserve_connection() -> Option<SemaphorePermit<'static>> {
     OF_PROCESS.try_reserve()
 }
@@ -31,7 +36,13 @@ pub(super) fn try_reserve_connection() -> Option<SemaphorePermit<'static>> {
 struct KeptConnections {
     permits: Semaphore,
     next_number: AtomicU64,
-    idle: Mutex<BTreeMap<u64, (Http1Connection, SemaphorePermit<'static>)>>,
+    idle: Mutex<BTreeMap<u64, IdleEntry>>,
+}
+
+struct IdleEntry {
+    connection: Http1Connection,
+    since: Instant,
+    permit: SemaphorePermit<'static>,
 }
 
 /// The right to an idle connection, unless that was evicted. Dropping it closes the connection.
@@ -50,14 +61,15 @@ impl KeptConnections {
             return Some(permit);
         }
 
-        let (_, (_oldest, permit)) = self.idle.locked().pop_first()?;
-        Some(permit)
+        let mut idle = self.idle.locked();
+        let oldest = idle.first_entry().filter(|oldest| oldest.get().since.elapsed() >= MIN_IDLE_FOR_EVICTION)?;
+        Some(oldest.remove().permit)
     }
 
     fn keep(&'static self, connection: Http1Connection) -> Option<KeptConnection> {
         let permit = self.try_reserve()?;
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        self.idle.locked().insert(number, (connection, permit));
+        self.idle.locked().insert(number, IdleEntry { connection, since: Instant::now(), permit });
         Some(KeptConnection { kept_in: self, number })
     }
 }
@@ -70,12 +82,12 @@ impl KeptConnection {
 
     /// Whether the peer has neither closed the connection nor sent anything. `None` if it was evicted.
     pub(super) fn is_open(&self) -> Option<bool> {
-        self.kept_in.idle.locked().get_mut(&self.number).map(|(connection, _)| connection.is_reusable())
+        self.kept_in.idle.locked().get_mut(&self.number).map(|entry| entry.connection.is_reusable())
     }
 
     /// `None` if it was evicted, or taken before.
     pub(super) fn take(&self) -> Option<Http1Connection> {
-        self.kept_in.idle.locked().remove(&self.number).map(|(connection, _)| connection)
+        self.kept_in.idle.locked().remove(&self.number).map(|entry| entry.connection)
     }
 }
 
@@ -94,17 +106,21 @@ mod tests {
         Http1Connection::new(tokio::io::duplex(1).0, ([127, 0, 0, 1], 443).into()).await.unwrap()
     }
 
-    #[tokio::test]
-    async fn a_full_pool_evicts_its_oldest_idle_connection_and_never_one_that_reads_a_body() {
+    #[tokio::test(start_paused = true)]
+    async fn a_full_pool_evicts_its_oldest_connection_but_none_that_is_busy_or_reads_a_body() {
         static POOL: LazyLock<KeptConnections> = LazyLock::new(|| KeptConnections::new(2));
         let oldest = POOL.keep(connection().await).unwrap();
         let second = POOL.keep(connection().await).unwrap();
+        assert!(POOL.keep(connection().await).is_none());
+
+        tokio::time::advance(MIN_IDLE_FOR_EVICTION).await;
         let third = POOL.keep(connection().await).unwrap();
         assert!(oldest.is_open().is_none() && second.is_open().is_some());
 
         let _first_body = POOL.try_reserve().unwrap();
         assert!(second.is_open().is_none() && third.is_open().is_some());
 
+        tokio::time::advance(MIN_IDLE_FOR_EVICTION).await;
         let _second_body = POOL.try_reserve().unwrap();
         assert!(POOL.keep(connection().await).is_none());
     }
