@@ -18,7 +18,7 @@ use hyper::Request;
 use hyper::body::Bytes;
 use postrider_actors::Reason;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, unconstrained};
 use tokio::time::Instant;
 
 pub(super) use self::limit::announced_limit;
@@ -163,7 +163,8 @@ impl IdleConnections {
 
         if state.reaper.as_ref().is_none_or(JoinHandle::is_finished) {
             let interval = MAX_CHECK_INTERVAL.min(self.0.max_idle / 4);
-            state.reaper = Some(runtime.spawn(reap_stale(Arc::downgrade(&self.0), interval)));
+            // Beyond its budget, a task's reads would be pending, and closed connections would seem open.
+            state.reaper = Some(runtime.spawn(unconstrained(reap_stale(Arc::downgrade(&self.0), interval))));
         }
     }
 }
@@ -173,6 +174,14 @@ impl Drop for PoolState {
         if let Some(reaper) = &self.reaper {
             reaper.abort();
         }
+    }
+}
+
+impl DestinationPool {
+    /// A firewall may forget old connections, and a burst would then lose one attempt for each. A trickle needs only one.
+    fn keep_one_old_connection(&mut self, keep_for: Duration, now: Instant) {
+        let old = self.connections.partition_point(|connection| now - connection.since >= keep_for);
+        self.connections.drain(..old.min(self.connections.len().saturating_sub(1)));
     }
 }
 
@@ -206,14 +215,17 @@ enum ReuseEnd {
 
 impl Drop for ReuseGuard<'_> {
     fn drop(&mut self) {
-        let is_stale = match self.end {
-            ReuseEnd::Harmless => return,
-            ReuseEnd::Broken => true,
-            // A busy receiver gets nearly all requests over kept connections, and an overload must shrink its window.
-            ReuseEnd::Silent => self.idle >= MIN_IDLE_LIMIT,
-        };
+        if matches!(self.end, ReuseEnd::Harmless) {
+            return;
+        }
 
+        let mut is_stale = false;
         self.pool.update(self.destination.to_owned(), |pool, now| {
+            // A busy receiver gets nearly all requests over kept connections, and an overload must shrink its window.
+            // So a connection that was hardly idle is to blame only for the receiver's first broken one.
+            let is_first_break = matches!(self.end, ReuseEnd::Broken) && pool.limit.after_failure(now).is_none();
+            is_stale = self.idle >= MIN_IDLE_LIMIT || is_first_break;
+
             pool.connections.clear();
             if is_stale {
                 pool.limit.observe_failure(self.idle, now);
@@ -236,6 +248,7 @@ async fn reap_stale(shared: Weak<PoolInner>, interval: Duration) {
 
         state.by_destination.retain(|_, pool| {
             pool.connections.retain(|connection| connection.check(&mut pool.limit, now));
+            pool.keep_one_old_connection(shared.keep_for, now);
             now - pool.used_at < shared.max_idle || pool.limit.after_failure(now).is_some()
         });
         if state.by_destination.is_empty() {

@@ -190,9 +190,10 @@ async fn a_forgotten_connection_costs_one_attempt_that_says_nothing_about_the_re
         let world = World::new(Server::new(8, end, "Keep-Alive: timeout=75\r\n"));
         tokio::join!(world.attempt(), world.attempt(), world.attempt());
         sleep(Duration::from_secs(30)).await;
-        assert_eq!(world.open_connections(), 3);
 
-        assert_eq!(world.attempt().await, ReceiverSignal::NotContacted);
+        let burst = <[_; 3]>::from(tokio::join!(world.attempt(), world.attempt(), world.attempt()));
+        assert_eq!(burst, [ReceiverSignal::NotContacted, ReceiverSignal::Accepted, ReceiverSignal::Accepted]);
+        sleep(Duration::from_secs(9)).await;
         assert_eq!(world.send(5, 9000).await, Counts { handshakes: 5, failures: 0 });
         assert_eq!(world.send(5, 3000).await, Counts { handshakes: 1, failures: 0 });
     }
@@ -218,4 +219,13 @@ async fn a_timeout_on_a_busy_connection_still_counts_against_the_receiver() {
     let world = World::new(server);
     world.send(1, 600).await;
     assert_eq!(world.attempt().await, ReceiverSignal::Strained);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_reset_of_a_busy_connection_is_excused() {
+    let world = World::new(Server { idle_limit: Duration::from_millis(500), end: IdleEnd::Reset, header: "" });
+    for is_excused in [true, false, false] {
+        world.send(1, 600).await;
+        assert_eq!(world.attempt().await == ReceiverSignal::NotContacted, is_excused);
+    }
 }

@@ -62,7 +62,7 @@ async fn a_name_is_not_looked_up_for_every_message() {
 }
 
 #[tokio::test]
-async fn each_attempt_judges_a_cached_answer_and_a_change_counts_within_five_seconds() {
+async fn each_attempt_judges_a_cached_answer_and_a_refused_name_is_soon_looked_up_again() {
     clock::simulate();
     let answer = Arc::new(Mutex::new(Found::at(&["127.0.0.1"])));
     let given = Arc::clone(&answer);
