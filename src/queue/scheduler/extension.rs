@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use super::window::{DEFAULT_MAX_WINDOW_SIZE, INITIAL_WINDOW_SIZE, OVERLOAD_RETENTION};
 use crate::model::receiver_signal::ReceiverSignal;
 
-/// The most attempts of extended windows, in all replicas together.
+/// The most attempts of extended windows, in all replicas together. Each replica still has its plain window.
 const MAX_EXTENDED_SIZE: u32 = 384;
-/// An extended window holds no more payload than a plain one with the largest webhooks.
+/// An extended window holds no more payload than a plain one with the largest webhooks. The sizes are known only after
+/// a claim, so one claim can exceed this.
 const MAX_PAYLOAD_BYTES: usize = DEFAULT_MAX_WINDOW_SIZE as usize * (256 << 10);
 /// The responses of a round under little load. Other rounds have as many as attempts were in flight.
 const MIN_ROUND_RESPONSES: u32 = 32;
@@ -81,6 +82,8 @@ impl WindowExtension {
         match signal {
             ReceiverSignal::NotContacted => return,
             ReceiverSignal::Strained | ReceiverSignal::Unavailable => return self.suspend(now),
+            // A firewall may refuse for good above its limit, and each such message is lost.
+            ReceiverSignal::Refused if in_flight > DEFAULT_MAX_WINDOW_SIZE => return self.suspend(now),
             ReceiverSignal::Accepted => self.round.latencies.push(took),
             ReceiverSignal::Refused | ReceiverSignal::Declined | ReceiverSignal::Unclear => self.round.errors += 1,
         }
@@ -282,9 +285,12 @@ mod tests {
     #[test]
     fn an_overload_or_many_errors_end_an_extension_for_ten_minutes() {
         let now = Instant::now();
-        for (error, count) in
-            [(ReceiverSignal::Strained, 1), (ReceiverSignal::Unavailable, 1), (ReceiverSignal::Declined, 25)]
-        {
+        for (error, count) in [
+            (ReceiverSignal::Strained, 1),
+            (ReceiverSignal::Unavailable, 1),
+            (ReceiverSignal::Refused, 1),
+            (ReceiverSignal::Declined, 25),
+        ] {
             let extension = &mut largest(now);
             let respond = |nth| (if nth < 384 - count { ReceiverSignal::Accepted } else { error }, QUICK);
             assert_eq!(run_round(extension, 384, now, respond), 64, "{error:?}");
