@@ -3,7 +3,7 @@
 //! Turns decide nothing if only a few deliveries are due, each for another owner, and every owner has room for one more
 //! attempt. A *direct lease* then takes all of them in one statement. If the statement finds more, or two of one owner,
 //! it takes none, and the claim goes on in turns. So a claim leases the same deliveries either way, and a wrong guess
-//! costs one statement.
+//! costs one statement. A trickle that records two messages for one owner at a time pays that for each claim.
 
 use std::time::{Duration, Instant};
 
