@@ -3,6 +3,7 @@
 pub use crate::channels::mail::announcement::reference_announcement;
 pub use crate::channels::receivers::owners_to_hold;
 pub use crate::model::cause::parse_cause_filter;
+pub use crate::model::policy::with_exceedable_slots;
 pub use crate::queue::inspect::problems::TEST_SUBJECT;
 pub use crate::queue::operate::make_due::make_due_by_cause;
 pub use crate::queue::operate::purge::purge_owners;

@@ -184,7 +184,8 @@ impl ChannelPolicy {
 
     /// Gives each of the channel's two senders this many slots if
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
-    /// if the process may not open enough files.
+    /// if the process may not open enough files. In a mail channel, this call and [the other](Self::with_least_slots_per_sender)
+    /// make the slots a fixed limit, which its own default is not.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
         Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
     }
@@ -275,4 +276,10 @@ impl ChannelPolicy {
     pub fn for_engine(&self) -> (postrider_actors::ChannelPolicy, ChannelTiming) {
         (postrider_actors::ChannelPolicy { name: self.name.clone(), max_age: self.max_age }, self.timing)
     }
+}
+
+/// Gives a mail channel so few slots that a test can fill them, and lets it exceed them as it does its default.
+#[doc(hidden)]
+pub fn with_exceedable_slots(policy: ChannelPolicy, slots_per_sender: NonZeroUsize) -> ChannelPolicy {
+    policy.with_default_slots_per_sender(slots_per_sender).exceeding_slots(true)
 }

@@ -19,7 +19,7 @@ use crate::channels::mail::content::Content;
 use crate::channels::mail::links::Links;
 use crate::channels::mail::mailer::{build_failure_outcome, no_relay_outcome};
 use crate::channels::mail::recipient_reader::RecipientReader;
-use crate::channels::mail::relays::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
+use crate::channels::mail::relays::{AttemptContext, AttemptInfo, ChannelSlots, LARGE_MESSAGE_BYTES, RetryPace};
 use crate::channels::mail::unsent::BuildMessageError;
 use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{defer_to_other_directory, needs_other_directory};
@@ -147,12 +147,10 @@ impl AttemptContext for MailAttempt<'_> {
         }
     }
 
-    fn channel_slots(&self) -> Option<usize> {
-        self.running.map(channel_slots)
-    }
-
-    fn can_exceed_slots(&self) -> bool {
-        self.running.is_some() && self.reads.can_exceed_slots(self.lease)
+    fn slots_to_exceed(&self) -> Option<ChannelSlots> {
+        let running = self.running.filter(|_| self.reads.can_exceed_slots(self.lease))?;
+        // Each transport has its own `Reads`, which never moves.
+        Some(ChannelSlots { id: std::ptr::from_ref(self.reads).addr(), count: channel_slots(running) })
     }
 
     fn release_slot(&self) {

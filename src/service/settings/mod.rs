@@ -417,7 +417,7 @@ pub struct Settings {
 
     /// Concurrency: the most attempts that each sender makes at a time. A channel has two senders. Default: webhook
     /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2. email=32 changes that channel
-    /// alone.
+    /// alone. Only with their defaults, email prepares further mail in a backlog, and announcement borrows connections.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = parse_channel_number::<NonZeroUsize>)]
     #[arg(help_heading = TIMING_HEADING)]

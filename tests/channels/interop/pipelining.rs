@@ -75,7 +75,7 @@ async fn forward(mut client: TcpStream, port: u16, set_up: usize, round_trips: A
                 server.write_all(&request[..bytes]).await.ok()?;
             }
             _ = server.readable() => {
-                tokio::time::sleep(Duration::from_millis(40)).await;
+                tokio::time::sleep(Duration::from_millis(80)).await;
                 let Ok(bytes) = server.try_read(&mut reply) else { continue };
                 client.write_all(reply.get(..bytes).filter(|reply| !reply.is_empty())?).await.ok()?;
                 has_replied = true;

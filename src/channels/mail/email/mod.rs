@@ -74,6 +74,7 @@ impl Channel for Email {
     fn policy(&self) -> ChannelPolicy {
         let policy = ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .exceeding_slots(true)
             .with_max_age(Self::MAX_AGE)
             .with_errors(DeclaredBy::Mail.kinds())
             .for_mail()

@@ -180,6 +180,13 @@ impl AttemptInfo {
     }
 }
 
+/// The slots of one channel in one set of actors. Several such sets can share a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct ChannelSlots {
+    pub(crate) id: usize,
+    pub(crate) count: usize,
+}
+
 /// The attempt that sends a message, as the SMTP client needs it. The defaults are those of a call outside a channel.
 #[async_trait]
 pub(crate) trait AttemptContext: Send + Sync {
@@ -193,14 +200,9 @@ pub(crate) trait AttemptContext: Send + Sync {
         None
     }
 
-    /// The slots of the attempt's channel in this process.
-    fn channel_slots(&self) -> Option<usize> {
+    /// The slots of the attempt's channel, if it may have more attempts in flight than that.
+    fn slots_to_exceed(&self) -> Option<ChannelSlots> {
         None
-    }
-
-    /// Whether the channel may have more attempts in flight than it has slots.
-    fn can_exceed_slots(&self) -> bool {
-        false
     }
 
     /// Gives the attempt's slot to the channel's next mail.

@@ -34,7 +34,7 @@ impl<'a> LoanRole<'a> {
         }
 
         match smtp.relay_order.order().first() {
-            Some(&relay) if bytes <= MAX_BORROWING_BYTES && context.can_exceed_slots() => {
+            Some(&relay) if bytes <= MAX_BORROWING_BYTES && context.slots_to_exceed().is_some() => {
                 Self::Borrower { budget: &smtp.coordinator.budgets[relay], urgent, began: Instant::now() }
             }
             _ => Self::Bystander,

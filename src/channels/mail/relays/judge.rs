@@ -151,7 +151,8 @@ impl RelaySendError {
     /// message or the follower's MAIL, or lose the follower's commands. In each case it does not have the message.
     pub(super) fn may_be_caused_by_pair(&self, is_leader: bool, is_follower: bool) -> bool {
         match self.step {
-            SmtpStep::EndOfData => is_leader && self.is_permanent() && !self.is_about_mailbox(),
+            _ if self.hint.is_some() => false,
+            SmtpStep::EndOfData => is_leader && self.is_permanent(),
             SmtpStep::Mail => is_follower && !self.is_4xx(),
             _ => is_follower && self.is_stale && !self.is_4xx(),
         }

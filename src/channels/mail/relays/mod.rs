@@ -49,7 +49,7 @@ mod wire;
 
 #[cfg(feature = "embed")]
 pub(crate) use self::api::{KeyStatus, example_url};
-pub(crate) use self::attempt::{AttemptContext, AttemptInfo, LARGE_MESSAGE_BYTES, RetryPace};
+pub(crate) use self::attempt::{AttemptContext, AttemptInfo, ChannelSlots, LARGE_MESSAGE_BYTES, RetryPace};
 pub(crate) use self::budget::OWN_BULK_CONNECTIONS;
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub use self::judge::{Stage, judge};

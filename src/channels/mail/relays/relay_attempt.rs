@@ -1,11 +1,12 @@
 //! Waits for a message's turn at one relay, and offers the message.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
-use super::attempt::{MailProfile, Priority};
+use super::attempt::MailProfile;
 use super::budget::{AdmissionDecision, RefusalAction, RelayBudget, TicketGuard};
 use super::connection::SmtpConnection;
 use super::deadline::AttemptDeadline;
@@ -13,11 +14,12 @@ use super::envelope::{Envelope, EnvelopeTimeouts};
 use super::hint::RefusalHint;
 use super::judge::{Blame, RefusalVerdict, RelaySendError, SmtpStep, is_session_failure};
 use super::limit::RelayLimit;
-use super::line::{Line, Position};
+use super::line::Position;
 use super::pool::PooledConnection;
 use super::relay_order::DEMOTION_PERIOD;
 use super::send::Smtp;
 use super::session::RelaySession;
+use super::sharing::ConnectionLine;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::{BULK_LIMIT, RELAY_BUSY};
@@ -26,7 +28,7 @@ use crate::outbound::set_receipt;
 use crate::queue::{MEDIUM_BODY_BYTES, READ_RETRY_DELAY};
 use crate::telemetry::metrics::{self, RelayList};
 
-/// The longest that an attempt waits in line. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
+/// The longest that an attempt waits for admission. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
 /// and deferred at full speed.
 const MAX_ADMISSION_WAIT: Duration = Duration::from_millis(3500);
 /// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
@@ -118,6 +120,14 @@ struct Offer<'a> {
     position: Option<&'a Position<'a, Pooled>>,
 }
 
+impl Offer<'_> {
+    fn pause_pairs(self) {
+        if let Some(position) = self.position {
+            position.pause_pairs();
+        }
+    }
+}
+
 /// The end of one turn at the relay.
 enum OfferOutcome {
     Done(RelayOutcome),
@@ -178,26 +188,21 @@ impl RelayAttempt<'_> {
         }
     }
 
-    /// The time to wait in line, and for a pooled connection to show that it is still there.
+    /// The time to wait for admission, and for a pooled connection to show that it is still there.
     fn short_timeout(&self) -> Duration {
         self.time_budget * 3 / 8
     }
 
-    fn line(&self) -> &Line<Pooled> {
-        &self.smtp.coordinator.lines[self.relay]
-    }
-
     /// `None` if the mail neither leads nor follows. At a stated rate, the saved time would gain nothing.
-    fn position_in_line(&self) -> Option<Position<'_, Pooled>> {
-        let slots = self.deadline.context.channel_slots()?;
+    fn line(&self) -> Option<Arc<ConnectionLine>> {
         let takes_part = !self.mail.priority.is_bulk() && self.rate_interval().is_none();
-        takes_part.then(|| self.line().position(slots, self.deadline.slot_held_until()))
+        let slots = self.deadline.context.slots_to_exceed().filter(|_| takes_part)?;
+        Some(self.smtp.coordinator.line(slots, self.relay))
     }
 
     /// Returns the connection on which a leader has sent this mail's envelope, if one has.
     async fn wait_in_line(&self, position: Option<&Position<'_, Pooled>>) -> Option<Pooled> {
-        let is_fresh = self.mail.priority == Priority::Fresh;
-        position?.wait(&Envelope::of(self.message), is_fresh, || self.deadline.context.release_slot()).await
+        position?.wait(&Envelope::of(self.message), self.mail.priority, || self.deadline.context.release_slot()).await
     }
 
     async fn wait_and_offer(&self) -> RelayOutcome {
@@ -205,7 +210,8 @@ impl RelayAttempt<'_> {
         let ticket = budget.admission().issue_ticket(self.mail, self.has_fallback, Instant::now());
         let mut guard = TicketGuard { budget, ticket };
 
-        let position = self.position_in_line();
+        let line = self.line();
+        let position = line.as_ref().map(|line| line.position(self.deadline.slot_held_until()));
         let mut followed = self.wait_in_line(position.as_ref()).await;
         let admit_by = self.deadline.step_deadline(self.short_timeout().min(MAX_ADMISSION_WAIT));
         if let Err(outcome) = self.wait_for_rate_limit(admit_by).await {
@@ -225,7 +231,7 @@ impl RelayAttempt<'_> {
             let offered = self.offer_message(&mut guard, offer, followed.take()).await;
             budget.update_and_notify(|admission, _| admission.release(&mut guard.ticket));
             if has_failed_in_pair && matches!(offered, OfferOutcome::Done(RelayOutcome::Accepted)) {
-                self.pause_pairs();
+                offer.pause_pairs();
             }
 
             has_failed_in_pair |= matches!(offered, OfferOutcome::FailedInPair);
@@ -285,7 +291,7 @@ impl RelayAttempt<'_> {
             .budget
             .update_and_notify(|admission, _| admission.observe_connection(&mut guard.ticket, !pooled.is_reused()));
 
-        let leader = offer.position.filter(|_| offer.is_first && self.may_lead(&pooled));
+        let leader = offer.position.filter(|position| offer.is_first && position.may_lead() && self.can_lead(&pooled));
         let mut follower = None;
         let next_commands = |connection: &SmtpConnection| {
             let leader = leader?;
@@ -313,7 +319,7 @@ impl RelayAttempt<'_> {
             Err(error) => {
                 // The mail is in doubt, so it cannot show by a second offer whether the pair was the cause.
                 if is_leader && error.code().is_none() {
-                    self.pause_pairs();
+                    offer.pause_pairs();
                 }
                 pooled.refusals += 1;
                 self.handle_refusal(guard, error)
@@ -340,20 +346,13 @@ impl RelayAttempt<'_> {
         EnvelopeTimeouts { first_reply, reply, deadline: self.deadline.step_deadline(self.time_budget) }
     }
 
-    /// Whether this mail may take a follower. One with files would keep the follower waiting.
-    fn may_lead(&self, pooled: &Pooled) -> bool {
+    /// Whether mail and connection can take a follower. A mail with files would keep the follower waiting.
+    fn can_lead(&self, pooled: &Pooled) -> bool {
         matches!(&pooled.connection, RelaySession::Smtp(connection) if connection.can_lead())
             && self.message.bytes().len() <= MEDIUM_BODY_BYTES as usize
             && self.smtp.coordinator.pool.allows_another(pooled)
             && !is_worn_out(pooled)
-            && self.line().wants_leaders()
             && self.budget.admission().has_spare_capacity(&self.mail, Instant::now())
-    }
-
-    fn pause_pairs(&self) {
-        if self.line().pause() {
-            tracing::info!(relay = self.relay, "a mail relay may mishandle pipelined mail, so it gets none for 10 min");
-        }
     }
 
     fn handle_acceptance(

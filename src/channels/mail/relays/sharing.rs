@@ -4,11 +4,13 @@
 //! A replica that sends nothing may still occupy all of a relay's connections, so a background task does this work. The task ends
 //! when the last connection closes, or at an error. The next attempt starts the task again, and no attempt waits for the task.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use super::attempt::ChannelSlots;
 use super::budget::{REPLICA_POLL_INTERVAL, RelayBudget};
 use super::config::ConnectionLimits;
 use super::line::Line;
@@ -18,10 +20,12 @@ use super::session::RelaySession;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 
+pub(super) type ConnectionLine = Line<PooledConnection<RelaySession>>;
+
 /// The budgets, the lines and the kept connections, by the relay's position.
 pub(super) struct ReplicaCoordinator {
     pub(super) budgets: Vec<RelayBudget>,
-    pub(super) lines: Vec<Line<PooledConnection<RelaySession>>>,
+    lines: Mutex<HashMap<(ChannelSlots, usize), Arc<ConnectionLine>>>,
     pub(super) pool: Pool<RelaySession>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -40,8 +44,17 @@ pub(super) fn budget_names(relays: &[Relay]) -> Vec<String> {
 impl ReplicaCoordinator {
     pub(super) fn new(budget_names: Vec<String>, limits: ConnectionLimits) -> Self {
         let pool = Pool::new(limits, budget_names.len());
-        let lines = budget_names.iter().map(|_| Line::default()).collect();
-        Self { budgets: budget_names.into_iter().map(RelayBudget::new).collect(), lines, pool, task: Mutex::default() }
+        Self {
+            budgets: budget_names.into_iter().map(RelayBudget::new).collect(),
+            lines: Mutex::default(),
+            pool,
+            task: Mutex::default(),
+        }
+    }
+
+    pub(super) fn line(&self, slots: ChannelSlots, relay: usize) -> Arc<ConnectionLine> {
+        let mut lines = self.lines.locked();
+        Arc::clone(lines.entry((slots, relay)).or_insert_with(|| Arc::new(Line::new(slots.count))))
     }
 
     pub(super) fn ensure_polling(self: &Arc<Self>, reads: &Reads) {

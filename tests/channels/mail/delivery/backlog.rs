@@ -1,6 +1,7 @@
 //! A backlog that keeps all connections busy, so that envelopes travel behind the previous mail's content (RFC 2920 3.1).
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use postrider::channels::mail::Mail;
 use postrider::channels::mail::smtp::{Relay, Smtp};
 use postrider::channels::{Announcement, Email};
 use postrider::identity::ReferenceDirectory;
-use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
+use postrider::internal::with_exceedable_slots;
+use postrider::{Channel, ChannelPolicy, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -22,6 +24,8 @@ use support::outbound::NEVER;
 const MAILS: usize = 45;
 /// The slots of both senders in [`deliver`].
 const SLOTS: usize = 4;
+
+type SetSlots = fn(ChannelPolicy, NonZeroUsize) -> ChannelPolicy;
 
 /// What a relay does if commands have come together with the end of a message.
 #[derive(Clone, Copy, PartialEq)]
@@ -98,6 +102,14 @@ async fn take_message(to: &str, on_pair: OnPair, is_pair: bool, observed: &Mutex
 
 /// Sends `mails` as a backlog, and returns how many have each status once each has had an attempt.
 pub async fn deliver(smtp: Smtp, mails: impl Iterator<Item = Mail<'static>>) -> BTreeMap<String, i64> {
+    deliver_with_slots(with_exceedable_slots, smtp, mails).await
+}
+
+async fn deliver_with_slots(
+    set_slots: SetSlots,
+    smtp: Smtp,
+    mails: impl Iterator<Item = Mail<'static>>,
+) -> BTreeMap<String, i64> {
     let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let mut connection = world.pooled().await;
     for mail in mails {
@@ -106,13 +118,10 @@ pub async fn deliver(smtp: Smtp, mails: impl Iterator<Item = Mail<'static>>) -> 
 
     let email: Arc<dyn Channel> = Arc::new(Email::without_links(world.mailer(Some(smtp.clone()))));
     let bulk: Arc<dyn Channel> = Arc::new(Announcement::without_links(world.mailer(Some(smtp.clone()))));
-    let engine = EngineConfig {
-        slots_per_sender: (SLOTS / 2).try_into().unwrap(),
-        backoff: Backoff { first: 1000 * NEVER, cap: 1000 * NEVER },
-        ..patient_engine()
-    };
+    let engine = EngineConfig { backoff: Backoff { first: 1000 * NEVER, cap: 1000 * NEVER }, ..patient_engine() };
     let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
     let channels = Channels::new(vec![email, bulk]).unwrap();
+    let channels = channels.with_policies(|policy| set_slots(policy, (SLOTS / 2).try_into().unwrap()));
     let subsystem = Subsystem::spawn(world.database.options(), channels, config).await.unwrap();
 
     let attempted = "select bool_and(attempt > 0 and claim_token is null) from postrider.deliveries";
@@ -133,7 +142,11 @@ fn mail_to(name: &str, number: usize) -> Mail<'static> {
     Mail::new("Hello", "Text").to(format!("{name}-{number}@rcpt.example"))
 }
 
-async fn deliver_to_relay(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>) -> (BTreeMap<String, i64>, Observed) {
+async fn deliver_to_relay(
+    set_slots: SetSlots,
+    on_pair: OnPair,
+    mail: impl Fn(usize) -> Mail<'static>,
+) -> (BTreeMap<String, i64>, Observed) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let relay = Relay::parse(&format!("smtp+plain://{}", listener.local_addr().unwrap())).unwrap();
     let observed = Arc::new(Mutex::new(Observed::default()));
@@ -145,7 +158,7 @@ async fn deliver_to_relay(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>
         }
     };
     let counts = tokio::select! {
-        counts = deliver(Smtp::new(patient_smtp(relay)).unwrap(), (0..MAILS).map(mail)) => counts,
+        counts = deliver_with_slots(set_slots, Smtp::new(patient_smtp(relay)).unwrap(), (0..MAILS).map(mail)) => counts,
         never = accepting => never,
     };
 
@@ -158,7 +171,7 @@ async fn deliver_to_relay(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>
 async fn deliver_in_pairs(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>) -> (BTreeMap<String, i64>, Observed) {
     let until_a_pair = async {
         loop {
-            let (counts, observed) = deliver_to_relay(on_pair, &mail).await;
+            let (counts, observed) = deliver_to_relay(with_exceedable_slots, on_pair, &mail).await;
             if observed.pairs > 0 {
                 return (counts, observed);
             }
@@ -178,14 +191,16 @@ async fn envelopes_travel_behind_other_mail_and_each_refusal_reaches_its_own_mai
 
 #[tokio::test]
 async fn a_relay_that_offers_no_pipelining_gets_no_pair_and_no_more_connections_than_slots() {
-    let (counts, observed) = deliver_to_relay(OnPair::IsSurprised, |number| mail_to("ada", number)).await;
+    let (counts, observed) =
+        deliver_to_relay(with_exceedable_slots, OnPair::IsSurprised, |number| mail_to("ada", number)).await;
     assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
     assert!(observed.connections <= SLOTS);
 }
 
 #[tokio::test]
 async fn no_mail_travels_behind_bulk_mail() {
-    let (counts, observed) = deliver_to_relay(OnPair::Accepts, |number| mail_to("ada", number).bulk()).await;
+    let (counts, observed) =
+        deliver_to_relay(with_exceedable_slots, OnPair::Accepts, |number| mail_to("ada", number).bulk()).await;
     assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
 }
 
@@ -205,4 +220,19 @@ async fn a_broken_connection_leaves_only_the_mail_before_the_envelope_in_doubt()
     assert_eq!(counts, statuses([("pending", observed.pairs), ("succeeded", MAILS - observed.pairs)]));
     assert_eq!(observed.copies.len(), MAILS);
     assert!(observed.pairs <= SLOTS, "{} pairs", observed.pairs);
+}
+
+#[tokio::test]
+async fn pairs_need_no_more_connections_than_slots() {
+    let (counts, observed) = deliver_in_pairs(OnPair::Accepts, |number| mail_to("ada", number)).await;
+    assert_eq!(counts, statuses([("succeeded", MAILS)]));
+    // A follower that has left a stalled leader costs that connection, so one more may have been opened.
+    assert!(observed.connections <= SLOTS + 1, "{} connections", observed.connections);
+}
+
+#[tokio::test]
+async fn slots_that_the_host_has_set_allow_no_pair() {
+    let set_slots = ChannelPolicy::with_default_slots_per_sender;
+    let (counts, observed) = deliver_to_relay(set_slots, OnPair::Accepts, |number| mail_to("ada", number)).await;
+    assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
 }

@@ -17,7 +17,7 @@ use super::relays::{MailObservation, SimulatedRelays, Transaction};
 use super::replicas::{self, Replica};
 use super::world::{MailKind, SessionStep, World};
 use crate::channels::mail::Message;
-use crate::channels::mail::relays::attempt::{AttemptContext, AttemptInfo, RetryPace};
+use crate::channels::mail::relays::attempt::{AttemptContext, AttemptInfo, ChannelSlots, RetryPace};
 use crate::channels::mail::relays::{OWN_BULK_CONNECTIONS, model};
 use crate::model::outage::EndedAttempt;
 use crate::model::seeded_rng::SeededRng;
@@ -27,6 +27,8 @@ const SEND_TIMEOUT: Duration = Duration::from_millis(9500);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 /// A claim looks for the latest mail among so many more than it has slots.
 const NEWEST_CLAIM_LOOKAHEAD: usize = 64;
+/// The default slots of urgent mail and of bulk mail.
+const SLOTS: [usize; 2] = [32, OWN_BULK_CONNECTIONS];
 const CLAIM_LATENCY: Duration = Duration::from_millis(5);
 
 /// One attempt, for the checks and for the report of a violation.
@@ -88,12 +90,9 @@ impl AttemptContext for SimulatedAttempt {
         Some(Instant::now() + time)
     }
 
-    fn channel_slots(&self) -> Option<usize> {
-        Some(32)
-    }
-
-    fn can_exceed_slots(&self) -> bool {
-        self.info.is_bulk
+    fn slots_to_exceed(&self) -> Option<ChannelSlots> {
+        let id = usize::from(self.info.is_bulk);
+        Some(ChannelSlots { id, count: SLOTS[id] })
     }
 
     fn release_slot(&self) {
@@ -124,7 +123,7 @@ pub(super) fn run_on_replicas(replicas: usize, world: &World, is_plain: bool) ->
         let queue = Rc::new(SimulatedQueue {
             relays: SimulatedRelays::start(world),
             replicas: (!is_plain).then(|| replicas::start(replicas, world.relays.len())),
-            channels: [32, OWN_BULK_CONNECTIONS].map(|free_slots| (channel(free_slots).into(), Notify::new())),
+            channels: SLOTS.map(|free_slots| (channel(free_slots).into(), Notify::new())),
             claims: world.mails.iter().map(|_| None).collect::<Vec<_>>().into(),
         });
         let mut deliveries = JoinSet::new();
