@@ -41,7 +41,7 @@ impl RecipientReader {
             return Ok(found);
         }
 
-        wait_locally(Box::pin(self.read_for_all(reads, key, &mut batch))).await.map_err(read_timeout_error)?
+        Box::pin(self.read_for_all(reads, key, &mut batch)).await
     }
 
     /// Answers all waiters with one statement, and returns the reader's `own` mail.
@@ -53,13 +53,13 @@ impl RecipientReader {
     ) -> Result<Option<RecipientMail>, QueueError> {
         // The other attempts of the same claim are about to start, and can share this read.
         tokio::task::yield_now().await;
-        let reading = reads.acquire_for_one_statement().await;
+        let reading = wait_locally(reads.acquire_for_one_statement()).await.map_err(read_timeout_error)?;
         batch.append(&mut self.new_waiters.locked());
         batch.retain(|waiter| !waiter.reply.is_closed());
 
         let mut reading = reading?;
         let wanted: Vec<_> = batch.iter().map(|waiter| waiter.key).collect();
-        let found = read_announcements(reading.get()?, &wanted).await;
+        let found = wait_locally(read_announcements(reading.get()?, &wanted)).await.map_err(read_timeout_error)?;
         let mut found = reading.end(found)?;
 
         for waiter in batch.drain(..) {

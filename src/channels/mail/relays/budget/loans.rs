@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::relays::judge::RelaySendError;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
+use crate::channels::mail::relays::limit::RelayLimit;
 
 /// The default slots of the channel `announcement`.
 pub(crate) const OWN_BULK_CONNECTIONS: usize = 4;
 /// Each urgent mail in flight takes the place of one loan.
 const MAX_LOANS: usize = 14;
-/// The connections of both mail channels with their default slots.
+/// The connections of both mail channels with their default slots. If `email` has more, its further mail waits up to a
+/// second for the loans to end.
 const MAX_CONNECTIONS: usize = 36;
 
 /// The mails before the first loan. They show the relay's usual latency, and meet a low limit with few mails in flight.
@@ -32,6 +34,8 @@ const LATENCY_SLACK: Duration = Duration::from_millis(50);
 const MAX_LATENCY: Duration = Duration::from_secs(1);
 
 const PAUSE_AFTER_LIMIT: Duration = Duration::from_secs(600);
+/// The limit may count by the minute or the hour, and resets wait until then each time that loans use it up.
+const PAUSE_AFTER_MESSAGE_LIMIT: Duration = Duration::from_secs(24 * 3600);
 /// A temporary failure may be a limit in unknown words, or concern only one mail.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(60);
 /// The borrowed connections become idle within this time after a pause has begun.
@@ -45,6 +49,8 @@ pub(crate) struct BulkLoans {
     /// A moving average from the warm-up.
     usual_latency: Duration,
     last_accepted_at: Option<Instant>,
+    /// The relay has deferred a recipient since it last accepted a bulk mail.
+    has_deferred_recipient: bool,
     paused_until: Option<Instant>,
     closing_until: Option<Instant>,
 }
@@ -69,6 +75,7 @@ impl BulkLoans {
 
     /// Notes a bulk mail that the relay has accepted after `latency`.
     pub(crate) fn observe_acceptance(&mut self, latency: Duration, now: Instant) {
+        self.has_deferred_recipient = false;
         if self.paused_until > Some(now) {
             return;
         }
@@ -86,9 +93,15 @@ impl BulkLoans {
     }
 
     pub(super) fn observe_refusal(&mut self, error: RelaySendError, now: Instant) {
-        if error.is_sender_limit() {
+        let is_temporary = !error.is_permanent() && !error.is_about_mailbox();
+        if error.is_sender_limit() && error.limit() != Some(RelayLimit::Connections) {
+            self.pause(PAUSE_AFTER_MESSAGE_LIMIT, now);
+        } else if error.is_sender_limit() {
             self.observe_limit(now);
-        } else if !error.is_permanent() && !error.is_about_mailbox() {
+        } else if is_temporary && error.step == SmtpStep::Rcpt && error.is_4xx() && !self.has_deferred_recipient {
+            // Each long list has some addresses that are greylisted, or whose domain is gone.
+            self.has_deferred_recipient = true;
+        } else if is_temporary {
             self.pause(PAUSE_AFTER_FAILURE, now);
         }
     }
@@ -121,8 +134,7 @@ impl BulkLoans {
 mod tests {
     use super::*;
     use crate::channels::mail::relays::hint::RefusalHint;
-    use crate::channels::mail::relays::judge::{SmtpStep, classify_unexpected_reply};
-    use crate::channels::mail::relays::limit::RelayLimit;
+    use crate::channels::mail::relays::judge::classify_unexpected_reply;
 
     const USUAL: Duration = Duration::from_millis(100);
 
@@ -174,13 +186,31 @@ mod tests {
     }
 
     #[test]
+    fn only_two_deferred_recipients_in_a_row_end_the_loans() {
+        let loans = &mut BulkLoans::default();
+        let now = Instant::now();
+        let deferral = RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(450), None);
+        for _ in 0..2 {
+            accept_many(loans, USUAL, now);
+            loans.observe_refusal(deferral, now);
+            assert_eq!(count_loans(loans, 0, now), 14);
+        }
+
+        loans.observe_refusal(deferral, now);
+        assert_eq!(count_loans(loans, 0, now), 0);
+    }
+
+    #[test]
     fn a_pause_of_the_loans_ends_while_no_mail_is_sent() {
-        let limit = Some(RefusalHint::Limit(RelayLimit::Rate));
-        let full = Some(RefusalHint::MailboxFull);
-        for (code, hint, expected) in
-            [(454, limit, [0, 0, 14]), (451, None, [0, 14, 14]), (452, full, [14; 3]), (554, None, [14; 3])]
-        {
-            let counts = [59, 599, 600].map(|seconds| {
+        let [rate, connections] = [RelayLimit::Rate, RelayLimit::Connections].map(RefusalHint::Limit).map(Some);
+        for (code, hint, expected) in [
+            (454, rate, [0, 0, 0, 0, 14]),
+            (421, connections, [0, 0, 14, 14, 14]),
+            (451, None, [0, 14, 14, 14, 14]),
+            (452, Some(RefusalHint::MailboxFull), [14; 5]),
+            (554, None, [14; 5]),
+        ] {
+            let counts = [59, 599, 600, 86_399, 86_400].map(|seconds| {
                 let loans = &mut BulkLoans::default();
                 let start = Instant::now();
                 let error = RelaySendError::new(SmtpStep::EndOfData, classify_unexpected_reply(code), hint);
