@@ -113,7 +113,7 @@ async fn deliver_with_slots(
     let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let mut connection = world.pooled().await;
     for mail in mails {
-        mail.send(&mut *connection).await.unwrap();
+        mail.send(&mut connection).await.unwrap();
     }
 
     let email: Arc<dyn Channel> = Arc::new(Email::without_links(world.mailer(Some(smtp.clone()))));
