@@ -181,7 +181,7 @@ impl DestinationPool {
     /// A firewall may forget old connections, and a burst would then lose one attempt for each. A trickle needs only one.
     fn keep_one_old_connection(&mut self, keep_for: Duration, now: Instant) {
         let old = self.connections.partition_point(|connection| now - connection.since >= keep_for);
-        self.connections.drain(..old.min(self.connections.len().saturating_sub(1)));
+        self.connections.drain(..old.saturating_sub(1));
     }
 }
 
