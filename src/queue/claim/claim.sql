@@ -115,7 +115,7 @@ claimed as (
                                where one.is_single and one.ready_at = (select min(s.ready_at) from due s where s.is_single)
                                limit 1)))
        -- A direct lease takes all candidates or none: see scheduler/direct.rs.
-       and (not {direct} or (select count(*) < $7 and count(distinct due.owner collate "C") = count(*) from due))
+       and (not {direct} or (select count(*) < $7 and pg_catalog.count(distinct due.owner collate "C") = count(*) from due))
        -- A newer delivery has replaced it: see postponed_cancels.rs.
        and (d.dedup_key is null or not exists (select from postrider.postponed_cancels c where c.delivery = d.id))
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
