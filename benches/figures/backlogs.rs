@@ -48,7 +48,7 @@ pub const LOADS: [Load; 4] = [
         endpoints: 1,
         kind: Kind::Slow,
         is_ordered: false,
-        backlog: 14_000,
+        backlog: 40_000,
         warm_up: SHORT_WARM_UP,
         // Postrider gives a receiver over 64 attempts only while its latency stays flat. The peer has no such rule.
         peer_jobs: &[JOBS, 64],

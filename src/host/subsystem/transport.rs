@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider_actors::internal::attempt_deadline;
-use postrider_actors::{Attempted, Lease, RunningAttempt, Transport};
+use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt, Transport};
 use tokio::time::timeout_at;
 
 use super::pauses::{Moment, PauseRequests};
@@ -42,7 +42,18 @@ impl Transport<Effect> for InstrumentedTransport {
         }
 
         self.pauses.pause_if_requested(lease, Moment::AfterSend).await;
-        attempted
+        self.retry_refusal_in_extension(lease, attempted)
+    }
+}
+
+impl InstrumentedTransport {
+    /// An outcome with an effect stays, because the effect may rely on the failure.
+    fn retry_refusal_in_extension(&self, lease: &Lease, attempted: Attempted<Effect>) -> Attempted<Effect> {
+        let Outcome::Failed { reason: reason @ Reason::Code(_) } = attempted.outcome else { return attempted };
+        if attempted.effect.as_ref().is_some_and(Effect::has_closure) || !self.reads.blame_refusal_on_extension(lease) {
+            return attempted;
+        }
+        Attempted { outcome: Outcome::retry(reason), ..attempted }
     }
 }
 

@@ -31,6 +31,12 @@ impl Reads {
         self.queue().channel_state(&lease.delivery.channel).policy.can_exceed_slots
     }
 
+    /// Whether the receiver may have refused the delivery only because it got more than a plain window at once.
+    pub(crate) fn blame_refusal_on_extension(&self, lease: &Lease) -> bool {
+        let state = self.queue().channel_state(&lease.delivery.channel);
+        state.with_scheduler(|scheduler, now| scheduler.blame_refusal_on_extension(lease.token, now))
+    }
+
     /// Keeps the queue from shortening the wait after this attempt below `wait`.
     pub(crate) fn set_min_retry_delay(&self, lease: &Lease, wait: Duration) {
         let state = self.queue().channel_state(&lease.delivery.channel);

@@ -144,7 +144,7 @@ impl Effect {
         self.not_sent.map(Reason::declared)
     }
 
-    pub(in crate::queue) const fn has_closure(&self) -> bool {
+    pub(crate) const fn has_closure(&self) -> bool {
         self.closure.is_some()
     }
 

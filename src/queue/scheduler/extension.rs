@@ -82,8 +82,6 @@ impl WindowExtension {
         match signal {
             ReceiverSignal::NotContacted => return,
             ReceiverSignal::Strained | ReceiverSignal::Unavailable => return self.suspend(now),
-            // A firewall may refuse for good above its limit, and each such message is lost.
-            ReceiverSignal::Refused if in_flight > DEFAULT_MAX_WINDOW_SIZE => return self.suspend(now),
             ReceiverSignal::Accepted => self.round.latencies.push(took),
             ReceiverSignal::Refused | ReceiverSignal::Declined | ReceiverSignal::Unclear => self.round.errors += 1,
         }
@@ -285,12 +283,9 @@ mod tests {
     #[test]
     fn an_overload_or_many_errors_end_an_extension_for_ten_minutes() {
         let now = Instant::now();
-        for (error, count) in [
-            (ReceiverSignal::Strained, 1),
-            (ReceiverSignal::Unavailable, 1),
-            (ReceiverSignal::Refused, 1),
-            (ReceiverSignal::Declined, 25),
-        ] {
+        for (error, count) in
+            [(ReceiverSignal::Strained, 1), (ReceiverSignal::Unavailable, 1), (ReceiverSignal::Declined, 25)]
+        {
             let extension = &mut largest(now);
             let respond = |nth| (if nth < 384 - count { ReceiverSignal::Accepted } else { error }, QUICK);
             assert_eq!(run_round(extension, 384, now, respond), 64, "{error:?}");

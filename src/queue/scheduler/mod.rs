@@ -245,6 +245,15 @@ impl Scheduler {
         }
     }
 
+    /// Whether a permanent refusal may be due to an extended window, which then ends. A firewall may answer 403 above its
+    /// limit, so such a delivery deserves another attempt.
+    pub(super) fn blame_refusal_on_extension(&mut self, token: ClaimToken, now: Instant) -> bool {
+        let Some(InFlightAttempt { owner, window_at_start: Some(at_start), .. }) = self.attempts.get(&token) else {
+            return false;
+        };
+        self.turns.suspend_extension_of(owner, *at_start, now)
+    }
+
     pub(super) fn renew_lease(&mut self, token: ClaimToken, lease: Duration, now: Instant) {
         self.attempts.entry(token).and_modify(|attempt| attempt.lease_ends = attempt.lease_ends.max(now + lease));
     }

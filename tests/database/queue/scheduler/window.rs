@@ -87,18 +87,19 @@ async fn a_receiver_starts_with_four_attempts_and_gets_up_to_64_while_it_answers
 }
 
 #[tokio::test]
-async fn a_receiver_whose_latency_stays_flat_gets_more_than_64_attempts() {
+async fn a_receiver_whose_latency_stays_flat_gets_more_than_64_attempts_and_loses_none_that_it_refuses_there() {
     let postgres = postgres().await;
     let in_flight = Arc::new(AtomicUsize::new(0));
     let peak = Arc::new(AtomicUsize::new(0));
     let seen_peak = Arc::clone(&peak);
     let script = Script::new(move |_| {
         let in_flight = Arc::clone(&in_flight);
-        seen_peak.fetch_max(in_flight.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+        let at_once = in_flight.fetch_add(1, Ordering::Relaxed) + 1;
+        seen_peak.fetch_max(at_once, Ordering::Relaxed);
         async move {
             tokio::time::sleep(Duration::from_millis(150)).await;
             in_flight.fetch_sub(1, Ordering::Relaxed);
-            Outcome::Succeeded
+            if at_once > 64 { postrider::host::testing::answer(403) } else { Outcome::Succeeded }
         }
     });
 
@@ -118,6 +119,10 @@ async fn a_receiver_whose_latency_stays_flat_gets_more_than_64_attempts() {
     })
     .await;
     subsystem.shut_down().await;
+
+    let refused = "select distinct status from postrider.deliveries where history::text like '%403%'";
+    let statuses: Vec<String> = sqlx::query_scalar(refused).fetch_all(postgres.database.pool()).await.unwrap();
+    assert!(!statuses.is_empty() && !statuses.contains(&"failed".to_owned()), "{statuses:?}");
 }
 
 #[tokio::test]
