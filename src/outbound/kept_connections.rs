@@ -18,7 +18,7 @@ use crate::model::mutex::IgnorePoison;
 /// Unread bodies may take half of these. The other half must hold the largest window, or a busy receiver would need
 /// new handshakes all the time.
 const MAX_KEPT_CONNECTIONS: usize = 1024;
-/// A connection that was used more lately stays. If more receivers take turns than the pool holds, each connection would
+/// An idle connection evicts none that was used more lately. If more receivers take turns than the pool holds, each connection would
 /// otherwise be evicted just before its next use.
 const MIN_IDLE_FOR_EVICTION: Duration = Duration::from_secs(4);
 
@@ -28,9 +28,9 @@ pub(super) fn max_kept_connections() -> usize {
     MAX_KEPT_CONNECTIONS.min(max_idle_connections())
 }
 
-/// Counts a connection that outlasts its attempt. `None` if the process has too many, and none has been idle for long.
+/// Counts a connection that outlasts its attempt. `None` if the process has too many, and none of them is idle.
 pub(super) fn try_reserve_connection() -> Option<SemaphorePermit<'static>> {
-    OF_PROCESS.try_reserve()
+    OF_PROCESS.try_reserve(Duration::ZERO)
 }
 
 struct KeptConnections {
@@ -56,18 +56,18 @@ impl KeptConnections {
         Self { permits: Semaphore::new(capacity), next_number: AtomicU64::new(0), idle: Mutex::default() }
     }
 
-    fn try_reserve(&'static self) -> Option<SemaphorePermit<'static>> {
+    fn try_reserve(&'static self, min_idle_for_eviction: Duration) -> Option<SemaphorePermit<'static>> {
         if let Ok(permit) = self.permits.try_acquire() {
             return Some(permit);
         }
 
         let mut idle = self.idle.locked();
-        let oldest = idle.first_entry().filter(|oldest| oldest.get().since.elapsed() >= MIN_IDLE_FOR_EVICTION)?;
+        let oldest = idle.first_entry().filter(|oldest| oldest.get().since.elapsed() >= min_idle_for_eviction)?;
         Some(oldest.remove().permit)
     }
 
     fn keep(&'static self, connection: Http1Connection) -> Option<KeptConnection> {
-        let permit = self.try_reserve()?;
+        let permit = self.try_reserve(MIN_IDLE_FOR_EVICTION)?;
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         self.idle.locked().insert(number, IdleEntry { connection, since: Instant::now(), permit });
         Some(KeptConnection { kept_in: self, number })
@@ -117,11 +117,10 @@ mod tests {
         let third = POOL.keep(connection().await).unwrap();
         assert!(oldest.is_open().is_none() && second.is_open().is_some());
 
-        let _first_body = POOL.try_reserve().unwrap();
+        let _first_body = POOL.try_reserve(Duration::ZERO).unwrap();
         assert!(second.is_open().is_none() && third.is_open().is_some());
 
-        tokio::time::advance(MIN_IDLE_FOR_EVICTION).await;
-        let _second_body = POOL.try_reserve().unwrap();
+        let _second_body = POOL.try_reserve(Duration::ZERO).unwrap();
         assert!(POOL.keep(connection().await).is_none());
     }
 }

@@ -61,11 +61,6 @@ impl IdleLimit {
 
     /// Learns from a connection that seemed open after being `idle` for so long, and then brought no response.
     pub(super) fn observe_failure(&mut self, idle: Duration, now: Instant) {
-        // No limit could be lower than this pool's own.
-        if self.keep_for <= MIN_IDLE_LIMIT {
-            return;
-        }
-
         let longest = self.after_failure(now).unwrap_or(self.keep_for);
         let limit = (idle / 2).max(MIN_IDLE_LIMIT).min(longest);
         self.after_failure = Some(ShortenedLimit { limit, until: now + FAILURE_RETENTION });
