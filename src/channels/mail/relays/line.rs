@@ -23,7 +23,8 @@ use crate::model::mutex::IgnorePoison;
 pub(super) const MAX_QUICK_REPLY: Duration = Duration::from_millis(300);
 /// A follower leaves a leader whose reply takes longer.
 const MAX_WAIT_FOR_LEADER: Duration = MAX_QUICK_REPLY.saturating_mul(2);
-/// So many slow leaders in a row count as a fault. The relay may have missed their final dots.
+/// So many slow leaders in a row count as a fault, because the relay may have missed their final dots. One stall of the
+/// relay can reach this number too. That costs only speed, while each further pair could hang for ten minutes.
 const MAX_SLOW_LEADERS_IN_A_ROW: u32 = 3;
 /// No mail follows another for this long after the relay has mishandled a pair.
 const PAUSE_AFTER_FAULT: Duration = Duration::from_secs(600);

@@ -38,8 +38,10 @@ enum OnPair {
     HangsUpAfterStoring,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Observed {
+    open_connections: usize,
+    /// The most that were open when a message ended. The client may open one before the relay sees another close.
     connections: usize,
     /// The copies for each RCPT command.
     copies: BTreeMap<String, usize>,
@@ -48,7 +50,6 @@ struct Observed {
 
 async fn serve(stream: TcpStream, on_pair: OnPair, observed: Arc<Mutex<Observed>>) -> Option<()> {
     stream.set_nodelay(true).ok()?;
-    observed.lock().unwrap().connections += 1;
     let mut stream = BufReader::new(stream);
     let mut reply = "220 relay";
     let mut recipient = String::new();
@@ -92,6 +93,7 @@ async fn take_message(to: &str, on_pair: OnPair, is_pair: bool, observed: &Mutex
     tokio::time::sleep(Duration::from_millis(80)).await;
 
     let mut observed = observed.lock().unwrap();
+    observed.connections = observed.connections.max(observed.open_connections);
     observed.pairs += usize::from(is_pair);
     if is_pair && on_pair == OnPair::RefusesTheMessage {
         return Some("554 SMTP synchronization error");
@@ -154,7 +156,13 @@ async fn deliver_to_relay(
     let accepting = async {
         let mut sessions = JoinSet::new();
         loop {
-            sessions.spawn(serve(listener.accept().await.unwrap().0, on_pair, Arc::clone(&observed)));
+            let (stream, _) = listener.accept().await.unwrap();
+            let observed = Arc::clone(&observed);
+            sessions.spawn(async move {
+                observed.lock().unwrap().open_connections += 1;
+                serve(stream, on_pair, Arc::clone(&observed)).await;
+                observed.lock().unwrap().open_connections -= 1;
+            });
         }
     };
     let counts = tokio::select! {
@@ -162,7 +170,7 @@ async fn deliver_to_relay(
         never = accepting => never,
     };
 
-    let observed = std::mem::take(&mut *observed.lock().unwrap());
+    let observed = observed.lock().unwrap().clone();
     assert!(observed.copies.values().all(|copies| *copies == 1), "{:?}", observed.copies);
     (counts, observed)
 }
@@ -226,8 +234,7 @@ async fn a_broken_connection_leaves_only_the_mail_before_the_envelope_in_doubt()
 async fn pairs_need_no_more_connections_than_slots() {
     let (counts, observed) = deliver_in_pairs(OnPair::Accepts, |number| mail_to("ada", number)).await;
     assert_eq!(counts, statuses([("succeeded", MAILS)]));
-    // A follower that has left a stalled leader costs that connection, so one more may have been opened.
-    assert!(observed.connections <= SLOTS + 1, "{} connections", observed.connections);
+    assert!(observed.connections <= SLOTS, "{} connections", observed.connections);
 }
 
 #[tokio::test]

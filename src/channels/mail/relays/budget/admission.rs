@@ -265,6 +265,7 @@ impl AdmissionControl {
             self.bulk_deferrals += 1;
             if self.bulk_deferrals >= BULK_DEFERRALS_BEFORE_THROTTLE {
                 self.apply_throttle(mail, error, now);
+                self.loans.observe_message_limit(now);
             }
         }
         RefusalAction::CountAttempt

@@ -94,8 +94,8 @@ impl BulkLoans {
 
     pub(super) fn observe_refusal(&mut self, error: RelaySendError, now: Instant) {
         let is_temporary = !error.is_permanent() && !error.is_about_mailbox();
-        if error.is_sender_limit() && error.limit() != Some(RelayLimit::Connections) {
-            self.pause(PAUSE_AFTER_MESSAGE_LIMIT, now);
+        if error.is_sender_limit() && !matches!(error.limit(), Some(RelayLimit::Connections | RelayLimit::Logins)) {
+            self.observe_message_limit(now);
         } else if error.is_sender_limit() {
             self.observe_limit(now);
         } else if is_temporary && error.step == SmtpStep::Rcpt && error.is_4xx() && !self.has_deferred_recipient {
@@ -109,6 +109,10 @@ impl BulkLoans {
     /// Notes that this replica or another has met a limit of the relay.
     pub(super) fn observe_limit(&mut self, now: Instant) {
         self.pause(PAUSE_AFTER_LIMIT, now);
+    }
+
+    pub(super) fn observe_message_limit(&mut self, now: Instant) {
+        self.pause(PAUSE_AFTER_MESSAGE_LIMIT, now);
     }
 
     fn pause(&mut self, time: Duration, now: Instant) {
