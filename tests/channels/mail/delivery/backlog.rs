@@ -27,6 +27,14 @@ const SLOTS: usize = 4;
 
 type SetSlots = fn(ChannelPolicy, NonZeroUsize) -> ChannelPolicy;
 
+#[derive(Clone, Copy)]
+struct Backlog {
+    set_slots: SetSlots,
+    mails: usize,
+}
+
+const SMALL: Backlog = Backlog { set_slots: with_exceedable_slots, mails: MAILS };
+
 /// What a relay does if commands have come together with the end of a message.
 #[derive(Clone, Copy, PartialEq)]
 enum OnPair {
@@ -145,7 +153,7 @@ fn mail_to(name: &str, number: usize) -> Mail<'static> {
 }
 
 async fn deliver_to_relay(
-    set_slots: SetSlots,
+    Backlog { set_slots, mails }: Backlog,
     on_pair: OnPair,
     mail: impl Fn(usize) -> Mail<'static>,
 ) -> (BTreeMap<String, i64>, Observed) {
@@ -166,7 +174,7 @@ async fn deliver_to_relay(
         }
     };
     let counts = tokio::select! {
-        counts = deliver_with_slots(set_slots, Smtp::new(patient_smtp(relay)).unwrap(), (0..MAILS).map(mail)) => counts,
+        counts = deliver_with_slots(set_slots, Smtp::new(patient_smtp(relay)).unwrap(), (0..mails).map(mail)) => counts,
         never = accepting => never,
     };
 
@@ -176,10 +184,14 @@ async fn deliver_to_relay(
 }
 
 /// On a busy machine, the claims can be so slow that no mail waits for a connection. This then sends another backlog.
-async fn deliver_in_pairs(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>) -> (BTreeMap<String, i64>, Observed) {
+async fn deliver_in_pairs(
+    backlog: Backlog,
+    on_pair: OnPair,
+    mail: impl Fn(usize) -> Mail<'static>,
+) -> (BTreeMap<String, i64>, Observed) {
     let until_a_pair = async {
         loop {
-            let (counts, observed) = deliver_to_relay(with_exceedable_slots, on_pair, &mail).await;
+            let (counts, observed) = deliver_to_relay(backlog, on_pair, &mail).await;
             if observed.pairs > 0 {
                 return (counts, observed);
             }
@@ -191,7 +203,7 @@ async fn deliver_in_pairs(on_pair: OnPair, mail: impl Fn(usize) -> Mail<'static>
 #[tokio::test]
 async fn envelopes_travel_behind_other_mail_and_each_refusal_reaches_its_own_mail() {
     let mail = |number| mail_to(if number % 15 == 7 { "nobody" } else { "ada" }, number);
-    let (counts, observed) = deliver_in_pairs(OnPair::Accepts, mail).await;
+    let (counts, observed) = deliver_in_pairs(SMALL, OnPair::Accepts, mail).await;
 
     assert_eq!(counts, statuses([("failed", 3), ("succeeded", MAILS - 3)]));
     assert_eq!(observed.copies.len(), MAILS - 3);
@@ -199,23 +211,21 @@ async fn envelopes_travel_behind_other_mail_and_each_refusal_reaches_its_own_mai
 
 #[tokio::test]
 async fn a_relay_that_offers_no_pipelining_gets_no_pair_and_no_more_connections_than_slots() {
-    let (counts, observed) =
-        deliver_to_relay(with_exceedable_slots, OnPair::IsSurprised, |number| mail_to("ada", number)).await;
+    let (counts, observed) = deliver_to_relay(SMALL, OnPair::IsSurprised, |number| mail_to("ada", number)).await;
     assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
     assert!(observed.connections <= SLOTS);
 }
 
 #[tokio::test]
 async fn no_mail_travels_behind_bulk_mail() {
-    let (counts, observed) =
-        deliver_to_relay(with_exceedable_slots, OnPair::Accepts, |number| mail_to("ada", number).bulk()).await;
+    let (counts, observed) = deliver_to_relay(SMALL, OnPair::Accepts, |number| mail_to("ada", number).bulk()).await;
     assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
 }
 
 #[tokio::test]
 async fn a_relay_that_refuses_pairs_gets_each_mail_alone_in_its_first_attempt() {
     for on_pair in [OnPair::RefusesTheMessage, OnPair::RefusesTheNextSender] {
-        let (counts, observed) = deliver_in_pairs(on_pair, |number| mail_to("ada", number)).await;
+        let (counts, observed) = deliver_in_pairs(SMALL, on_pair, |number| mail_to("ada", number)).await;
         assert_eq!(counts, statuses([("succeeded", MAILS)]));
         assert!(observed.pairs <= 3 * SLOTS, "{} pairs", observed.pairs);
     }
@@ -223,7 +233,8 @@ async fn a_relay_that_refuses_pairs_gets_each_mail_alone_in_its_first_attempt() 
 
 #[tokio::test]
 async fn a_broken_connection_leaves_only_the_mail_before_the_envelope_in_doubt() {
-    let (counts, observed) = deliver_in_pairs(OnPair::HangsUpAfterStoring, |number| mail_to("ada", number)).await;
+    let (counts, observed) =
+        deliver_in_pairs(SMALL, OnPair::HangsUpAfterStoring, |number| mail_to("ada", number)).await;
 
     assert_eq!(counts, statuses([("pending", observed.pairs), ("succeeded", MAILS - observed.pairs)]));
     assert_eq!(observed.copies.len(), MAILS);
@@ -232,14 +243,22 @@ async fn a_broken_connection_leaves_only_the_mail_before_the_envelope_in_doubt()
 
 #[tokio::test]
 async fn pairs_need_no_more_connections_than_slots() {
-    let (counts, observed) = deliver_in_pairs(OnPair::Accepts, |number| mail_to("ada", number)).await;
+    let (counts, observed) = deliver_in_pairs(SMALL, OnPair::Accepts, |number| mail_to("ada", number)).await;
     assert_eq!(counts, statuses([("succeeded", MAILS)]));
     assert!(observed.connections <= SLOTS, "{} connections", observed.connections);
 }
 
 #[tokio::test]
 async fn slots_that_the_host_has_set_allow_no_pair() {
-    let set_slots = ChannelPolicy::with_default_slots_per_sender;
-    let (counts, observed) = deliver_to_relay(set_slots, OnPair::Accepts, |number| mail_to("ada", number)).await;
+    let backlog = Backlog { set_slots: ChannelPolicy::with_default_slots_per_sender, ..SMALL };
+    let (counts, observed) = deliver_to_relay(backlog, OnPair::Accepts, |number| mail_to("ada", number)).await;
     assert_eq!((counts, observed.pairs), (statuses([("succeeded", MAILS)]), 0));
+}
+
+#[tokio::test]
+async fn the_default_slots_allow_pairs_on_32_connections() {
+    let backlog = Backlog { set_slots: |policy, _| policy, mails: 400 };
+    let (counts, observed) = deliver_in_pairs(backlog, OnPair::Accepts, |number| mail_to("ada", number)).await;
+    assert_eq!(counts, statuses([("succeeded", 400)]));
+    assert!(observed.connections <= 32, "{} connections", observed.connections);
 }
