@@ -184,8 +184,8 @@ impl ChannelPolicy {
 
     /// Gives each of the channel's two senders this many slots if
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
-    /// if the process may not open enough files. In a mail channel, this call and [the other](Self::with_least_slots_per_sender)
-    /// make the slots a fixed limit, which its own default is not.
+    /// if the process may not open enough files. In a mail channel, this call and [the
+    /// other](Self::with_least_slots_per_sender) make the slots a fixed limit, which its own default is not.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
         Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
     }
@@ -202,10 +202,9 @@ impl ChannelPolicy {
 
     /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,
     /// gets up to 64 while it answers well, and falls back when it is overloaded. While its latency stays flat and half
-    /// of the slots are free, the processes share up to 384. [`Limits::owner_in_flight`] replaces both numbers, and so do
-    /// all slots if the engine's number is set.
-    /// Owners take turns, and those that fail share at most half of the slots. A receiver that fails every attempt gets
-    /// one a second.
+    /// of the slots are free, the processes share up to 384. [`Limits::owner_in_flight`] replaces both numbers, and so
+    /// do all slots if the engine's number is set. Owners take turns, and those that fail share at most half of the
+    /// slots. A receiver that fails every attempt gets one a second.
     pub fn with_adaptive_limits(self, adapts: bool) -> Self {
         Self { has_adaptive_limits: adapts, ..self }
     }

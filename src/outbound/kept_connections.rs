@@ -18,8 +18,8 @@ use crate::model::mutex::IgnorePoison;
 /// Unread bodies may take half of these. The other half must hold the largest window, or a busy receiver would need
 /// new handshakes all the time.
 const MAX_KEPT_CONNECTIONS: usize = 1024;
-/// An idle connection evicts none that was used more lately. If more receivers take turns than the pool holds, each connection would
-/// otherwise be evicted just before its next use.
+/// An idle connection evicts none that was used more lately. If more receivers take turns than the pool holds, each
+/// connection would otherwise be evicted just before its next use.
 const MIN_IDLE_FOR_EVICTION: Duration = Duration::from_secs(4);
 
 static OF_PROCESS: LazyLock<KeptConnections> = LazyLock::new(|| KeptConnections::new(max_kept_connections()));

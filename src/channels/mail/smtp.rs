@@ -13,9 +13,9 @@
 //!   that relay last.
 //! - A relay that is set up with TLS is used only with TLS: no fallback, no login and no message in clear.
 //! - A connection carries one transaction at a time, in two round trips if the relay offers PIPELINING. In a
-//!   backlog of the channel `email`, it needs one, because the envelope travels behind the previous message. A connection is
-//!   not used again after a timeout, a protocol error or an unknown outcome. A kept connection that turns out to be closed
-//!   is replaced within the attempt if no part of the message was sent over it.
+//!   backlog of the channel `email`, it needs one, because the envelope travels behind the previous message. A
+//!   connection is not used again after a timeout, a protocol error or an unknown outcome. A kept connection that turns
+//!   out to be closed is replaced within the attempt if no part of the message was sent over it.
 //! - Only a reply's codes, and the kind of limit that the reply names, are kept. No address, login or text is ever logged, stored
 //!   or shown.
 //!

@@ -178,7 +178,8 @@ impl Drop for PoolState {
 }
 
 impl DestinationPool {
-    /// A firewall may forget old connections, and a burst would then lose one attempt for each. A trickle needs only one.
+    /// A firewall may forget old connections, and a burst would then lose one attempt for each. A trickle needs only
+    /// one.
     fn keep_one_old_connection(&mut self, keep_for: Duration, now: Instant) {
         let old = self.connections.partition_point(|connection| now - connection.since >= keep_for);
         self.connections.drain(..old.saturating_sub(1));

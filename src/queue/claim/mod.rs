@@ -81,8 +81,8 @@ impl ClaimContext<'_> {
 
     /// Leases up to `slots` deliveries over one connection, and commits without waiting for a standby.
     async fn run_round(&self, slots: NonZeroUsize) -> Result<Vec<Lease>, QueueError> {
-        // A search ahead follows a commit or the channel's own work, so the server was there just now. The full search of
-        // each second tests its connection, and so notices a server that has vanished while the channel was idle.
+        // A search ahead follows a commit or the channel's own work, so the server was there just now. The full search
+        // of each second tests its connection, and so notices a server that has vanished while the channel was idle.
         let mut skips_ping = self.search == Search::Ahead;
         loop {
             let mut guard = self.acquire_connection(skips_ping).await?;

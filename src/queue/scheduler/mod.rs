@@ -199,8 +199,8 @@ impl Scheduler {
 
     /// Frees the slot of a success before it is stored, unless other deliveries or replicas wait for that write.
     ///
-    /// A person's next mail waits for it too, so mail is gathered only in a backlog. A body with files counts against the room
-    /// for such bodies until the write, so it is never gathered.
+    /// A person's next mail waits for it too, so mail is gathered only in a backlog. A body with files counts against
+    /// the room for such bodies until the write, so it is never gathered.
     pub(super) fn try_free_slot_early(&mut self, ended: &Ended<Effect>, now: Instant) -> bool {
         let SchedulerPolicy { limits, is_adaptive, .. } = self.policy;
         let Some(InFlightAttempt { facts, .. }) = self.attempts.get(&ended.token) else { return false };
@@ -245,8 +245,8 @@ impl Scheduler {
         }
     }
 
-    /// Whether a permanent refusal may be due to an extended window, which then ends. A firewall may answer 403 above its
-    /// limit, so such a delivery deserves another attempt.
+    /// Whether a permanent refusal may be due to an extended window, which then ends. A firewall may answer 403 above
+    /// its limit, so such a delivery deserves another attempt.
     pub(super) fn blame_refusal_on_extension(&mut self, token: ClaimToken, now: Instant) -> bool {
         let Some(InFlightAttempt { owner, window_at_start: Some(at_start), .. }) = self.attempts.get(&token) else {
             return false;

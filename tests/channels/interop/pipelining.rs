@@ -57,7 +57,8 @@ async fn exim_answers_each_group_for_its_own_message() {
     assert!(log.contains("MAIL,RCPT,DATA,RSET,MAIL,RCPT,DATA,MAIL"), "DATA was sent before RCPT had its answer: {log}");
 }
 
-/// Leads to a relay, and delays its replies. Adds the client's round trips to `round_trips`, apart from the first `set_up`.
+/// Leads to a relay, and delays its replies. Adds the client's round trips to `round_trips`, apart from the first
+/// `set_up`.
 async fn forward(mut client: TcpStream, port: u16, set_up: usize, round_trips: Arc<AtomicUsize>) -> Option<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
     client.set_nodelay(true).and(server.set_nodelay(true)).ok()?;
@@ -87,7 +88,8 @@ async fn forward(mut client: TcpStream, port: u16, set_up: usize, round_trips: A
 const BACKLOG: usize = 72;
 const BACKLOG_ACCEPTED: usize = BACKLOG - 2 * BACKLOG / 12;
 
-/// Sends a backlog to the relay at `port`, which refuses or delays each sixth mail. A session takes `set_up` round trips to open.
+/// Sends a backlog to the relay at `port`, which refuses or delays each sixth mail. A session takes `set_up` round
+/// trips to open.
 async fn send_backlog_with_refusals(port: u16, set_up: usize, smtp_at: impl Fn(u16) -> Smtp) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let smtp = smtp_at(listener.local_addr().unwrap().port());

@@ -1,7 +1,8 @@
 //! Sends the commands before a message, MAIL, RCPT and DATA, and matches each reply to its command.
 //!
-//! A relay that offers PIPELINING gets them in one write, and answers in the same order (RFC 2920 3). The group may travel
-//! behind the previous message: see `line`. The connection is used again only after every reply of the group has been read.
+//! A relay that offers PIPELINING gets them in one write, and answers in the same order (RFC 2920 3). The group may
+//! travel behind the previous message: see `line`. The connection is used again only after every reply of the group has
+//! been read.
 
 use std::time::Duration;
 

@@ -147,8 +147,9 @@ impl RelaySendError {
             && matches!(self.hint, None | Some(RefusalHint::Limit(RelayLimit::Quota)))
     }
 
-    /// Whether a relay that does not understand an envelope behind a message may have caused this. It could refuse the leader's
-    /// message or the follower's MAIL, or lose the follower's commands. In each case it does not have the message.
+    /// Whether a relay that does not understand an envelope behind a message may have caused this. It could refuse the
+    /// leader's message or the follower's MAIL, or lose the follower's commands. In each case it does not have the
+    /// message.
     pub(super) fn may_be_caused_by_pair(&self, is_leader: bool, is_follower: bool) -> bool {
         match self.step {
             _ if self.hint.is_some() => false,

@@ -1,12 +1,13 @@
-//! Lets a mail's envelope travel behind the content of the mail before it, which saves one of two round trips (RFC 2920 3.1).
+//! Lets a mail's envelope travel behind the content of the mail before it, which saves one of two round trips (RFC 2920
+//! 3.1).
 //!
 //! For that, the next mail must be claimed and built while all connections are busy. So an attempt at a quick relay
 //! releases its slot. The attempts that begin in such slots wait in this line, because there are only as many *places*,
 //! each with the right to a connection, as the channel has slots. They would otherwise have waited in the database.
 //!
-//! A *leader* takes the first in line as its *follower*, and passes connection and place on once the relay has accepted its own
-//! mail. The follower has sent no content until then, so it returns to the line if the leader fails or is slow. Bulk mail
-//! neither leads nor follows.
+//! A *leader* takes the first in line as its *follower*, and passes connection and place on once the relay has accepted
+//! its own mail. The follower has sent no content until then, so it returns to the line if the leader fails or is slow.
+//! Bulk mail neither leads nor follows.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -19,7 +20,8 @@ use super::attempt::Priority;
 use super::envelope::Envelope;
 use crate::model::mutex::IgnorePoison;
 
-/// A connection leads only if the relay has accepted the envelope and the content of its last mail, each within this time.
+/// A connection leads only if the relay has accepted the envelope and the content of its last mail, each within this
+/// time.
 pub(super) const MAX_QUICK_REPLY: Duration = Duration::from_millis(300);
 /// A follower leaves a leader whose reply takes longer.
 const MAX_WAIT_FOR_LEADER: Duration = MAX_QUICK_REPLY.saturating_mul(2);
@@ -146,7 +148,8 @@ impl<C> LineState<C> {
 }
 
 impl<C> Position<'_, C> {
-    /// Waits for a place. Returns a connection too if the envelope has been sent on it. Calls `on_follow` when a leader sends it.
+    /// Waits for a place. Returns a connection too if the envelope has been sent on it. Calls `on_follow` when a leader
+    /// sends it.
     pub(super) async fn wait(&self, envelope: &Envelope, priority: Priority, on_follow: impl Fn()) -> Option<C> {
         let mut has_followed = false;
         loop {
@@ -217,7 +220,8 @@ impl<C> Position<'_, C> {
         Some((Follower { holder: waiter.holder, connection }, commands))
     }
 
-    /// Passes the connection and the place on. If the follower has left, this closes the connection, which cancels its envelope.
+    /// Passes the connection and the place on. If the follower has left, this closes the connection, which cancels its
+    /// envelope.
     pub(super) fn hand_over(&self, follower: Follower<C>, connection: C) {
         let mut state = self.line.state.locked();
         if follower.connection.send(connection).is_ok() {

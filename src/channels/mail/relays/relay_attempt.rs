@@ -28,8 +28,8 @@ use crate::outbound::set_receipt;
 use crate::queue::{MEDIUM_BODY_BYTES, READ_RETRY_DELAY};
 use crate::telemetry::metrics::{self, RelayList};
 
-/// The longest that an attempt waits for admission. It waits even at a long stop, because a backlog would otherwise be claimed, rendered
-/// and deferred at full speed.
+/// The longest that an attempt waits for admission. It waits even at a long stop, because a backlog would otherwise be
+/// claimed, rendered and deferred at full speed.
 const MAX_ADMISSION_WAIT: Duration = Duration::from_millis(3500);
 /// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
 const MAX_MESSAGES_PER_EXIM_SESSION: u32 = 10;

@@ -20,7 +20,7 @@ impl SmtpConnection {
     /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest of the
     /// attempt's time, and then what can be added to it, because a message whose reply comes too late is sent again.
     ///
-    /// `next_commands` is called just before the content is written. Its commands travel behind the content.
+    /// The commands from `next_commands` travel behind the content. It is called just before that is written.
     pub(super) async fn send_message(
         &mut self,
         message: &Message,

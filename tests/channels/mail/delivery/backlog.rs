@@ -1,4 +1,5 @@
-//! A backlog that keeps all connections busy, so that envelopes travel behind the previous mail's content (RFC 2920 3.1).
+//! A backlog that keeps all connections busy, so that envelopes travel behind the previous mail's content (RFC 2920
+//! 3.1).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

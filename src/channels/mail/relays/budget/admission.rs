@@ -114,7 +114,8 @@ impl AdmissionControl {
         ticket.permit = Some(self.connections.acquire(ticket.mail.priority.is_large(), now));
     }
 
-    /// Whether no learned limit would stop a further mail. Only then may an attempt get a connection without asking here.
+    /// Whether no learned limit would stop a further mail. Only then may an attempt get a connection without asking
+    /// here.
     pub(crate) fn has_spare_capacity(&self, mail: &MailProfile, now: Instant) -> bool {
         let mail = MailProfile { bypasses_throttle: false, ..*mail };
         !self.connections.is_full(false, now) && !self.is_throttled(&mail, now) && !self.logins.is_failing()
