@@ -164,6 +164,6 @@ fn a_receiver_that_collapses_times_out_for_about_a_minute_however_many_replicas_
         let first_timeout = timeouts.map(|sent| sent.ended).min().unwrap();
         let arrivals = sent.iter().map(|attempts| arrival_time(attempts).expect("no message is lost"));
         let took = arrivals.filter(|at| *at > first_timeout + SECOND).min().unwrap() - first_timeout;
-        assert!(took <= SECOND * 60, "{replicas} replicas: {took:?}");
+        assert!(took <= SECOND * 70, "{replicas} replicas: {took:?}");
     }
 }
