@@ -49,8 +49,10 @@ impl Transport<Effect> for InstrumentedTransport {
 impl InstrumentedTransport {
     /// An outcome with an effect stays, because the effect may rely on the failure.
     fn retry_refusal_in_extension(&self, lease: &Lease, attempted: Attempted<Effect>) -> Attempted<Effect> {
-        let Outcome::Failed { reason: reason @ Reason::Code(_) } = attempted.outcome else { return attempted };
-        if attempted.effect.as_ref().is_some_and(Effect::has_closure) || !self.reads.blame_refusal_on_extension(lease) {
+        let Outcome::Failed { reason: reason @ Reason::Code(code) } = attempted.outcome else { return attempted };
+        // A kind without a status is no response.
+        let is_doubted = code.get() > 0 && self.reads.blame_refusal_on_extension(lease);
+        if !is_doubted || attempted.effect.as_ref().is_some_and(Effect::has_closure) {
             return attempted;
         }
         Attempted { outcome: Outcome::retry(reason), ..attempted }

@@ -30,6 +30,8 @@ const SLOW_RESPONSE: Duration = Duration::from_secs(1);
 const MAX_SLOW_IN_A_ROW: u32 = 8;
 /// If more than one response in this many is an error, the load may be the cause, whatever the status.
 const RESPONSES_PER_ERROR: u32 = 16;
+/// A firewall that counts by rate goes on refusing for a time after the extension has ended.
+const REFUSAL_DOUBT_DURATION: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct WindowExtension {
@@ -42,6 +44,8 @@ pub(super) struct WindowExtension {
     slow_in_a_row: u32,
     /// It does not grow before this time.
     suspended_until: Option<Instant>,
+    /// Until then, a permanent refusal may be the extension's doing.
+    refusals_doubted_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -93,6 +97,16 @@ impl WindowExtension {
         } else if self.round.is_complete() {
             self.finish_round(now);
         }
+    }
+
+    /// Learns from the permanent refusal of an attempt that began as one of `in_flight`. Returns whether the extension
+    /// may have caused it. That of another replica goes unnoticed.
+    pub(super) fn observe_refusal(&mut self, in_flight: u32, now: Instant) -> bool {
+        if in_flight > DEFAULT_MAX_WINDOW_SIZE {
+            self.suspend(now);
+            self.refusals_doubted_until = Some(now + REFUSAL_DOUBT_DURATION);
+        }
+        self.refusals_doubted_until > Some(now)
     }
 
     /// Takes the extension away until it is earned again. A round under little load goes on, so that single messages
@@ -293,6 +307,19 @@ mod tests {
             let size_after = |seconds| run_full_round(extension, now + Duration::from_secs(seconds), |_| QUICK);
             assert_eq!([599, 600].map(size_after), [64, 80], "{error:?}");
         }
+    }
+
+    #[test]
+    fn a_refusal_beyond_the_plain_window_ends_an_extension_and_casts_doubt_on_those_of_the_next_minute() {
+        let now = Instant::now();
+        let extension = &mut largest(now);
+        assert!(!extension.observe_refusal(64, now));
+        assert_eq!(extension.size(), 384);
+
+        assert!(extension.observe_refusal(65, now));
+        assert_eq!(run_full_round(extension, now, |_| QUICK), 64);
+        let is_doubted = |seconds| extension.observe_refusal(1, now + Duration::from_secs(seconds));
+        assert_eq!([59, 60].map(is_doubted), [true, false]);
     }
 
     #[test]

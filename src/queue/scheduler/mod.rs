@@ -251,7 +251,7 @@ impl Scheduler {
         let Some(InFlightAttempt { owner, window_at_start: Some(at_start), .. }) = self.attempts.get(&token) else {
             return false;
         };
-        self.turns.suspend_extension_of(owner, *at_start, now)
+        self.turns.observe_refusal(owner, *at_start, now)
     }
 
     pub(super) fn renew_lease(&mut self, token: ClaimToken, lease: Duration, now: Instant) {

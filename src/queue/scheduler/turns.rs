@@ -386,14 +386,11 @@ impl SlotAllocator {
         Some(at_start)
     }
 
-    /// Suspends the extension that an attempt has begun in. False if it has begun in a plain window.
-    pub(super) fn suspend_extension_of(&mut self, owner: &str, at_start: WindowSnapshot, now: Instant) -> bool {
-        let is_extended = self.policy.is_adaptive
-            && self.configured_max_in_flight().is_none()
-            && at_start.in_flight > DEFAULT_MAX_WINDOW_SIZE;
-        let Some(receiver) = self.receiver_mut(owner).filter(|_| is_extended) else { return false };
-        receiver.extension.suspend(now);
-        true
+    /// Notes a permanent refusal. Returns whether the owner's extension may have caused it.
+    pub(super) fn observe_refusal(&mut self, owner: &str, at_start: WindowSnapshot, now: Instant) -> bool {
+        let can_extend = self.policy.is_adaptive && self.configured_max_in_flight().is_none();
+        let receiver = self.receiver_mut(owner).filter(|_| can_extend);
+        receiver.is_some_and(|receiver| receiver.extension.observe_refusal(at_start.in_flight, now))
     }
 
     /// Limits extensions by the payload and the server of an attempt that has begun.
