@@ -184,8 +184,8 @@ impl ChannelPolicy {
 
     /// Gives each of the channel's two senders this many slots if
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
-    /// if the process may not open enough files. In a mail channel, this call and [the
-    /// other](Self::with_least_slots_per_sender) make the slots a fixed limit, which its own default is not.
+    /// if the process may not open enough files. In a mail channel, this call and
+    /// [`Self::with_least_slots_per_sender`] make the slots a fixed limit, which its own default is not.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
         Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
     }

@@ -1,5 +1,4 @@
-//! Lets a mail's envelope travel behind the content of the mail before it, which saves one of two round trips (RFC 2920
-//! 3.1).
+//! Lets a mail's envelope travel behind the previous mail's content, which saves one of two round trips (RFC 2920 3.1).
 //!
 //! For that, the next mail must be claimed and built while all connections are busy. So an attempt at a quick relay
 //! releases its slot. The attempts that begin in such slots wait in this line, because there are only as many *places*,

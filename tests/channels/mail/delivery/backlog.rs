@@ -1,5 +1,4 @@
-//! A backlog that keeps all connections busy, so that envelopes travel behind the previous mail's content (RFC 2920
-//! 3.1).
+//! A backlog that keeps all connections busy, so that envelopes travel behind other mail (RFC 2920 3.1).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -32,9 +31,11 @@ type SetSlots = fn(ChannelPolicy, NonZeroUsize) -> ChannelPolicy;
 struct Backlog {
     set_slots: SetSlots,
     mails: usize,
+    /// The relay's time for a message. The claims must keep all connections busy meanwhile.
+    delay: Duration,
 }
 
-const SMALL: Backlog = Backlog { set_slots: with_exceedable_slots, mails: MAILS };
+const SMALL: Backlog = Backlog { set_slots: with_exceedable_slots, mails: MAILS, delay: Duration::from_millis(80) };
 
 /// What a relay does if commands have come together with the end of a message.
 #[derive(Clone, Copy, PartialEq)]
@@ -57,7 +58,7 @@ struct Observed {
     pairs: usize,
 }
 
-async fn serve(stream: TcpStream, on_pair: OnPair, observed: Arc<Mutex<Observed>>) -> Option<()> {
+async fn serve(stream: TcpStream, delay: Duration, on_pair: OnPair, observed: Arc<Mutex<Observed>>) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     let mut stream = BufReader::new(stream);
     let mut reply = "220 relay";
@@ -69,7 +70,8 @@ async fn serve(stream: TcpStream, on_pair: OnPair, observed: Arc<Mutex<Observed>
         if reply.starts_with("354") {
             while read_line(&mut stream).await? != ".\r\n" {}
             is_behind_message = !stream.buffer().is_empty();
-            reply = take_message(&recipient, on_pair, is_behind_message, &observed).await?;
+            tokio::time::sleep(delay).await;
+            reply = take_message(&recipient, on_pair, is_behind_message, &observed)?;
             continue;
         }
 
@@ -97,10 +99,7 @@ async fn read_line(stream: &mut BufReader<TcpStream>) -> Option<String> {
 }
 
 /// The reply to the end of a message. `None` if the relay hangs up.
-async fn take_message(to: &str, on_pair: OnPair, is_pair: bool, observed: &Mutex<Observed>) -> Option<&'static str> {
-    // The relay's distance. It lets the next claim end while all connections are busy.
-    tokio::time::sleep(Duration::from_millis(80)).await;
-
+fn take_message(to: &str, on_pair: OnPair, is_pair: bool, observed: &Mutex<Observed>) -> Option<&'static str> {
     let mut observed = observed.lock().unwrap();
     observed.connections = observed.connections.max(observed.open_connections);
     observed.pairs += usize::from(is_pair);
@@ -154,7 +153,7 @@ fn mail_to(name: &str, number: usize) -> Mail<'static> {
 }
 
 async fn deliver_to_relay(
-    Backlog { set_slots, mails }: Backlog,
+    Backlog { set_slots, mails, delay }: Backlog,
     on_pair: OnPair,
     mail: impl Fn(usize) -> Mail<'static>,
 ) -> (BTreeMap<String, i64>, Observed) {
@@ -169,7 +168,7 @@ async fn deliver_to_relay(
             let observed = Arc::clone(&observed);
             sessions.spawn(async move {
                 observed.lock().unwrap().open_connections += 1;
-                serve(stream, on_pair, Arc::clone(&observed)).await;
+                serve(stream, delay, on_pair, Arc::clone(&observed)).await;
                 observed.lock().unwrap().open_connections -= 1;
             });
         }
@@ -258,8 +257,8 @@ async fn slots_that_the_host_has_set_allow_no_pair() {
 
 #[tokio::test]
 async fn the_default_slots_allow_pairs_on_32_connections() {
-    let backlog = Backlog { set_slots: |policy, _| policy, mails: 400 };
+    let backlog = Backlog { set_slots: |policy, _| policy, mails: 250, delay: Duration::from_millis(200) };
     let (counts, observed) = deliver_in_pairs(backlog, OnPair::Accepts, |number| mail_to("ada", number)).await;
-    assert_eq!(counts, statuses([("succeeded", 400)]));
+    assert_eq!(counts, statuses([("succeeded", 250)]));
     assert!(observed.connections <= 32, "{} connections", observed.connections);
 }

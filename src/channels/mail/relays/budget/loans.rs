@@ -210,6 +210,7 @@ mod tests {
         for (code, hint, expected) in [
             (454, rate, [0, 0, 0, 0, 14]),
             (421, connections, [0, 0, 14, 14, 14]),
+            (454, Some(RefusalHint::Limit(RelayLimit::Logins)), [0, 0, 14, 14, 14]),
             (451, None, [0, 14, 14, 14, 14]),
             (452, Some(RefusalHint::MailboxFull), [14; 5]),
             (554, None, [14; 5]),
