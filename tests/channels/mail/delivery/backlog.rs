@@ -37,7 +37,7 @@ struct Backlog {
 
 const SMALL: Backlog = Backlog { set_slots: with_exceedable_slots, mails: MAILS, delay: Duration::from_millis(80) };
 
-/// What a relay does if commands have come together with the end of a message.
+/// The relay's reaction to commands that come together with the end of a message.
 #[derive(Clone, Copy, PartialEq)]
 enum OnPair {
     Accepts,
