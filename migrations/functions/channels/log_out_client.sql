@@ -1,5 +1,7 @@
 -- Tells one client, which need not be registered, that a subject or one of its sessions has ended. Returns the id of the
 -- delivery. The caller chooses where a signed token goes, so grant this function with care.
+--
+-- A plain https URL takes a short way, as in send_mail.
 create or replace function postrider.log_out_client(
     client      text,
     uri         text,
@@ -9,43 +11,24 @@ create or replace function postrider.log_out_client(
     traceparent text default null
 ) returns uuid
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
-    set standard_conforming_strings = on
+    set plan_cache_mode = force_generic_plan
 as $$
-declare
-    -- A token cannot have an empty claim, and some languages have no null.
-    sub     text := nullif(subject, '');
-    sid     text := nullif(session, '');
-    signing text := coalesce(nullif(algorithm, ''), 'ES256');
-    new_id  uuid;
 begin
     if pg_collation_for(client) <> '"default"' then
         return postrider.log_out_client(client collate "default", uri, subject, session, algorithm, traceparent);
     end if;
-    if coalesce(client, '') = '' or coalesce(sub, sid) is null then
-        raise exception 'postrider: log_out_client needs a client, and a subject, a session or both'
-            using errcode = 'null_value_not_allowed',
-                  hint = 'They are the aud, the sub and the sid of the ID tokens that your service issued to this client.';
+
+    if client is not null and coalesce(subject, session) is not null
+       and least(octet_length(client), octet_length(subject), octet_length(session)) > 0
+       and greatest(octet_length(client), octet_length(subject), octet_length(session), octet_length(uri)) <= 500
+       and (algorithm is null or algorithm in ('ES256', 'RS256', 'EdDSA'))
+       and uri ~ '^https://[A-Za-z0-9.-]+(?::[1-9][0-9]?[0-9]?[0-9]?)?(?:/[!$-;=?-Z_a-z~]*)?$' then
+        return postrider.record_one(
+            postrider.new_id(), 'backchannel_logout', client, coalesce(subject, session), uri,
+            jsonb_strip_nulls(jsonb_object('{client_id,sub,sid,algorithm}', array[client, subject, session, coalesce(algorithm, 'ES256')])),
+            null, null, postrider.read_traceparent(traceparent), null);
     end if;
-    if coalesce(uri, '') !~* '^https?://[^[:space:]/?#][^[:space:]]*$' then
-        raise exception 'postrider: the logout URI of the client % is not an https URL', client
-            using errcode = 'invalid_parameter_value', hint = 'Pass its backchannel_logout_uri, and skip a client that has none.';
-    end if;
-    if signing not in ('ES256', 'RS256', 'EdDSA') then
-        raise exception 'postrider: cannot sign a logout token with %', signing
-            using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
-    end if;
-    new_id := postrider.record_delivery(
-        'backchannel_logout', client, uri,
-        jsonb_strip_nulls(jsonb_build_object('client_id', client, 'sub', sub, 'sid', sid, 'algorithm', signing)),
-        subject => coalesce(sub, sid), traceparent => traceparent);
-    -- No sender takes such a URI. An error would keep the session alive because of one client's settings, so the delivery
-    -- fails at once instead. The sender judges the address, because its settings say which networks are open.
-    if uri collate "C" !~* '^(https://([^][/?#@:\\]+|\[[0-9a-f:.]+\])|http://(([a-z0-9_-]+[.])*localhost[.]?|127[.][0-9.]+|\[::1\]))(:[0-9]*)?([/?][^#\\]*)?$'
-       or substring(uri collate "C" from '^[^/]+//[^/?]*:([0-9]+)(?:[/?]|$)')::numeric not between 1 and 65535 then
-        perform postrider.refuse_destination(new_id);
-        raise warning 'postrider: the logout of the client % has failed, because Postrider cannot send to its URI', client
-            using hint = 'Use an https URL without user, password and fragment, or send this logout yourself.';
-    end if;
-    return new_id;
+
+    return postrider.log_out_client_in_full(client, uri, subject, session, algorithm, traceparent);
 end
 $$;

@@ -1,5 +1,9 @@
 -- Records one e-mail for each recipient, and returns the ids of the deliveries in that order. Rust calls it too.
--- docs/mail.md describes the arguments. No error repeats the content, because errors end up in logs.
+-- docs/mail.md describes the arguments.
+--
+-- PL/pgSQL prepares each expression anew in each transaction, so every check costs a login time, even one that finds nothing.
+-- The common call therefore takes a short way: one plain address, with short texts or a seal. That way only accepts, and leaves
+-- any other call to send_mail_in_full. tests/database/channels/short_ways compares the two.
 create or replace function postrider.send_mail(
     recipients  text[],
     subject     text default null,
@@ -24,201 +28,107 @@ create or replace function postrider.send_mail(
     reference   text default null
 ) returns uuid[]
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
+    set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_variable
 declare
-    -- A longer finished or sealed message goes to postrider.bodies. Base64 would add a third, and spoil the compression.
-    most_inline constant integer := 2048;
-    most_bytes  constant integer := 16777216;
-    -- The format's version, key id, nonce and tag, and the byte that tells MIME from JSON.
-    seal_bytes  constant integer := 38;
-    event_id  uuid := postrider.new_id();
-    plain     text := nullif(send_mail.text, '');
-    channel   text := 'email';
-    parts     jsonb;
-    given     jsonb;
-    written   text;
-    -- Null for short texts.
-    bytes     bigint;
-    body      bytea;
-    message   jsonb;
-    metadata  jsonb;
-    recipient text;
-    mailbox   text;
-    mailboxes text[] := '{}';
-    -- An address that stands twice, as in To and Cc, gets one mail.
-    distinct_ones text[] := '{}';
-    owner     text;
-    next_id   uuid := event_id;
-    own_key   text;
-    wanted    postrider.new_delivery[];
-    ids       uuid[];
+    -- mail_address returns such a text unchanged, if it has at most 64 bytes.
+    plain_address constant text := '^[A-Za-z0-9_+-][A-Za-z0-9._+-]*@[A-Za-z0-9]+(?:[.-][A-Za-z0-9]+)*$';
+    mailbox  text := recipients[1];
+    -- The address whose domain a replica must allow.
+    origin   text := sender;
+    id       uuid;
+    owner    text;
+    own_key  text;
+    metadata jsonb;
+    message  jsonb;
 begin
     if pg_collation_for(recipients) <> '"default"' then
         return postrider.send_mail(
             recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
             sealed, max_age, dedup_key, account, delay, traceparent, attachments, bulk, replace, reference);
     end if;
-    -- Frameworks and drivers often send a missing value as an empty text or as JSON's null.
-    if '' in (html, sender, reply_to, language, account, dedup_key) then
-        html := nullif(html, '');
-        sender := nullif(sender, '');
-        reply_to := nullif(reply_to, '');
-        language := nullif(language, '');
-        account := nullif(account, '');
-        dedup_key := nullif(dedup_key, '');
-    end if;
-    if coalesce(headers, fields, attachments) is not null or template is not null then
-        headers := nullif(nullif(headers, 'null'), '{}');
-        fields := coalesce(nullif(nullif(fields, 'null'), '{}'), case when template is not null then '{}'::jsonb end);
-        attachments := nullif(nullif(attachments, 'null'), '[]');
-    end if;
 
-    if coalesce(cardinality(recipients), 0) not between 1 and 100 or array_ndims(recipients) <> 1 then
-        raise exception 'postrider: a mail needs a list of 1 to 100 recipients'
-            using errcode = 'invalid_parameter_value', hint = 'Pass them as array[''ada@example.com'']. For more, call it again.';
-    end if;
-    if coalesce(dedup_key, account) is not null then
-        if octet_length(dedup_key) > 400 or octet_length(account) > 500 then
-            raise exception 'postrider: the dedup_key has % bytes, and the account %',
-                coalesce(octet_length(dedup_key), 0), coalesce(octet_length(account), 0)
-                using errcode = 'invalid_parameter_value', hint = 'Use at most 400 for the key, and 500 for the account.';
+    <<short_way>>
+    begin
+        exit short_way when bulk or mime is not null or coalesce(fields, attachments) is not null
+                         or coalesce(reply_to, template, language) is not null;
+        exit short_way when (case when replace then dedup_key is null else dedup_key is not null end)
+                         or delay <> '0' or cardinality(recipients) <> 1;
+        exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
+        if sealed is null then
+            -- These texts fit into the payload even if each byte needs an escape.
+            exit short_way when (headers is null and least(octet_length(text), octet_length(html)) > 0
+                                 and greatest(octet_length(text), octet_length(html)) <= 20000
+                                 and octet_length(subject) <= 998 and subject !~ E'[[:cntrl:]\\u2028\\u2029]') is not true;
+        else
+            -- A seal has 38 bytes around its content. A content of over 180 KiB is shown to operators as large.
+            exit short_way when coalesce(subject, text, html) is not null or octet_length(sealed) not between 38 and 38 + 184320
+                             or get_byte(sealed, 0) <> 1;
         end if;
-    end if;
-    if replace and dedup_key is null then
-        raise exception 'postrider: replace needs a dedup_key'
-            using errcode = 'invalid_parameter_value', hint = 'Pass the same key, such as sign-in code, with each of these mails.';
-    end if;
-    if max_age is not null then
-        if max_age <= interval '0' then
-            raise exception 'postrider: max_age is not a positive interval'
-                using errcode = 'invalid_parameter_value', hint = 'Leave it out for the maximum age of the channel.';
-        end if;
-        max_age := least(max_age, interval '876000 hours');
-    end if;
 
-    -- The size comes before the checks that read the content, so that a refusal is quick.
-    if coalesce(headers, fields, attachments) is not null then
-        foreach given in array array[headers, fields, attachments] loop
-            if pg_column_size(given #> '{}') > 2048 then
-                perform postrider.check_expansion('message', given, most_bytes);
+        if sender is not null or headers is not null then
+            if sender like '%>' then
+                exit short_way when octet_length(sender) > 998 or sender !~ E'^[^[:cntrl:]\\u2028\\u2029@<>]*<[^<>]+>$';
+                origin := rtrim(split_part(sender, '<', 2), '>');
             end if;
-        end loop;
-    end if;
-    if mime is not null or sealed is not null then
-        bytes := coalesce(octet_length(mime), octet_length(sealed) - seal_bytes);
-    elsif greatest(octet_length(subject), octet_length(plain), octet_length(html)) > most_bytes then
-        bytes := greatest(octet_length(subject), octet_length(plain), octet_length(html));
-    else
-        parts := jsonb_strip_nulls(jsonb_build_object(
-            'subject', subject, 'text', plain, 'html', html, 'reply_to', reply_to, 'template', template, 'language', language));
-        -- The fields stay apart, because each operator would build their tree, which can take a hundred times their size.
-        if coalesce(headers, attachments) is not null then
-            parts := parts || (jsonb_build_object('headers', headers, 'attachments', attachments)
-                               - array[case when headers is null then 'headers' end,
-                                       case when attachments is null then 'attachments' end]);
+            if headers is not null then
+                origin := coalesce(origin, headers ->> 'From');
+                exit short_way when (headers = jsonb_build_object('From', headers ->> 'From')
+                                     and split_part(headers ->> 'From', '@', -1) = split_part(origin, '@', -1)) is not true;
+            end if;
+            exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
+            origin := lower(split_part(origin, '@', 2) collate "C");
+            perform from postrider.replicas r
+              where r.seen_at > statement_timestamp() - interval '15 seconds'
+                and r.channels #> '{email,offers,domains}' ?| array[origin, '*'];
+            exit short_way when not found;
         end if;
-        -- Writing it costs time, and short texts alone reach no limit.
-        if coalesce(headers, fields, attachments) is not null or pg_column_size(parts) > 32768 then
-            written := parts::text;
-            bytes := octet_length(written) + coalesce(octet_length(', "fields": ' || fields::text), 0);
-        end if;
-    end if;
-    if bytes > most_bytes then
-        raise exception 'postrider: the message has % bytes', bytes
-            using errcode = 'program_limit_exceeded',
-                  hint = format('Use at most %s, with attachments in base64, and send a link to the rest.', most_bytes);
-    end if;
-    fields := postrider.check_mail_content(
-        subject, plain, html, sender, reply_to, headers, template, fields, language, mime, sealed, attachments);
 
-    if parts is null then
-        if bytes > most_inline then
-            body := coalesce(sealed, 'M'::bytea || mime);
+        if max_age is not null then
+            exit short_way when max_age <= '0' or max_age > '876000 hours';
         end if;
-        message := jsonb_strip_nulls(jsonb_build_object(
-            'mime', case when body is null then replace(encode(mime, 'base64'), E'\n', '') end,
-            -- Even if it is empty, it makes the trigger erase the content.
-            'sealed', replace(encode(case when body is null then sealed else substring(sealed for 0) end, 'base64'), E'\n', ''),
-            -- Operators are told of a body only if the mail is large.
-            'small', case when body is not null and bytes <= 184320 then true end,
-            -- The seal opens only with all of them.
-            'recipients', case when sealed is not null then recipients end,
-            'template', template));
-    else
-        message := parts;
-        -- Texts stay in the payload as long as they fit, because a body costs a second row.
-        if attachments is not null or bytes > 260000 then
-            body := 'J'::bytea || convert_to(
-                case when fields is null then written else left(written, -1) || ', "fields": ' || fields::text || '}' end, 'UTF8');
-            message := jsonb_strip_nulls(jsonb_build_object('template', template));
-        elsif fields is not null then
-            message := jsonb_set(parts, '{fields}', fields);
+        if coalesce(dedup_key, reference, traceparent) is not null then
+            if dedup_key is not null then
+                exit short_way when octet_length(dedup_key) not between 1 and 400;
+                own_key := postrider.key_of_mail(dedup_key, mailbox);
+            end if;
+            if reference is not null then
+                exit short_way when octet_length(reference) not between 1 and 200 or reference ~ '[[:cntrl:]]';
+                metadata := jsonb_build_object('reference', reference);
+            end if;
+            traceparent := postrider.read_traceparent(traceparent);
         end if;
-    end if;
+        if account is null then
+            -- This is what mail_owner comes to for an address, without two calls. A server in FIPS mode refuses md5.
+            begin
+                owner := md5('postrider account ' || lower(mailbox))::uuid;
+            exception when others then
+                owner := postrider.mail_owner(null, mailbox);
+            end;
+        else
+            exit short_way when octet_length(account) not between 1 and 500;
+            owner := postrider.account_id(account);
+        end if;
 
-    if bulk then
-        channel := postrider.channel_of_bulk_mail();
-        -- This tells it from the mail that 0.3.0 put into that channel for its size alone.
-        if body is not null then
-            message := message || '{"bulk": true}';
+        id := postrider.new_id();
+        if sealed is null then
+            message := jsonb_object('{kind,address,sender,subject,text,html}', array['mail', mailbox, sender, subject, text, html]);
+        elsif octet_length(sealed) <= 38 + 2048 then
+            message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
+                                          'sealed', replace(encode(sealed, 'base64'), E'\n', ''));
+        else
+            insert into postrider.bodies (id, deliveries, content) values (id, array[id], sealed);
+            message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
+                                          'sealed', '', 'small', true, 'body', id);
         end if;
-    end if;
-    if reference is not null then
-        metadata := postrider.metadata_of_reference(reference);
-    end if;
-    if mime is not null then
-        -- For the search.
-        metadata := nullif(coalesce(metadata, '{}') || jsonb_strip_nulls(jsonb_build_object('message_id', left(substring(
-            split_part(replace(encode(substring(mime for 6144), 'escape'), E'\r', ''), E'\n\n', 1),
-            '(?in)^message-id:[[:space:]]*<([^>]+)>'), 254))), '{}');
-    end if;
-    if traceparent is not null then
-        traceparent := postrider.read_traceparent(traceparent);
-    end if;
-    delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
-    if delay > interval '0' then
-        -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
-        metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
-    end if;
-    foreach recipient in array recipients loop
-        mailbox := postrider.mail_address(recipient);
-        if mailbox is null then
-            raise exception 'postrider: recipient number % is not an e-mail address', cardinality(mailboxes) + 1
-                using errcode = 'invalid_parameter_value',
-                      hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
-        end if;
-        mailboxes := mailboxes || mailbox;
-        continue when mailbox = any (distinct_ones);
-        distinct_ones := distinct_ones || mailbox;
-        owner := postrider.mail_owner(account, mailbox);
-        if wanted is not null then
-            next_id := postrider.new_id();
-        end if;
-        if dedup_key is not null then
-            -- A digest, because lists show the key.
-            own_key := dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32);
-        end if;
-        wanted := wanted || postrider.make_delivery(
-            id => next_id, channel => channel, owner => owner, destination => 'account ' || owner,
-            payload => jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_build_object(
-                'kind', 'mail', 'address', mailbox, 'sender', sender, 'body', case when body is not null then event_id end))),
-            subject => coalesce(account, owner), dedup_key => own_key, delay => delay, max_age => max_age, metadata => metadata,
-            traceparent => traceparent, replaces => replace);
-    end loop;
-    ids := postrider.record_deliveries(event_id, wanted);
-    if body is not null then
-        -- A recipient whose earlier mail still waits needs no body.
-        insert into postrider.bodies (id, deliveries, content)
-        select event_id, n.deliveries, body
-          from (select array_agg(w.id) from unnest(wanted) w where w.id = any (ids)) as n (deliveries)
-         where n.deliveries is not null;
-    end if;
-    if cardinality(ids) < cardinality(mailboxes) then
-        return array(select ids[array_position(distinct_ones, m.address)]
-                       from unnest(mailboxes) with ordinality as m (address, nth)
-                      order by m.nth);
-    end if;
-    return ids;
+        return array[postrider.record_one(
+            id, 'email', owner, coalesce(account, owner), 'account ' || owner,
+            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key)];
+    end;
+
+    return postrider.send_mail_in_full(
+        recipients, subject, text, html, sender, reply_to, headers, template, fields, language, mime, sealed, max_age, dedup_key,
+        account, delay, traceparent, attachments, bulk, replace, reference);
 end
 $$;

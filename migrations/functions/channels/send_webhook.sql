@@ -1,4 +1,6 @@
 -- Records an event for each endpoint of the owner that wants its type, and returns how many there are. Rust calls it too.
+--
+-- One unordered endpoint without a delay takes a short way, as in send_mail.
 create or replace function postrider.send_webhook(
     owner       text,
     type        text,
@@ -9,18 +11,25 @@ create or replace function postrider.send_webhook(
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_variable
 declare
-    event_id uuid := postrider.new_id();
-    message  jsonb;
-    labels   jsonb;
-    endpoint record;
-    pattern  text;
-    wants    boolean;
-    next_id  uuid;
-    wanted   postrider.new_delivery[];
-    ids      uuid[];
+    message   jsonb;
+    labels    jsonb;
+    endpoint  record;
+    pattern   text;
+    -- The last endpoint that wants this type. Most customers have no other, and need no arrays.
+    last_id   text;
+    last_url  text;
+    has_order boolean;
+    -- The endpoints before it.
+    owners    text[];
+    urls      text[];
+    orders    boolean[];
+    id        text;
+    ids       uuid[];
+    noted     text;
 begin
     if pg_collation_for(owner) <> '"default"' then
         return postrider.send_webhook(owner collate "default", type, data, delay, traceparent, reference);
@@ -41,36 +50,43 @@ begin
         labels := postrider.metadata_of_reference(reference);
         traceparent := postrider.read_traceparent(traceparent);
     end if;
+
     for endpoint in
         select e.id, e.url, e.event_types, e.is_ordered
           from postrider.webhook_endpoints e
          where e.owner = owner
-         order by e.id -- the order in which all sessions lock the keys
+         order by e.id using < -- the order in which all sessions lock the keys; `using` saves a new connection a search
     loop
         foreach pattern in array endpoint.event_types loop
-            wants := pattern = '*' or pattern = type or (pattern like '%.*' and starts_with(type, left(pattern, -1)));
-            exit when wants;
+            exit when pattern = any (array['*', type]);
+            exit when pattern like '%.*' and starts_with(type, left(pattern, -1));
+            pattern := null;
         end loop;
-        continue when wants is not true;
-        if next_id is null then
-            delay := postrider.schedule('webhook', least(delay, interval '3599 days'), null) - statement_timestamp();
-            next_id := event_id;
-        else
-            next_id := postrider.new_id();
-            -- Each one has a copy of the message, so a call gets a bounded number.
-            if cardinality(wanted) = 100 then
-                ids := ids || postrider.record_deliveries(event_id, wanted);
-                wanted := null;
-            end if;
+        continue when pattern is null;
+        if last_id is not null then
+            owners := array_append(owners, last_id);
+            urls := array_append(urls, last_url);
+            orders := array_append(orders, has_order);
         end if;
-        wanted := wanted || postrider.make_delivery(
-            id => next_id, channel => 'webhook', owner => endpoint.id::text, destination => endpoint.url, payload => message,
-            subject => owner, ordering_key => case when endpoint.is_ordered then endpoint.id::text end, delay => delay,
-            metadata => labels, traceparent => traceparent);
+        last_id := endpoint.id;
+        last_url := endpoint.url;
+        has_order := endpoint.is_ordered;
     end loop;
-    ids := ids || postrider.record_deliveries(event_id, coalesce(wanted, '{}'));
-    -- `perform` would run a whole query.
-    ids := set_config('postrider.last_delivery_ids', ids::text, true);
+
+    -- The notes are assigned, because `perform` would run a whole query.
+    if owners is null and not has_order and delay = '0' then
+        id := postrider.record_one(postrider.new_id(), 'webhook', last_id, owner, last_url, message, null, labels, traceparent, null);
+        noted := set_config('postrider.last_delivery_ids', '{' || id || '}', true);
+        return 1;
+    elsif last_id is null then
+        noted := set_config('postrider.last_delivery_ids', '{}', true);
+        return 0;
+    end if;
+
+    ids := postrider.record_webhooks(
+        owner, array_append(owners, last_id), array_append(urls, last_url), array_append(orders, has_order), message, delay, labels,
+        traceparent);
+    noted := set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end
 $$;

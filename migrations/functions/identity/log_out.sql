@@ -8,15 +8,17 @@ create or replace function postrider.log_out(
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_column
 declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
-    event_id uuid := postrider.new_id();
+    trace    text;
     told     record;
     one      postrider.new_delivery;
+    checked  postrider.new_delivery;
     wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
@@ -28,6 +30,10 @@ begin
             using errcode = 'null_value_not_allowed',
                   hint = 'They are the sub and the sid of the ID tokens that your service issued.';
     end if;
+    if traceparent is not null then
+        trace := postrider.read_traceparent(traceparent);
+    end if;
+
     for told in
         select c.id, c.backchannel_logout_uri as uri, c.backchannel_logout_session_required as needs_sid,
                jsonb_strip_nulls(jsonb_build_object(
@@ -38,7 +44,7 @@ begin
                        'retry_400', nullif(c.logout_retry_400, false))), '{}'))) as payload
           from postrider_identity.oidc_clients c
          where c.backchannel_logout_uri is not null and c.id = coalesce(log_out.client, c.id)
-         order by c.id
+         order by c.id using < -- `using` saves a new connection a search
     loop
         -- One client's settings must not keep the session alive.
         if octet_length(told.id) not between 1 and 500 or octet_length(told.uri) > 8192 then
@@ -51,22 +57,22 @@ begin
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
         end if;
-        if wanted is null then
-            one := postrider.checked_delivery(
-                'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => log_out.traceparent);
-        else
-            one.id := postrider.new_id();
-            one.owner := told.id;
-            one.destination := told.uri;
-            one.payload := told.payload;
-        end if;
-        wanted := wanted || one;
+        one := postrider.make_delivery(
+            postrider.new_id(), 'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => trace);
+        wanted := array_append(wanted, one);
     end loop;
-    if wanted is not null then
-        ids := postrider.record_deliveries(event_id, wanted);
+
+    -- One client and short names take a short way, as in send_mail.
+    if cardinality(wanted) = 1 and greatest(octet_length(sub), octet_length(sid)) <= 500 then
+        ids := array[postrider.record_one(one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null)];
+    elsif wanted is not null then
+        -- The deliveries differ only in what the loop has checked, so the check of one stands for all. It also wakes the channel.
+        one := wanted[1];
+        checked := postrider.checked_delivery(one.channel, one.owner, one.destination, one.payload, one.subject);
+        ids := postrider.record_deliveries(one.id, wanted);
     end if;
     -- An error would undo the sign-out itself.
-    if ids = '{}' and log_out.client is not null then
+    if wanted is null and log_out.client is not null then
         raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;

@@ -5,7 +5,8 @@
 -- order chooses the index, as in last_unfinished_ordinal.
 --
 -- The deliveries that this transaction has cancelled stay in the index until it ends. So it notes the token of its last one in one of
--- 64 settings, and the next call with that key looks only there.
+-- 64 settings, and the next call with that key looks only there. The first call of a transaction notes nothing: most make no second
+-- one, and before PostgreSQL 16, a session's first use of a setting costs as much as the insert.
 create or replace function postrider.cancel_replaced(of_channel text, of_key text) returns uuid
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -38,7 +39,9 @@ begin
     -- Logins with the same key take turns, so that each sees the delivery of the one before. No operator takes this lock. The
     -- server has room for few locks, so a transaction with many keys relies on the token below.
     elsif locks < 32 and not has_snapshot then
-        perform pg_advisory_xact_lock(hash), set_config('postrider.replaced_keys', (locks + 1)::text, true);
+        -- `perform` would run a whole query.
+        is_free := pg_advisory_xact_lock(hash) is null;
+        is_free := set_config('postrider.replaced_keys', (locks + 1)::text, true) is null;
     end if;
     for older in
         select d.id, d.dedup_after from postrider.deliveries d
@@ -67,7 +70,9 @@ begin
     -- Two hosts that see the same deliveries choose the same token. So the second waits for the first, and then cancels its
     -- delivery, unless a snapshot hides that one. With the token of a locked row, the insert would wait for that lock.
     own := case when has_snapshot or newest = any (taken) then gen_random_uuid() else newest end;
-    note := set_config(note, hash || ' ' || own, true);
+    if locks > 0 or has_snapshot then
+        note := set_config(note, hash || ' ' || own, true);
+    end if;
     return own;
 end
 $$;

@@ -1,4 +1,4 @@
--- Inserts deliveries: the only function that does, for Rust and for SQL. The caller has checked the values, and needs the
+-- Inserts deliveries, for Rust and for SQL. Only record_one inserts too. The caller has checked the values, and needs the
 -- privileges on the tables. Returns an id for each one. If a waiting delivery has the same dedup key, it is the id of that one,
 -- unless the new one `replaces` it.
 --
@@ -42,7 +42,7 @@ begin
     utc_now := statement_timestamp() at time zone 'UTC';
     ids := '{}';
     foreach one in array wanted loop
-        ids := ids || one.id;
+        ids := array_append(ids, one.id);
         has_order := has_order or one.ordering_key is not null;
         has_dedup := has_dedup or one.dedup_key is not null;
     end loop;

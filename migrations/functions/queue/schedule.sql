@@ -47,11 +47,8 @@ begin
         return (statement_timestamp() at time zone 'UTC' + delay) at time zone 'UTC';
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
-    -- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.
     if watched is not true then
-        if (current_setting('postrider.notify', true) ~* '^ *(off?|no?|0|f|fa|fal|false?) *$') is not true then
-            perform pg_notify('postrider_wake', of_channel);
-        end if;
+        watched := postrider.wake_channel(of_channel);
     end if;
     return statement_timestamp();
 end

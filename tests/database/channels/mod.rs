@@ -4,4 +4,5 @@ mod built_in;
 mod erase;
 mod mail;
 mod replay;
+mod short_ways;
 mod simple;

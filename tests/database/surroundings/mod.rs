@@ -12,4 +12,4 @@ pub mod older;
 mod replica;
 mod restored;
 pub mod settings;
-mod shadows;
+pub mod shadows;

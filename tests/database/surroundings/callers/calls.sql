@@ -49,6 +49,12 @@ select postrider.send_mail('{ida@rcpt.example}', template => 'hello'::label, fie
 select postrider.send_mail('{ida@rcpt.example}', account => 'Ida'::label, mime => pg_catalog.convert_to(E'To: ida\r\n\r\nü', 'UTF8'))
 select postrider.send_mail('{ida@rcpt.example}', 'Hi', 'Again', dedup_key => 'hi'::label, replace => true, reference => 'Code'::label)
 select postrider.send_mail('{ida@rcpt.example}', 'Hi', 'News', bulk => true), postrider.channel_of_bulk_mail()
+select postrider.send_mail(array['Ida@rcpt.example'::label], 'Hi', 'Hello', sender => 'Ida <ida@ID.example>', max_age => '100 days')
+select postrider.send_mail(array['Ida@rcpt.example'::label], sealed => pg_catalog.decode(pg_catalog.repeat('01', 3000), 'hex'), headers => '{"From": "a@id.example"}', max_age => '200 days')
+select postrider.send_mail_in_full(array['Ida@rcpt.example'::label], 'Hi', 'Hello', null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null)
+select postrider.key_of_mail('Code'::label, 'Ida@rcpt.example'), postrider.wake_channel('letters'::label)
+select postrider.log_out_client('Shop'::label, 'https://shop.example/out'::label, 'Ida')
+select postrider.log_out_client_in_full('Shop'::label, 'https://shop.example/out'::label, 'Ida', null, null, null)
 select postrider.check_mail_attachments('[{"filename": "ü", "content": "YQ==", "content_type": "a/b; c=d"}]'::jsonb) is null
 select postrider.check_mail_content('Hi'::label, 'Hello', null, null, null, null, null, null, null, null, null, null)
 select postrider.metadata_of_reference('Invoice 7'::label), postrider.cancel_replaced('letters'::label, 'ONCE'::label)

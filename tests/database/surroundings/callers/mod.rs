@@ -10,6 +10,8 @@
 //!
 //! A function that is one expression needs neither if it is written as `language sql … return`. PostgreSQL then resolves its
 //! names and collations when it is created, and puts the expression in the place of each call.
+//!
+//! Two functions on a login's way do without both, to save time. The head of `record_one.sql` has their rule.
 
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -26,8 +28,8 @@ const PLANNER: [&str; 5] = ["enable_seqscan", "enable_indexscan", "enable_nestlo
 const MOST_ROWS_READ: i64 = 100;
 /// These calls read a row of each period, or all addresses, for every caller.
 const READ_MORE: [&str; 4] = [".deliveries_of(", ".purge_account(", ".erase(", ".erase_accounts("];
-/// This one is put in the place of its call, and needs the planner's settings of its caller. `deliveries_of` uses it.
-const INNER: &str = "periods";
+/// These need the settings of their callers, so `calls.sql` uses them only through those.
+const INNER: [&str; 3] = ["periods", "record_one", "record_webhooks"];
 const MISTAKES: usize = 5;
 
 /// Makes md5 an error, as it is on a server in FIPS mode.
@@ -151,7 +153,11 @@ async fn every_function_does_the_same_by_its_indexes_whatever_the_callers_collat
     for (name, is_trigger) in all {
         let call = format!(".{name}(");
         let has_fired = plain.called.contains(&name) || plain.errors.iter().any(|error| error.contains(&call));
-        if !(if is_trigger { has_fired } else { name == INNER || calls().any(|line| line.contains(&call)) }) {
+        if !(if is_trigger {
+            has_fired
+        } else {
+            INNER.contains(&name.as_str()) || calls().any(|line| line.contains(&call))
+        }) {
             faults.push(format!("calls.sql does not use {name}"));
         }
     }
@@ -186,9 +192,16 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
                    or p.prosrc ~ '^\nbegin\n    return postrider[.]\w+\([\w\s,]*\)( is null)?;' -- The function that it calls checks.
                    or not exists (select from pg_type t where t.oid = any (p.proargtypes) and t.typcollation <> 0))
                   ) as rule (lack, is_kept)
-            where {OURS} and p.prosqlbody is null and rule.is_kept is not true"#
+            where {OURS} and p.prosqlbody is null and rule.is_kept is not true
+            order by 1"#
     );
-    assert_eq!(texts(connection, &lacking).await.unwrap(), [""; 0]);
+    let exceptions = [
+        "record_one must begin with the check of its collation",
+        "record_one needs set search_path",
+        "record_webhooks must begin with the check of its collation",
+        "record_webhooks needs set search_path",
+    ];
+    assert_eq!(texts(connection, &lacking).await.unwrap(), exceptions);
 }
 
 /// Ids are stored, so they must be the same on every server and in every release.
