@@ -1,18 +1,34 @@
 # The benchmarks. benches/README.md describes them.
 
 .PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
-.PHONY: short-tokens blocked-bulk small-machine
+.PHONY: short-tokens blocked-bulk small-machine figures instructions
 
-# bench prints the figures of docs/performance.md. It needs two cores that do nothing else.
+# bench prints the figures of docs/performance.md. It needs two cores that do nothing else. Its case `instructions` is the
+# target of that name, and comes last, because it can fail.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
+COMMA = ,
+CASES = $(subst $(COMMA), ,$(ONLY))
+TIMED_CASES = $(subst $() ,$(COMMA),$(filter-out instructions,$(CASES)))
 ## Measure: Compare with graphile-worker and bare SQL, for over half an hour. ONLY=live,one_key chooses cases, and ROUNDS=1
 ## SCALE=0.1 is a quick look.
-bench: prerequisites
+bench: $(if $(ONLY),$(if $(TIMED_CASES),figures),figures)
+	@$(if $(filter instructions,$(or $(CASES),instructions)),$(MAKE) --no-print-directory instructions ONLY=)
+
+## Part of bench.
+figures: prerequisites
 	@scripts/install-bench-peers.sh "$(ONLY)"
 	$(BENCH) --no-run
-	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(ONLY)" \
+	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(TIMED_CASES)" \
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" \
 		scripts/with-postgres.sh $(BENCH) --quiet
+
+## Measure: Count PostgreSQL's instructions for recording and sending, and fail above their bounds. The machine may be busy.
+## ONLY=webhook,logout chooses rows, and PROGRAM=FILE replaces the debug build.
+instructions: prerequisites
+	@scripts/install-bench-peers.sh instructions
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	@PYTHONPATH=benches:benches/capacity:packaging/python target/bench-python/bin/python benches/instructions/run.py \
+		$(or $(PROGRAM),$(DEMO_PROGRAM)) $(if $(ONLY),--only $(ONLY))
 
 # The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
 MEASURED = $(or $(PROGRAM),target/release/postrider)

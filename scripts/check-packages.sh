@@ -69,12 +69,13 @@ ruff+=(--config "src = ['$folder', 'tests/chart', 'benches/capacity']" "$folder"
 "$tools/bin/ruff" check "${ruff[@]}"
 MYPYPATH=tests/chart:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
 
-# The benchmarks that import the relay, and from the benchmark of capacity.
-for folder in benches/history benches/small_machine; do
+# The benchmarks that import the relay, from the benchmark of capacity, and the package for Python.
+for folder in benches/history benches/instructions benches/small_machine; do
     ruff=(--quiet --no-cache --config packaging/python/pyproject.toml --config "src = ['$folder']" "$folder")
     "$tools/bin/ruff" format --check "${ruff[@]}"
     "$tools/bin/ruff" check "${ruff[@]}"
-    MYPYPATH=benches:benches/capacity "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
+    MYPYPATH=benches:benches/capacity:packaging/python \
+        "$tools/bin/mypy" --strict --no-error-summary --cache-dir target/mypy "$folder"
 done
 
 # The portals with generated clients. The test that generates the clients also checks the types.
