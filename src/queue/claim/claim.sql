@@ -15,12 +15,7 @@ with channel as materialized (
              where r.channel = $1 and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
                or exists (select from postrider.postponed_cancels) as has_postponed),
 
--- 2. Allow a suspect only if the lease of this process's last suspect has ended.
-suspects as materialized (
-    select not exists (select from postrider.deliveries last
-                        where last.id = $3 and last.claim_token = $4 and last.due_at > statement_timestamp()) as may_begin),
-
--- 3. Find and lock the candidates. A due delivery that still has a claim token is one whose lease ran out. If an earlier
+-- 2. Find and lock the candidates. A due delivery that still has a claim token is one whose lease ran out. If an earlier
 -- lease ran out too, it is a suspect. A delivery that is `parked` and not `claimable` is left from 0.1.0: see upkeep/unpark.rs.
 found as (
     -- The longest due of each share.
@@ -42,7 +37,14 @@ found as (
                        when {for_mail} and not $14 and (
                             select octet_length(b.content) > $13 from postrider.bodies b where b.id = d.event_id) then false
                        -- A mail waits if an earlier mail to the same person must go first. An expired mail does not, because it will only fail.
-                       when {for_mail} and postrider.earlier_mail(
+                       -- Most people have no other mail, and the look-up for that costs a fraction of the call.
+                       -- Planner hint: the `order by` chooses the index deliveries_ready.
+                       when {for_mail} and (
+                            select true from postrider.deliveries other
+                             where (other.status = 'pending' and (other.claimable or other.parked)) is true
+                               and other.channel = $1 and other.owner collate "C" = d.owner and other.id <> d.id
+                             order by other.ready_at limit 1) is true
+                            and postrider.earlier_mail(
                             of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $13,
                             is_claim => true) is not null
                             and (least(d.expires_at, (
@@ -50,7 +52,11 @@ found as (
                                    from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a, postrider.channels c
                                   where c.name = $1)) < statement_timestamp()) is not true then false
                        when d.claim_token is null then true
-                       when d.lapsed_leases > 0 and (select not suspects.may_begin from suspects) then false
+                       -- A suspect waits until the lease of this process's last suspect has ended.
+                       when d.lapsed_leases > 0 and exists (
+                            select from postrider.deliveries last
+                             where last.id = $3 and last.claim_token = $4
+                               and last.due_at > statement_timestamp()) then false
                        -- If this lock is taken, the sending process still has to write the outcome: see outcome/locked.rs.
                        else pg_try_advisory_xact_lock(hashtextextended(d.claim_token::text, 0)) end
             order by d.ready_at
@@ -83,14 +89,14 @@ found as (
                for update skip locked) listed
      where {listed}),
 
--- 4. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them.
+-- 3. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them.
 due as materialized (
     select f.ctid, f.ready_at, f.owner,
            f.is_suspect or ({for_mail} and (
                select octet_length(b.content) > $13 from postrider.bodies b where b.id = f.event_id) is true) as is_single
       from found f),
 
--- 5. Lease the candidates. claimed_row.rs reads the returned columns by position.
+-- 4. Lease the candidates. claimed_row.rs reads the returned columns by position.
 claimed as (
     update postrider.deliveries d
        set claim_token = encode($6::bytea || tidsend(d.ctid), 'hex')::uuid,
@@ -111,9 +117,8 @@ claimed as (
            select due.ctid
              from due
             where not due.is_single
-               or due.ctid = (select one.ctid from due one
-                               where one.is_single and one.ready_at = (select min(s.ready_at) from due s where s.is_single)
-                               limit 1)))
+               or not exists (select from due other
+                               where other.is_single and (other.ready_at, other.ctid) < (due.ready_at, due.ctid))))
        -- A direct lease takes all candidates or none: see scheduler/direct.rs.
        and (not {direct} or (select count(*) < $7 and pg_catalog.count(distinct due.owner collate "C") = count(*) from due))
        -- A newer delivery has replaced it: see postponed_cancels.rs.
@@ -134,14 +139,15 @@ claimed as (
            d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds,
            {owner_details} as owner_details)
 
--- 6. Return the state of the channel beside each lease, or alone if there is no lease.
+-- 5. Return the state of the channel beside each lease, or alone if there is no lease.
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
        {direct} and claimed.id is null and exists (select from due) as needs_turns,
        -- Without a standby or an ordering key, the commit need not wait for the disk. This is evaluated once.
        (select set_config('synchronous_commit', 'off', true)
          where current_setting('synchronous_standby_names') = ''
            and not exists (select from claimed c where c.ordering_key is not null))
-  from (select channel.has_lanes, channel.has_postponed, (select count(*) > 1 from due where due.is_single) as singles_left,
+  from (select channel.has_lanes, channel.has_postponed,
+               exists (select from due where due.is_single offset 1) as singles_left,
                case when current_setting('synchronous_standby_names') <> '' then pg_postmaster_start_time() end as server,
                case when not (channel.is_held or channel.has_lanes) then statement_timestamp() end as searched_at
           from channel

@@ -57,6 +57,33 @@ async fn explain_does_not_name_an_earlier_mail_that_is_passed() {
 }
 
 #[tokio::test]
+async fn a_claim_searches_for_earlier_mail_only_if_the_person_has_other_mail_pending() {
+    let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
+    let note_calls = "
+        create table public.searched (owner text);
+        alter function postrider.earlier_mail rename to search;
+        create function postrider.earlier_mail(
+            of_channel text, of_owner text, recorded timestamptz, lease interval, large integer, is_claim boolean
+        ) returns uuid language sql as $$
+            insert into public.searched values ($2);
+            select postrider.search($1, $2, $3, $4, $5, $6) $$";
+    sqlx::raw_sql(note_calls).execute(world.database.pool()).await.unwrap();
+
+    let [awaited, waiting] = [send(&world, "bob@rcpt.example").await, send(&world, "bob@rcpt.example").await];
+    set(&world, awaited, &format!("{LIMITED}, {NOT_DUE}")).await;
+    set(&world, waiting, LIMITED).await;
+    let [ended, alone] = [send(&world, "ada@rcpt.example").await, send(&world, "ada@rcpt.example").await];
+    set(&world, ended, "status = 'cancelled'").await;
+
+    let _subsystem = world.start().await;
+    eventually(SOON, "Ada's mail is sent", async || world.row(alone).await.status == "succeeded").await;
+    let searched = sqlx::query_scalar::<_, String>("select distinct owner from public.searched");
+    let waiting = world.row(waiting).await;
+    assert_eq!(searched.fetch_all(world.database.pool()).await.unwrap(), [waiting.owner]);
+    assert_eq!(waiting.attempts, 0);
+}
+
+#[tokio::test]
 async fn a_mail_passes_an_earlier_one_that_another_session_keeps_locked() {
     let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let (mut host, mut later) = (world.database.pool().begin().await.unwrap(), Vec::new());
