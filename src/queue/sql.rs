@@ -1,5 +1,5 @@
-//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql` and `go_on.sql` contain
-//! copies of the rules, and a test compares the copies with these pieces.
+//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql`, `find.sql` and
+//! `go_on.sql` contain copies of the rules, and a test compares the copies with these pieces.
 //!
 //! Each piece is a whole expression or subquery. It gets any parameter as an argument, so that a statement shows all of its own.
 //! [`plans`](super::connection::plans) explains the planner hints.
@@ -39,23 +39,6 @@ macro_rules! was_asked_to_wait {
     };
 }
 pub(super) use was_asked_to_wait;
-
-/// One row with the facts about a channel that each claim needs. The lane with the empty owner is the channel's own budget.
-/// Planner hint: the `order by` chooses the index `delivery_releases_of_keys`.
-macro_rules! channel_facts {
-    ($channel:literal) => {
-        concat! {
-            "(select exists (select from postrider.channels c where c.name = ", $channel, " and c.held_since is not null) as is_held,
-                     exists (select from postrider.delivery_lanes l where l.channel = ", $channel, " and l.owner > '')
-                         or exists (select from postrider.delivery_holds h where h.channel = ", $channel, ")
-                         or exists (select from postrider.owner_rates r where r.channel = ", $channel, ") as has_lanes,
-                     (select true from postrider.delivery_releases r
-                       where r.channel = ", $channel, " and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
-                         or exists (select from postrider.postponed_cancels) as has_postponed)"
-        }
-    };
-}
-pub(super) use channel_facts;
 
 /// Counts an owner's attempts in flight in all replicas. This needs a fixed limit for each owner, which marks them.
 /// Planner hint: `> false` and the `order by` choose the index `deliveries_in_lanes`.
@@ -201,8 +184,11 @@ pub(crate) use was_cancelled_by_postrider;
 fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
     let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/go_on.sql"));
+    let find = include_str!("owners/find.sql");
+    let channel_facts = find.split("\n\n").find_map(|part| part.split_once("with channel as")).map(|(_, facts)| facts);
     for (file, rule) in [
-        (claim, channel_facts!("$1")),
+        (claim, channel_facts.unwrap_or("find.sql reads the facts about the channel")),
+        (find, is_paced!("$1", "o.owner")),
         (claim, is_ready!("$1", "s.owner")),
         (claim, is_paced!("$1", "s.owner")),
         (outcome, is_paced!("$13", "n.owner")),

@@ -161,7 +161,10 @@ impl ClaimContext<'_> {
         let policy = &self.state.policy;
         let result = match statement {
             ClaimStatement::Find { from, rows, max_body_bytes } => {
-                StatementResult::Found(search::find_newest_due(connection, channel, from, rows, max_body_bytes).await?)
+                let has_lanes = self.state.with_scheduler(|scheduler, _| scheduler.channel_facts_mut().has_lanes);
+                let newest =
+                    search::find_newest_due(connection, channel, from, rows, max_body_bytes, has_lanes).await?;
+                StatementResult::Found(newest)
             }
             ClaimStatement::Sweep { after, max_body_bytes } => {
                 let (found, last) = search::sweep_owners(connection, channel, &after, max_body_bytes).await?;

@@ -3,43 +3,43 @@
 //! [`find_newest_due`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can hide other owners from
 //! that search. A [`sweep_owners`] then steps from owner to owner, at a cost that does not depend on the backlog's size.
 
+use std::sync::LazyLock;
+
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
+use sqlx::postgres::PgRow;
 use sqlx::{FromRow, PgConnection, Row};
 
 use crate::queue::rows::to_unsigned;
 use crate::queue::scheduler::{ChannelFacts, DueOwner, NewestDueOwners, QueuePosition, SEARCH_LIMIT};
-use crate::queue::sql::{channel_facts, is_paced, is_ready};
+use crate::queue::sql::{is_paced, is_ready};
 
+/// `find.sql` for a channel without lanes, and without a limit on bodies.
+static PLAIN_FIND_SQL: LazyLock<String> = LazyLock::new(|| format!(include_str!("find.sql"), in_full = false));
+static FULL_FIND_SQL: LazyLock<String> = LazyLock::new(|| format!(include_str!("find.sql"), in_full = true));
+
+/// Takes a second statement if the channel has lanes that the caller did not expect.
 pub(in crate::queue) async fn find_newest_due(
     connection: &mut PgConnection,
     channel: &ChannelName,
     from: QueuePosition,
     limit: usize,
     max_body_bytes: Option<i32>,
+    expects_lanes: bool,
 ) -> Result<NewestDueOwners, sqlx::Error> {
-    let newest = sqlx::query(concat! {
-        "with channel as materialized ", channel_facts!("$1"), "
-         select o.owner, o.first, o.last, o.seen, channel.has_lanes and ", is_paced!("$1", "o.owner"), ",
-                statement_timestamp(), channel.has_lanes, channel.has_postponed,
-                -- An idle channel reports a missing privilege too, before a delivery needs it.
-                exists (select from postrider.deliveries where false for update)
-           from channel
-           left join (select due.owner, min(due.ready_at) as first, max(due.created_at) as last, count(*)::integer as seen
-                        from (select d.owner, d.ready_at, d.created_at
-                                from postrider.deliveries d
-                               where d.channel = $1 and d.status = 'pending' and d.claimable
-                                 and (select not channel.is_held from channel)
-                                 and d.ready_at >= coalesce($2, '-infinity'::timestamptz)
-                                 and d.ready_at <= statement_timestamp() and d.due_at <= statement_timestamp()
-                                 and ($4::integer is null or (select octet_length(b.content) > $4 from postrider.bodies b
-                                                               where b.id = d.event_id) is not true)
-                               order by d.ready_at desc
-                               limit $3) due
-                       group by due.owner) o on true"
-    });
     let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-    let rows = newest.bind(channel.as_str()).bind(from).bind(limit).bind(max_body_bytes).fetch_all(connection).await?;
+    let find = |sql: &'static str| sqlx::query(sql).bind(channel.as_str()).bind(from).bind(limit).bind(max_body_bytes);
+
+    if !expects_lanes && max_body_bytes.is_none() {
+        let newest = read_newest_due(&find(&PLAIN_FIND_SQL).fetch_all(&mut *connection).await?)?;
+        if !newest.facts.has_lanes {
+            return Ok(newest);
+        }
+    }
+    read_newest_due(&find(&FULL_FIND_SQL).fetch_all(connection).await?)
+}
+
+fn read_newest_due(rows: &[PgRow]) -> Result<NewestDueOwners, sqlx::Error> {
     let beside = rows.first().ok_or(sqlx::Error::RowNotFound)?;
     let due_owner = |(owner, first_ready_at, last_recorded_at, seen, is_paced)| DueOwner {
         owner,

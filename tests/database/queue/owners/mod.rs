@@ -3,3 +3,4 @@
 mod counts;
 mod holds;
 pub mod lanes;
+mod search;
