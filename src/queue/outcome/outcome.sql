@@ -1,4 +1,4 @@
--- Writes outcomes.
+-- Writes outcomes. For a success, success.sql must store the same row.
 --
 -- $1 to $10: the outcomes, as columns   $11: the replica   $12: the maximum age
 update postrider.deliveries d

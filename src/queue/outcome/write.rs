@@ -1,5 +1,8 @@
 //! Runs `outcome.sql`, which writes outcomes. Each is written only if its claim token still holds the row.
 //!
+//! Most batches have only successes without an ordering key, and `success.sql` writes those at less cost. The choice
+//! is made for the whole batch, so a batch is always one statement, which stores all of its outcomes or none.
+//!
 //! If an outcome has an ordering key, `go_on.sql` extends the statement. The key's next delivery then takes one of three ways:
 //!
 //! - It is **handed over**: this statement claims it, for the slot of the delivery that has ended. The claimer must ask for the
@@ -78,6 +81,10 @@ pub(super) async fn write_outcomes(
     queue: &PgQueue,
     handover: Option<HandoverOptions<'_>>,
 ) -> Result<WriteResult, sqlx::Error> {
+    if outcomes.iter().all(|outcome| is_plain_success(outcome)) {
+        return write_successes(connection, outcomes, &queue.replica).await;
+    }
+
     let (ids, outcome_names, errors, took, codes) = outcome_columns(outcomes);
     let (relays, provider_message_ids) = receipt_columns(outcomes);
     let mut waits = Vec::with_capacity(outcomes.len());
@@ -128,6 +135,35 @@ pub(super) async fn write_outcomes(
         }
     }
     Ok(written)
+}
+
+/// Whether the outcome is a success that unblocks no key, and has no reason to store for why it needed no send.
+fn is_plain_success(outcome: &Ended<Effect>) -> bool {
+    outcome.verdict == Verdict::Succeeded
+        && !outcome.ordered
+        && outcome.effect.as_ref().and_then(Effect::why_not_sent).is_none()
+}
+
+async fn write_successes(
+    connection: &mut PgConnection,
+    outcomes: &[&Ended<Effect>],
+    replica: &str,
+) -> Result<WriteResult, sqlx::Error> {
+    let (ids, _, _, took, codes) = outcome_columns(outcomes);
+    let (relays, provider_message_ids) = receipt_columns(outcomes);
+    let tokens: Vec<Uuid> = sqlx::query_scalar(include_str!("success.sql"))
+        .bind(ids)
+        .bind(outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect::<Vec<_>>())
+        .bind(took)
+        .bind(codes)
+        .bind(relays)
+        .bind(provider_message_ids)
+        .bind(replica)
+        .fetch_all(connection)
+        .await?;
+
+    let statuses = tokens.into_iter().map(|token| (token, Status::Succeeded)).collect();
+    Ok(WriteResult { statuses, ..WriteResult::default() })
 }
 
 /// The deliveries, their outcome names in the history, their errors, milliseconds and codes.

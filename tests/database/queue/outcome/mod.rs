@@ -5,4 +5,5 @@ pub mod handover;
 mod history;
 mod locked;
 mod prepare;
+mod success;
 mod vectors;

@@ -1,0 +1,27 @@
+-- Writes successes. It stores the same rows as outcome.sql, but computes no retry, so PostgreSQL starts it much faster.
+--
+-- $1 to $6: the outcomes, as columns   $7: the replica
+update postrider.deliveries d
+   set status = 'succeeded',
+       status_since = statement_timestamp(),
+       earliest_retry_at = null,
+       claim_token = null,
+       last_error = null,
+       success_millis = o.took,
+       success_code = o.code,
+       relay = o.relay,
+       provider_message_id = o.provider_message_id,
+       history = case when d.history is not null
+                      then postrider.with_attempt(
+                          history => d.history, attempt => d.attempt, took => o.took, outcome => 'succeeded',
+                          replica => $7, error => null, code => o.code) end
+  -- In `from`, each `unnest` would first copy its values into a table of its own.
+  from (select pg_catalog.unnest($1::uuid[]) as id, pg_catalog.unnest($2::uuid[]) as token,
+               pg_catalog.unnest($3::integer[]) as took, pg_catalog.unnest($4::smallint[]) as code,
+               pg_catalog.unnest($5::text[]) as relay, pg_catalog.unnest($6::text[]) as provider_message_id
+         -- The limit on waits for rows, as in outcome.sql.
+         where pg_catalog.set_config('lock_timeout', '100ms', true) is not null) o
+ -- Planner hint: unlike a plain `=`, the array allows only a look-up for each outcome.
+ where d.id = any (array[o.id])
+   and d.claim_token = o.token -- the fence
+returning o.token
