@@ -1,5 +1,6 @@
 -- Refuses the arguments of send_mail from which no message can be made. Returns the fields of a template as they are stored.
--- No error repeats the content, because errors end up in logs.
+-- No error repeats the content, because errors end up in logs. The short way of send_mail skips this function, so a new rule may
+-- need a bound there.
 create or replace function postrider.check_mail_content(
     subject text, text text, html text, sender text, reply_to text, headers jsonb, template text, fields jsonb, language text,
     mime bytea, sealed bytea, attachments jsonb

@@ -42,6 +42,7 @@ declare
     own_key  text;
     metadata jsonb;
     message  jsonb;
+    body     bytea;
 begin
     if pg_collation_for(recipients) <> '"default"' then
         return postrider.send_mail(
@@ -104,7 +105,7 @@ begin
             begin
                 owner := md5('postrider account ' || lower(mailbox))::uuid;
             exception when others then
-                owner := postrider.mail_owner(null, mailbox);
+                owner := postrider.computed_md5(convert_to('postrider account ' || lower(mailbox), getdatabaseencoding()));
             end;
         else
             exit short_way when octet_length(account) not between 1 and 500;
@@ -118,13 +119,17 @@ begin
             message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
                                           'sealed', replace(encode(sealed, 'base64'), E'\n', ''));
         else
-            insert into postrider.bodies (id, deliveries, content) values (id, array[id], sealed);
+            body := sealed;
             message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
                                           'sealed', '', 'small', true, 'body', id);
         end if;
-        return array[postrider.record_one(
+        id := postrider.record_one(
             id, 'email', owner, coalesce(account, owner), 'account ' || owner,
-            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key)];
+            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key);
+        if body is not null then
+            insert into postrider.bodies (id, deliveries, content) values (id, array[id], body);
+        end if;
+        return array[id];
     end;
 
     return postrider.send_mail_in_full(

@@ -10,8 +10,7 @@ create or replace function postrider.send_webhook(
     reference   text default null
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
-    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
-    set plan_cache_mode = force_generic_plan
+    set enable_indexscan = on set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_variable
 declare
@@ -51,11 +50,13 @@ begin
         traceparent := postrider.read_traceparent(traceparent);
     end if;
 
+    -- All sessions lock the keys in the order of the ids. Planner hint: only webhook_endpoints_by_owner gives this order without a
+    -- sort. With `=`, the primary key would too. `using` spares a new connection the look-up of the default sort operator.
     for endpoint in
         select e.id, e.url, e.event_types, e.is_ordered
           from postrider.webhook_endpoints e
-         where e.owner = owner
-         order by e.id using < -- the order in which all sessions lock the keys; `using` saves a new connection a search
+         where e.owner between owner and owner
+         order by e.owner using <, e.id using <
     loop
         foreach pattern in array endpoint.event_types loop
             exit when pattern = any (array['*', type]);

@@ -8,7 +8,6 @@ create or replace function postrider.log_out(
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
-    set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_column
 declare
@@ -44,7 +43,7 @@ begin
                        'retry_400', nullif(c.logout_retry_400, false))), '{}'))) as payload
           from postrider_identity.oidc_clients c
          where c.backchannel_logout_uri is not null and c.id = coalesce(log_out.client, c.id)
-         order by c.id using < -- `using` saves a new connection a search
+         order by c.id using < -- `using` spares a new connection the look-up of the default sort operator
     loop
         -- One client's settings must not keep the session alive.
         if octet_length(told.id) not between 1 and 500 or octet_length(told.uri) > 8192 then
@@ -66,7 +65,7 @@ begin
     if cardinality(wanted) = 1 and greatest(octet_length(sub), octet_length(sid)) <= 500 then
         ids := array[postrider.record_one(one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null)];
     elsif wanted is not null then
-        -- The deliveries differ only in what the loop has checked, so the check of one stands for all. It also wakes the channel.
+        -- The deliveries differ only in their clients, which the loop has checked. So one check stands for all, and wakes the channel.
         one := wanted[1];
         checked := postrider.checked_delivery(one.channel, one.owner, one.destination, one.payload, one.subject);
         ids := postrider.record_deliveries(one.id, wanted);

@@ -5,8 +5,8 @@
 -- order chooses the index, as in last_unfinished_ordinal.
 --
 -- The deliveries that this transaction has cancelled stay in the index until it ends. So it notes the token of its last one in one of
--- 64 settings, and the next call with that key looks only there. The first call of a transaction notes nothing: most make no second
--- one, and before PostgreSQL 16, a session's first use of a setting costs as much as the insert.
+-- 64 settings, and the next call with that key looks only there. Under read committed, the first call notes nothing: most transactions make no
+-- second one, and before PostgreSQL 16, a session's first use of a setting costs as much as the insert.
 create or replace function postrider.cancel_replaced(of_channel text, of_key text) returns uuid
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off

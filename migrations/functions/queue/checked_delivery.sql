@@ -1,5 +1,6 @@
 -- Checks one delivery, wakes its channel at the commit, and returns it for record_deliveries. NewDelivery has the same checks in
 -- Rust, and tests/database/queue/same_rules.rs compares the two. A fan-out checks its first delivery and copies it.
+-- The short ways of log_out and log_out_client skip this function, so a new rule may need a bound there.
 create or replace function postrider.checked_delivery(
     channel       text,
     owner         text,

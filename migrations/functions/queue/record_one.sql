@@ -4,7 +4,7 @@
 --
 -- Its callers have fixed the search path and the collation, so it saves the time for both. Any role can call it with another path,
 -- and the session keeps what PL/pgSQL has compiled then. Statements are read anew when the path changes, but the types of variables
--- are not: declare none whose name a path could resolve.
+-- are not: so qualify the type of every variable, as in pg_catalog.uuid.
 create or replace function postrider.record_one(
     new_id uuid, of_channel text, of_owner text, of_subject text, to_destination text, new_payload jsonb, max_age interval,
     new_metadata jsonb, trace text, replaced_key text

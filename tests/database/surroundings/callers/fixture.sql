@@ -3,7 +3,7 @@ insert into postrider.channels (name, max_age, errors, declared_at) values ('let
 insert into postrider.replicas
 values ('one', '0', '{"email": {"offers": {"domains": ["id.example"], "template hello": ["name"]}}}', now(), now() + '1 day');
 insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
-select lpad(n::text, 32, '0')::uuid, coalesce(('{Acme,acme}'::text[])[n], n::text), 'https://hooks.example/' || n, '{user.*}', true
+select lpad(n::text, 32, '0')::uuid, coalesce(('{Acme,acme}'::text[])[n], 'a large customer'), 'https://hooks.example/' || n, '{user.*}', true
   from generate_series(1, 500) n;
 insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri)
 values ('Shop', 'Shop', 'https://shop.example/1'), ('shop', 'shop', 'https://shop.example/2');
