@@ -187,7 +187,7 @@ fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let find = include_str!("owners/find.sql");
     let channel_facts = find.split("\n\n").find_map(|part| part.split_once("with channel as")).map(|(_, facts)| facts);
     for (file, rule) in [
-        (claim, channel_facts.unwrap_or("find.sql reads the facts about the channel")),
+        (claim, channel_facts.expect("find.sql reads the facts about the channel")),
         (find, is_paced!("$1", "o.owner")),
         (claim, is_ready!("$1", "s.owner")),
         (claim, is_paced!("$1", "s.owner")),

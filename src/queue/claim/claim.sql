@@ -37,16 +37,17 @@ found as (
                        when {for_mail} and not $14 and (
                             select octet_length(b.content) > $13 from postrider.bodies b where b.id = d.event_id) then false
                        -- A mail waits if an earlier mail to the same person must go first. An expired mail does not, because it will only fail.
-                       -- Most people have no other mail, and the look-up for that costs a fraction of the call.
-                       -- Planner hint: the `order by` chooses the index deliveries_ready.
+                       -- Most people have no other mail. Checking that first costs a fraction of a call of earlier_mail.
+                       -- Planner hint: the `order by` chooses the index deliveries_ready. It reads from the end, because
+                       -- finished mail leaves dead entries at the front.
                        when {for_mail} and (
                             select true from postrider.deliveries other
                              where (other.status = 'pending' and (other.claimable or other.parked)) is true
                                and other.channel = $1 and other.owner collate "C" = d.owner and other.id <> d.id
-                             order by other.ready_at limit 1) is true
+                             order by other.ready_at desc limit 1) is true
                             and postrider.earlier_mail(
-                            of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval, large => $13,
-                            is_claim => true) is not null
+                                of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval,
+                                large => $13, is_claim => true) is not null
                             and (least(d.expires_at, (
                                  select a + c.max_age
                                    from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a, postrider.channels c
@@ -89,7 +90,8 @@ found as (
                for update skip locked) listed
      where {listed}),
 
--- 3. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them.
+-- 3. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them,
+-- and `ctid` breaks a tie.
 due as materialized (
     select f.ctid, f.ready_at, f.owner,
            f.is_suspect or ({for_mail} and (

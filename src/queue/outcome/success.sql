@@ -1,4 +1,5 @@
--- Writes successes. It stores the same rows as outcome.sql, but computes no retry, so PostgreSQL starts it much faster.
+-- Writes the successes of sends without an ordering key. It stores the same rows as outcome.sql, but computes no retry, so
+-- PostgreSQL starts it faster.
 --
 -- $1 to $6: the outcomes, as columns   $7: the replica
 update postrider.deliveries d

@@ -3,7 +3,8 @@
 -- $1: the channel   $2: the earliest position to read; null is the front   $3: the most deliveries to read
 -- $4: the bytes above which a body is skipped, or null
 --
--- The word in braces becomes true or false. If it is false, the plan leaves out $4 and the owners' lanes.
+-- The word in_full in braces becomes true or false. If it is false, the plan leaves out $4 and the owners' lanes. No owner is
+-- then paced, so the caller must repeat the search in full if the channel has lanes.
 
 -- The state of the channel, as claim.sql reads and explains it.
 with channel as materialized (
