@@ -56,6 +56,8 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
     "channels": [
         "apply_customer_hold",
         "built_in_fields",
+        "call_with_json",
+        "call_with_texts",
         "channel_of_bulk_mail",
         "check_customer_hold",
         "check_mail_attachments",

@@ -16,7 +16,32 @@ export interface Call<T> {
   statement: Statement;
   parameters: (string | null)[];
   read?(value: never): T;
+  kept?: Kept;
 }
+
+/** A call through `postrider.call_with_texts`, which keeps its plans. */
+interface Kept {
+  form: string;
+  /** Of each parameter in the form. They ascend from 1. */
+  positions: number[];
+}
+
+/** The forms of `call_with_texts` for each function, with their arguments in order. The cheapest comes first. */
+const FORMS: Record<string, Record<string, string>> = {
+  send_mail: {
+    mail: "recipients subject text html sender max_age",
+    "sealed mail": "recipients sealed max_age sender headers account reference",
+    "any mail":
+      "recipients sealed max_age dedup_key replace sender headers account reference traceparent " +
+      "subject text html template fields language mime reply_to attachments bulk delay",
+  },
+  send_webhook: { webhook: "owner type data delay traceparent reference" },
+  log_out_client: { "client logout": "client uri subject session algorithm traceparent" },
+  log_out: { logout: "subject session client traceparent" },
+};
+
+/** For these arguments, null differs from the default. `call_with_texts` cannot tell the two apart. */
+const WITH_OTHER_DEFAULT = ["delay", "bulk", "replace"];
 
 interface Tried<T> {
   value: T;
@@ -25,6 +50,23 @@ interface Tried<T> {
 
 /** Calls a function that returns one value. */
 export function valueCall<T>(name: string, all: Arguments): Call<T> {
+  if (WITH_OTHER_DEFAULT.some((argument) => all[argument]?.[1] === null)) {
+    return plainCall(name, all);
+  }
+
+  const given = Object.entries(all).filter(([, [, value]]) => value !== undefined);
+  for (const [form, names] of Object.entries(FORMS[name] ?? {})) {
+    const order = names.split(" ");
+    if (given.every(([argument]) => order.includes(argument))) {
+      given.sort(([one], [other]) => order.indexOf(one) - order.indexOf(other));
+      const positions = given.map(([argument]) => order.indexOf(argument) + 1);
+      return { ...plainCall<T>(name, Object.fromEntries(given)), kept: { form, positions } };
+    }
+  }
+  return plainCall(name, all);
+}
+
+function plainCall<T>(name: string, all: Arguments): Call<T> {
   const [call, parameters] = invocation(name, all);
   return { statement: (parameter) => `select to_jsonb(${call(parameter)})`, parameters };
 }
@@ -78,12 +120,11 @@ export async function run<T>(connection: Connection, call: Call<T>, transaction?
     const direct = statement((index) => `$${index + 1}::text`);
     return read(await json<never>(connection, direct, parameters));
   }
-  const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
-  const tried = `postrider.try_call($1::text, array[${array}]::text[])`;
-  const values = [statement((index) => `$1[${index + 1}]`), ...parameters];
+
+  const [tried, values] = call.kept ? triedKept(call, call.kept) : triedPlain(call);
   const unlessUndone = `select ${tried} where pg_xact_status($${values.length + 1}::text::xid8) <> 'aborted'`;
   const answer = await (transaction === undefined
-    ? json<Tried<never>>(connection, tried, values)
+    ? textFrom(connection, `select ${tried}::text as result`, values).then<Tried<never>>(JSON.parse)
     : json<Tried<never> | null>(connection, unlessUndone, [...values, transaction]));
   if (answer === null) {
     throw new Error("Nothing was recorded, because the transaction was rolled back. Await the call before it ends.");
@@ -92,6 +133,24 @@ export async function run<T>(connection: Connection, call: Call<T>, transaction?
     throw databaseError(answer.error.code, answer.error.message, answer.error.detail, answer.error.hint);
   }
   return read(answer.value);
+}
+
+/** The call of `try_call`, and its values. */
+function triedPlain({ statement, parameters }: Call<unknown>): [string, (string | null)[]] {
+  const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
+  const inner = statement((index) => `$1[${index + 1}]`);
+  return [`postrider.try_call($1::text, array[${array}]::text[])`, [inner, ...parameters]];
+}
+
+/** The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole statement there. */
+function triedKept({ statement, parameters }: Call<unknown>, { form, positions }: Kept): [string, (string | null)[]] {
+  const whole = statement((index) => `$1[${positions[index]}]`);
+  const short = `select postrider.call_with_texts('${form}', $1)`;
+
+  const marks = new Map(positions.map((position, index) => [position, `$${index + 3}`]));
+  const array = Array.from({ length: Math.max(...positions) }, (_, index) => marks.get(index + 1) ?? "null");
+  const chosen = "case when pg_catalog.to_regproc('postrider.call_with_texts') is null then $1 else $2 end";
+  return [`postrider.try_call(${chosen}, array[${array.join(", ")}])`, [whole, short, ...parameters]];
 }
 
 async function json<T>(connection: Connection, value: string, parameters: (string | null)[]): Promise<T> {

@@ -15,6 +15,40 @@ T = TypeVar("T")
 # The SQL type and the value of each argument.
 Arguments = Mapping[str, tuple[str, Any]]
 
+# The forms of `postrider.call_with_texts` for each function, with their arguments in order. The cheapest comes first.
+_FORMS = {
+    "send_mail": {
+        "mail": "recipients subject text html sender max_age",
+        "sealed mail": "recipients sealed max_age sender headers account reference",
+        "any mail": "recipients sealed max_age dedup_key replace sender headers account reference traceparent "
+        "subject text html template fields language mime reply_to attachments bulk delay",
+    },
+    "send_webhook": {"webhook": "owner type data delay traceparent reference"},
+    "log_out_client": {"client logout": "client uri subject session algorithm traceparent"},
+    "log_out": {"logout": "subject session client traceparent"},
+}
+
+
+@dataclass(frozen=True)
+class Kept:
+    """A call through `postrider.call_with_texts`, which keeps its plans."""
+
+    form: str
+    # Of each parameter in the form. They ascend from 1.
+    positions: list[int]
+
+    def sent(self, statement: str, parameters: list[str | None], placeholder: str) -> tuple[str, list[str | None]]:
+        """The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole `statement` there."""
+        whole = statement % tuple(f"$1[{position}]" for position in self.positions)
+        short = f"select postrider.call_with_texts('{self.form}', $1)"
+        values = [whole, short, *parameters]
+
+        old, new, *marks = (placeholder.format(index + 1) for index in range(len(values)))
+        mark_at = dict(zip(self.positions, marks, strict=True))
+        array = ", ".join(mark_at.get(index + 1, "null") for index in range(self.positions[-1]))
+        chosen = f"case when pg_catalog.to_regproc('postrider.call_with_texts') is null then {old} else {new} end"
+        return f"select postrider.try_call({chosen}, array[{array}])::text as result", values
+
 
 @dataclass(frozen=True)
 class Call(Generic[T]):
@@ -25,6 +59,7 @@ class Call(Generic[T]):
     read: Callable[[Any], T]
     # A mistake that was found before the database was asked. Only the driver can give it the right class.
     refusal: Refusal | None = None
+    kept: Kept | None = None
 
     def sent(self, placeholder: str, *, tried: bool) -> tuple[str, list[str | None]]:
         """The statement and the values for a driver. In `placeholder`, `{}` stands for a parameter's number.
@@ -34,6 +69,9 @@ class Call(Generic[T]):
         """
         if self.refusal is not None:
             raise self.refusal
+        if tried and self.kept is not None:
+            return self.kept.sent(self.statement, self.parameters, placeholder)
+
         count = len(self.parameters)
         # Not `::text`, because SQLAlchemy overlooks a parameter before a colon.
         marks = [f"cast({placeholder.format(index + 1)} as text)" for index in range(count + 1)]
@@ -55,8 +93,9 @@ class Call(Generic[T]):
 
 def value_of(function: str, read: Callable[[Any], T], /, **arguments: tuple[str, Any]) -> Call[T]:
     """Calls a function that returns one value. Each argument is its SQL type and its value."""
-    call, parameters = _invocation(function, arguments)
-    return Call(f"select to_jsonb({call})", parameters, read)
+    kept, ordered = _in_cheapest_form(function, _given(arguments))
+    call, parameters = _invocation(function, ordered)
+    return Call(f"select to_jsonb({call})", parameters, read, kept=kept)
 
 
 def rows_of(function: str, read: Callable[[Any], T], /, **arguments: tuple[str, Any]) -> Call[list[T]]:
@@ -80,10 +119,23 @@ def values_of(
     return Call(f"select jsonb_agg({call} order by c.nth) from {calls}", [*parameters, given], read)
 
 
-def _invocation(function: str, arguments: Arguments, further: Sequence[str] = ()) -> tuple[str, list[str | None]]:
+def _in_cheapest_form(function: str, given: Arguments) -> tuple[Kept | None, Arguments]:
+    """Finds the first form that has all these arguments, and returns them in its order."""
+    for form, names in _FORMS.get(function, {}).items():
+        position_of = {name: index + 1 for index, name in enumerate(names.split()) if name in given}
+        if len(position_of) == len(given):
+            return Kept(form, list(position_of.values())), {name: given[name] for name in position_of}
+    return None, given
+
+
+def _given(arguments: Arguments) -> Arguments:
     # An argument that is None is left out, so that the function's own default applies. One whose type ends in ! has no
     # default, so it is passed as null and the function says what is wrong.
-    given = {name: (kind, value) for name, (kind, value) in arguments.items() if value is not None or "!" in kind}
+    return {name: (kind, value) for name, (kind, value) in arguments.items() if value is not None or "!" in kind}
+
+
+def _invocation(function: str, arguments: Arguments, further: Sequence[str] = ()) -> tuple[str, list[str | None]]:
+    given = _given(arguments)
     named = [f"{name} => %s::text::{kind.rstrip('!')}" for name, (kind, _) in given.items()]
     parameters = [None if value is None else _as_text(kind.rstrip("!"), value) for kind, value in given.values()]
     return f"postrider.{function}({', '.join([*named, *further])})", parameters

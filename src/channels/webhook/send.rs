@@ -16,13 +16,17 @@ use crate::queue::{database_now, interval_text};
 /// The type of test messages.
 const TEST_EVENT_TYPE: &str = "postrider.test";
 
-const SEND_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+const SEND_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => case
+    when pg_catalog.to_regproc('postrider.call_with_json') is not null
+    then 'select postrider.call_with_json(''send_webhook'', $1)'
+    else '
     select case when postrider.send_webhook(
                          owner => m.owner, type => m.type, data => m.data::jsonb, delay => m.delay,
                          traceparent => m.traceparent, reference => m.reference) >= 0
                 then to_jsonb(postrider.last_delivery_ids()) end
       from json_to_record($1[1]::json) as m (
-               owner text, type text, data text, delay interval, traceparent text, reference text)')::pg_catalog.text as result";
+               owner text, type text, data text, delay interval, traceparent text, reference text)'
+    end)::pg_catalog.text as result";
 
 /// Records an event for each endpoint of `owner` that wants its type, in the caller's transaction. Returns how many
 /// there are. `event_type` is a name such as `invoice.paid`.

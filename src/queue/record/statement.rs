@@ -2,6 +2,10 @@
 //!
 //! The call runs inside `postrider.try_call`. Text is the only type that all drivers pass alike, and PostgreSQL copies the whole
 //! parameter array of `try_call` each time a statement refers to the array. So all arguments are passed as one JSON object.
+//!
+//! `try_call` plans its statement at each call. So the common calls give it only a short call of
+//! `postrider.call_with_json`, which keeps its plans. The schema of 0.10.0 lacks that function, and there they give it
+//! the whole statement.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,6 +4,7 @@ mod arguments;
 mod fixture;
 mod functions;
 mod going_back;
+mod kept_plans;
 mod migrations;
 mod new_field;
 mod overview;

@@ -10,6 +10,13 @@ export interface Call<T> {
     statement: Statement;
     parameters: (string | null)[];
     read?(value: never): T;
+    kept?: Kept;
+}
+/** A call through `postrider.call_with_texts`, which keeps its plans. */
+interface Kept {
+    form: string;
+    /** Of each parameter in the form. They ascend from 1. */
+    positions: number[];
 }
 /** Calls a function that returns one value. */
 export declare function valueCall<T>(name: string, all: Arguments): Call<T>;

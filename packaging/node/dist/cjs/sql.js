@@ -10,8 +10,37 @@ exports.toJson = toJson;
 exports.wellFormed = wellFormed;
 const drivers_js_1 = require("./drivers.js");
 const errors_js_1 = require("./errors.js");
+/** The forms of `call_with_texts` for each function, with their arguments in order. The cheapest comes first. */
+const FORMS = {
+    send_mail: {
+        mail: "recipients subject text html sender max_age",
+        "sealed mail": "recipients sealed max_age sender headers account reference",
+        "any mail": "recipients sealed max_age dedup_key replace sender headers account reference traceparent " +
+            "subject text html template fields language mime reply_to attachments bulk delay",
+    },
+    send_webhook: { webhook: "owner type data delay traceparent reference" },
+    log_out_client: { "client logout": "client uri subject session algorithm traceparent" },
+    log_out: { logout: "subject session client traceparent" },
+};
+/** For these arguments, null differs from the default. `call_with_texts` cannot tell the two apart. */
+const WITH_OTHER_DEFAULT = ["delay", "bulk", "replace"];
 /** Calls a function that returns one value. */
 function valueCall(name, all) {
+    if (WITH_OTHER_DEFAULT.some((argument) => all[argument]?.[1] === null)) {
+        return plainCall(name, all);
+    }
+    const given = Object.entries(all).filter(([, [, value]]) => value !== undefined);
+    for (const [form, names] of Object.entries(FORMS[name] ?? {})) {
+        const order = names.split(" ");
+        if (given.every(([argument]) => order.includes(argument))) {
+            given.sort(([one], [other]) => order.indexOf(one) - order.indexOf(other));
+            const positions = given.map(([argument]) => order.indexOf(argument) + 1);
+            return { ...plainCall(name, Object.fromEntries(given)), kept: { form, positions } };
+        }
+    }
+    return plainCall(name, all);
+}
+function plainCall(name, all) {
     const [call, parameters] = invocation(name, all);
     return { statement: (parameter) => `select to_jsonb(${call(parameter)})`, parameters };
 }
@@ -57,12 +86,10 @@ async function run(connection, call, transaction) {
         const direct = statement((index) => `$${index + 1}::text`);
         return read(await json(connection, direct, parameters));
     }
-    const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
-    const tried = `postrider.try_call($1::text, array[${array}]::text[])`;
-    const values = [statement((index) => `$1[${index + 1}]`), ...parameters];
+    const [tried, values] = call.kept ? triedKept(call, call.kept) : triedPlain(call);
     const unlessUndone = `select ${tried} where pg_xact_status($${values.length + 1}::text::xid8) <> 'aborted'`;
     const answer = await (transaction === undefined
-        ? json(connection, tried, values)
+        ? (0, drivers_js_1.textFrom)(connection, `select ${tried}::text as result`, values).then(JSON.parse)
         : json(connection, unlessUndone, [...values, transaction]));
     if (answer === null) {
         throw new Error("Nothing was recorded, because the transaction was rolled back. Await the call before it ends.");
@@ -71,6 +98,21 @@ async function run(connection, call, transaction) {
         throw (0, errors_js_1.databaseError)(answer.error.code, answer.error.message, answer.error.detail, answer.error.hint);
     }
     return read(answer.value);
+}
+/** The call of `try_call`, and its values. */
+function triedPlain({ statement, parameters }) {
+    const array = parameters.map((_, index) => `$${index + 2}::text`).join(", ");
+    const inner = statement((index) => `$1[${index + 1}]`);
+    return [`postrider.try_call($1::text, array[${array}]::text[])`, [inner, ...parameters]];
+}
+/** The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole statement there. */
+function triedKept({ statement, parameters }, { form, positions }) {
+    const whole = statement((index) => `$1[${positions[index]}]`);
+    const short = `select postrider.call_with_texts('${form}', $1)`;
+    const marks = new Map(positions.map((position, index) => [position, `$${index + 3}`]));
+    const array = Array.from({ length: Math.max(...positions) }, (_, index) => marks.get(index + 1) ?? "null");
+    const chosen = "case when pg_catalog.to_regproc('postrider.call_with_texts') is null then $1 else $2 end";
+    return [`postrider.try_call(${chosen}, array[${array.join(", ")}])`, [whole, short, ...parameters]];
 }
 async function json(connection, value, parameters) {
     return JSON.parse(await (0, drivers_js_1.textFrom)(connection, `select coalesce((${value})::text, 'null') as result`, parameters));

@@ -2,10 +2,12 @@
 
 import asyncio
 import base64
+import gzip
 import json
 import os
 from datetime import date, timedelta
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -17,11 +19,11 @@ import psycopg2.extras
 from django.db import DataError
 from django.db import connection as django_connection
 from django.test import SimpleTestCase, TestCase
-from postrider import AsyncRecorder, Erasure, Recorder, Result, SealError, SealKey
+from postrider import AsyncRecorder, Attachment, Erasure, Recorder, Result, SealError, SealKey
 from postrider.testing import recorded_mail, recorded_mail_async
 from psycopg.rows import dict_row
 from python_django import django_database
-from stage import SEAL_KEY, SHOWN_PATHS, VECTORS, printed
+from stage import ECHO, OLD_SCHEMA, SEAL_KEY, SHOWN_PATHS, VECTORS, printed
 
 KEY = SealKey.from_file(SEAL_KEY)
 MIME = b"From: post@shop.example\r\nSubject: Hi\r\n\r\n100% \\x00\r\n"
@@ -102,6 +104,47 @@ class Drivers(TestCase):
         changes += [recorder.put_group(3, "staff"), recorder.put_member(3, 7), recorder.remove_member(3, 7)]
         changes += [recorder.remove_group(3), recorder.remove_account(7), recorder.remove_account(7)]
         self.assertEqual(changes, [True, False, True, True, True, True, True, True, False])
+
+    def test_a_kept_plan_passes_the_same_arguments_as_the_whole_statement(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+        recorder = Recorder(connection, seal_key=KEY)
+        clear = {"subject": "s", "text": "t", "html": "h", "sender": "a@b.test", "max_age": 1, "seal": False}
+        sealed = {"mime": MIME, "sender": "a@b.test", "max_age": 1, "account": 2, "reference": "r"}
+        rest = {"dedup_key": "d", "replace": True, "traceparent": "p", "delay": 3}
+        content = {"template": "invite", "fields": {"f": 4}, "language": "de", "reply_to": "c@d.test"}
+        content |= {"headers": {"X-A": "b"}, "attachments": [Attachment("a.txt", b"a", "text/plain")]}
+        mails = [{"seal": False}, {"mime": MIME}, clear, sealed, sealed | rest, clear | {"bulk": True}]
+        mails.append(clear | sealed | rest | content)
+        calls = [partial(recorder.send_mail, "ada@club.test", **mail) for mail in mails] + [
+            partial(recorder.send_webhook, 42, "a.b", None),
+            partial(recorder.send_webhook, 42, "a.b", [], delay=3, traceparent="p", reference="r"),
+            partial(recorder.log_out, None, session="s"),
+            partial(recorder.log_out, 7, session="s", client="c", traceparent="p"),
+            partial(recorder.log_out_client, "c", "u", 7, session="s", algorithm="a", traceparent="p"),
+        ]
+
+        def echo(call: Any, is_kept: str) -> str:
+            with self.assertRaises(psycopg.errors.RaiseException) as refused:
+                call()
+            self.assertEqual(refused.exception.diag.message_hint, is_kept)
+            return refused.exception.diag.message_primary
+
+        connection.execute(ECHO.read_text())
+        kept = [echo(call, "t") for call in calls]
+        connection.execute("drop function postrider.call_with_texts")
+        self.assertEqual(kept, [echo(call, "f") for call in calls])
+
+    def test_the_common_calls_work_before_the_database_is_migrated(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+        connection.execute("drop schema postrider, postrider_identity cascade")
+        connection.execute(gzip.decompress(OLD_SCHEMA.read_bytes()))
+        recorder = Recorder(connection, seal_key=KEY)
+
+        self.assertRaises(psycopg.errors.InvalidParameterValue, recorder.send_mail, "eve", mime=MIME)
+        ids = recorder.send_mail("ada@club.test", subject="a", text="b", max_age=300)
+        ids.append(recorder.log_out_client("own", "https://127.0.0.1:9/", 7))
+        self.assertCountEqual([result.channel for result in recorder.results(ids)], ["email", "backchannel_logout"])
+        self.assertEqual((recorder.send_webhook("nobody", "a.b", {}), recorder.log_out(7, client="nobody")), (0, 0))
 
     async def test_an_asynchronous_connection_records_too(self) -> None:
         async with await psycopg.AsyncConnection.connect(django_database().url) as connection:

@@ -27,6 +27,9 @@ ROOT = HERE.parents[3]
 VECTORS = ROOT / "tests/data/sealed_mail.json"
 VERDICTS = ROOT / "tests/data/mail_verdicts.json"
 SHOWN_PATHS = ROOT / "tests/data/shown_paths.json"
+ECHO = HERE / "echo.sql"
+# The last schema without `call_with_texts`.
+OLD_SCHEMA = ROOT / "tests/data/releases/0.10.0.sql.gz"
 PROGRAM = os.environ.get("TEST_PROGRAM", "")
 ROOTS = os.environ.get("TEST_ROOTS", "")
 # The tests' own flit and TypeScript build the packages.

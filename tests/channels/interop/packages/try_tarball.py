@@ -21,8 +21,10 @@ from joserfc import jwk, jwt
 
 sys.dont_write_bytecode = True
 from stage import (  # noqa: E402
+    ECHO,
     HERE,
     LOOPBACK,
+    OLD_SCHEMA,
     PROGRAM,
     REPLICA,
     ROOT,
@@ -123,6 +125,7 @@ class Drivers(unittest.TestCase):
     def test_the_recorder_and_the_seal_pass_their_tests(self) -> None:
         postrider.add_receivers()
         cases = {"TEST_SHOWN_PATHS": str(SHOWN_PATHS), "TEST_UNPADDED": str(ROOT / "tests/data/unpadded_keys.json")}
+        cases |= {"TEST_ECHO": str(ECHO), "TEST_OLD_SCHEMA": str(OLD_SCHEMA)}
         run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS), **cases)
 
 

@@ -63,6 +63,8 @@ select postrider.forget_bodies(array[postrider.new_id()]), postrider.release_bod
 select postrider.send_email('Ida@rcpt.example'::label, 'address_added', '{"handle": "ida", "page": "https://id.example", "at": "2026-07-01 12:00Z"}')
 select postrider.log_out('Ida'::label, 's1', 'shop'::label)
 select postrider.log_out_client('Shop'::label, 'http://[::1]/out'::label, 'Ida')
+select postrider.try_call('select postrider.call_with_texts(''webhook'', $1)', array['Acme'::label::text, 'user.added', '{}'])
+select postrider.try_call('select postrider.call_with_json(''log_out'', $1)', array['{"subject": "Ida"}'::label::text])
 select postrider.put_account('Ida'::label, 'Ida'::label, 'Ida@rcpt.example'::label, language => 'de_CH'::label)
 select postrider.put_account('ida'::label, 'ida'::label, 'ida@rcpt.example'::label)
 select postrider.tell_streams('session-revoked'::label, 'Ida'::label, '{"by": "admin"}', 's1')

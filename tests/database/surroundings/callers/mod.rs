@@ -11,7 +11,7 @@
 //! A function that is one expression needs neither if it is written as `language sql … return`. PostgreSQL then resolves its
 //! names and collations when it is created, and puts the expression in the place of each call.
 //!
-//! Two functions on a login's way do without both, to save time. The head of `record_one.sql` has their rule.
+//! Four functions on a login's way do without both, to save time. The head of `record_one.sql` has their rule.
 
 use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -30,6 +30,8 @@ const MOST_ROWS_READ: i64 = 100;
 const READ_MORE: [&str; 4] = [".deliveries_of(", ".purge_account(", ".erase(", ".erase_accounts("];
 /// These need the settings of their callers, so `calls.sql` uses them only through those.
 const INNER: [&str; 3] = ["periods", "record_one", "record_webhooks"];
+/// These run only inside functions that have fixed the search path and the collation.
+const WITHOUT_OWN_PATH: [&str; 4] = ["call_with_json", "call_with_texts", "record_one", "record_webhooks"];
 const MISTAKES: usize = 5;
 
 /// Makes md5 an error, as it is on a server in FIPS mode.
@@ -195,13 +197,12 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
             where {OURS} and p.prosqlbody is null and rule.is_kept is not true
             order by 1"#
     );
-    let exceptions = [
-        "record_one must begin with the check of its collation",
-        "record_one needs set search_path",
-        "record_webhooks must begin with the check of its collation",
-        "record_webhooks needs set search_path",
-    ];
-    assert_eq!(texts(connection, &lacking).await.unwrap(), exceptions);
+    let exceptions = WITHOUT_OWN_PATH.map(|name| {
+        [format!("{name} must begin with the check of its collation"), format!("{name} needs set search_path")]
+    });
+    assert_eq!(texts(connection, &lacking).await.unwrap(), exceptions.concat());
+    let definers = format!("select proname::text from pg_proc p where {OURS} and prosecdef and proconfig is null");
+    assert_eq!(texts(connection, &definers).await.unwrap(), [""; 0]);
 }
 
 /// Ids are stored, so they must be the same on every server and in every release.

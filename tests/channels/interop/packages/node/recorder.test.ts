@@ -5,6 +5,7 @@ import crypto from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { after, mock, test } from "node:test";
+import { gunzipSync } from "node:zlib";
 import { Client, Pool, type PoolClient } from "pg";
 import postgres from "postgres";
 import { type Connection, type Mail, Recorder, SealKey } from "postrider";
@@ -114,6 +115,70 @@ test("every call takes the values of JavaScript on raw queries like Prisma's", (
   rolledBack((client) => {
     const $queryRawUnsafe = async (query: string, ...values: unknown[]) => (await client.query(query, values)).rows;
     return recordEverything({ $queryRawUnsafe }, $queryRawUnsafe);
+  }));
+
+test("a kept plan passes the same arguments as the whole statement, also an explicit null", () =>
+  rolledBack(async (client) => {
+    const own = recorder.on(client);
+    const to = "ada@club.test";
+    const clear = { subject: "s", text: "t", html: "h", sender: "a@b.test", maxAge: 1, seal: false };
+    const sealed = { mime: MIME, sender: "a@b.test", maxAge: 1, account: 2, reference: "r" };
+    const rest = { dedupKey: "d", replace: true, traceparent: "p", delay: 3 };
+    const template = { template: "invite", fields: { f: 4 }, language: "de" };
+    const extras = { replyTo: "c@d.test", headers: { "X-A": "b" }, attachments: [{ filename: "a", content: MIME }] };
+    const all = { ...clear, ...sealed, ...rest, ...template, ...extras };
+    const mails = [
+      { seal: false },
+      { mime: MIME },
+      clear,
+      sealed,
+      { ...sealed, ...rest },
+      { ...clear, bulk: true },
+      all,
+    ];
+    const calls = [
+      ...mails.map((mail) => () => own.sendMail({ to, ...mail })),
+      () => own.sendMail({ to, ...clear, sender: null as never }),
+      () => own.sendWebhook({ owner: 42, type: "a.b", data: null }),
+      () => own.sendWebhook({ owner: 42, type: "a.b", data: [], delay: 3, traceparent: "p", reference: "r" }),
+      () => own.logOut({ session: "s" }),
+      () => own.logOut({ subject: 7, session: "s", client: "c", traceparent: "p" }),
+      () => own.logOutClient({ client: "c", uri: "u", subject: 7, session: "s", algorithm: "a", traceparent: "p" }),
+    ];
+    const withNull = ["delay", "bulk", "replace"].map((name) => () => own.sendMail({ to, ...clear, [name]: null }));
+    const echo = (call: () => Promise<unknown>) =>
+      call().then(
+        () => assert.fail("the call was not refused"),
+        ({ message, hint }: { message: string; hint: string }) => ({ message, hint }),
+      );
+    const echoes = (each: (() => Promise<unknown>)[]) => Promise.all(each.map(echo));
+
+    await client.query(readFileSync(process.env.TEST_ECHO as string, "utf8"));
+    const kept = await echoes(calls);
+    const nulls = await echoes(withNull);
+    await client.query("drop function postrider.call_with_texts");
+
+    const whole = await echoes(calls);
+    assert.deepEqual(new Set(whole.map(({ hint }) => hint)), new Set(["f"]));
+    assert.deepEqual(
+      kept,
+      whole.map(({ message }) => ({ message, hint: "t" })),
+    );
+    assert.deepEqual(nulls, await echoes(withNull));
+  }));
+
+test("the common calls work before the database is migrated", () =>
+  rolledBack(async (client) => {
+    await client.query("drop schema postrider, postrider_identity cascade");
+    await client.query(gunzipSync(readFileSync(process.env.TEST_OLD_SCHEMA as string)).toString());
+    const own = recorder.on(client);
+
+    await assert.rejects(own.sendMail({ to: "eve", mime: MIME }), { code: "22023" });
+    const ids = await own.sendMail({ to: "ada@club.test", subject: "a", text: "b", maxAge: 300 });
+    ids.push(await own.logOutClient({ client: "own", uri: "https://127.0.0.1:9/", subject: 7 }));
+    assert.deepEqual((await own.results(ids)).map(({ channel }) => channel).sort(), ["backchannel_logout", "email"]);
+    assert.equal(await own.sendWebhook({ owner: "nobody", type: "a.b", data: {} }), 0);
+    assert.equal(await own.logOut({ subject: 7, client: "nobody" }), 0);
   }));
 
 test("a mistake records nothing and says what to do", async () => {
