@@ -2294,7 +2294,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2328,7 +2328,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2421,7 +2421,7 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
@@ -2437,7 +2437,7 @@ begin
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
 if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 20 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods'] from postrider.compatibility where queue_functions = 0);
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2477,7 +2477,8 @@ execute $text$-- Cancels the pending deliveries with a dedup key, because a newe
 -- order chooses the index, as in last_unfinished_ordinal.
 --
 -- The deliveries that this transaction has cancelled stay in the index until it ends. So it notes the token of its last one in one of
--- 64 settings, and the next call with that key looks only there.
+-- 64 settings, and the next call with that key looks only there. Under read committed, the first call notes nothing: most transactions make no
+-- second one, and before PostgreSQL 16, a session's first use of a setting costs as much as the insert.
 create or replace function postrider.cancel_replaced(of_channel text, of_key text) returns uuid
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -2510,7 +2511,9 @@ begin
     -- Logins with the same key take turns, so that each sees the delivery of the one before. No operator takes this lock. The
     -- server has room for few locks, so a transaction with many keys relies on the token below.
     elsif locks < 32 and not has_snapshot then
-        perform pg_advisory_xact_lock(hash), set_config('postrider.replaced_keys', (locks + 1)::text, true);
+        -- `perform` would run a whole query.
+        is_free := pg_advisory_xact_lock(hash) is null;
+        is_free := set_config('postrider.replaced_keys', (locks + 1)::text, true) is null;
     end if;
     for older in
         select d.id, d.dedup_after from postrider.deliveries d
@@ -2539,7 +2542,9 @@ begin
     -- Two hosts that see the same deliveries choose the same token. So the second waits for the first, and then cancels its
     -- delivery, unless a snapshot hides that one. With the token of a locked row, the insert would wait for that lock.
     own := case when has_snapshot or newest = any (taken) then gen_random_uuid() else newest end;
-    note := set_config(note, hash || ' ' || own, true);
+    if locks > 0 or has_snapshot then
+        note := set_config(note, hash || ' ' || own, true);
+    end if;
     return own;
 end
 $$;
@@ -2634,6 +2639,7 @@ $text$;
 
 execute $text$-- Checks one delivery, wakes its channel at the commit, and returns it for record_deliveries. NewDelivery has the same checks in
 -- Rust, and tests/database/queue/same_rules.rs compares the two. A fan-out checks its first delivery and copies it.
+-- The short ways of log_out and log_out_client skip this function, so a new rule may need a bound there.
 create or replace function postrider.checked_delivery(
     channel       text,
     owner         text,
@@ -3264,7 +3270,7 @@ end
 $$;
 $text$;
 
-execute $text$-- Inserts deliveries: the only function that does, for Rust and for SQL. The caller has checked the values, and needs the
+execute $text$-- Inserts deliveries, for Rust and for SQL. Only record_one inserts too. The caller has checked the values, and needs the
 -- privileges on the tables. Returns an id for each one. If a waiting delivery has the same dedup key, it is the id of that one,
 -- unless the new one `replaces` it.
 --
@@ -3308,7 +3314,7 @@ begin
     utc_now := statement_timestamp() at time zone 'UTC';
     ids := '{}';
     foreach one in array wanted loop
-        ids := ids || one.id;
+        ids := array_append(ids, one.id);
         has_order := has_order or one.ordering_key is not null;
         has_dedup := has_dedup or one.dedup_key is not null;
     end loop;
@@ -3403,6 +3409,60 @@ begin
     one := postrider.checked_delivery(
         channel, owner, destination, payload, subject, ordering_key, dedup_key, delay, max_age, metadata, traceparent);
     return (postrider.record_deliveries(coalesce(event_id, one.id), array[one]))[1];
+end
+$$;
+$text$;
+
+execute $text$-- Inserts one delivery that is due now and has no ordering key, and wakes its channel at the commit. It does in one statement what
+-- schedule and record_deliveries do for such a delivery. With `replaced_key`, the delivery replaces those with that dedup key.
+-- The caller has checked the values and the channel, and needs the privileges on the tables.
+--
+-- Its callers have fixed the search path and the collation, so it saves the time for both. Any role can call it with another path,
+-- and the session keeps what PL/pgSQL has compiled then. Statements are read anew when the path changes, but the types of variables
+-- are not: so qualify the type of every variable, as in pg_catalog.uuid.
+create or replace function postrider.record_one(
+    new_id uuid, of_channel text, of_owner text, of_subject text, to_destination text, new_payload jsonb, max_age interval,
+    new_metadata jsonb, trace text, replaced_key text
+) returns uuid
+    language plpgsql volatile
+as $$
+declare
+    expires pg_catalog.timestamptz;
+    watched pg_catalog.bool;
+    token   pg_catalog.uuid;
+begin
+    if max_age is not null then
+        -- In the caller's time zone, a day may not have 24 hours.
+        expires := (statement_timestamp() at time zone 'UTC' + max_age) at time zone 'UTC';
+    end if;
+
+    if replaced_key is null then
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+        values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+                new_metadata, trace)
+     returning (select c.watched_until > statement_timestamp() + interval '1 second'
+                  from postrider.channels c where c.name = of_channel) into watched;
+    else
+        loop
+            token := postrider.cancel_replaced(of_channel, replaced_key);
+            insert into postrider.deliveries
+                   (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
+                    dedup_key, dedup_after)
+            values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+                    new_metadata, trace, replaced_key, token)
+                on conflict do nothing
+         returning (select c.watched_until > statement_timestamp() + interval '1 second'
+                      from postrider.channels c where c.name = of_channel) into watched;
+            -- Another host may have committed a delivery with this key just now. The next round cancels it.
+            exit when found;
+        end loop;
+    end if;
+
+    if watched is not true then
+        watched := postrider.wake_channel(of_channel);
+    end if;
+    return new_id;
 end
 $$;
 $text$;
@@ -3546,11 +3606,8 @@ begin
         return (statement_timestamp() at time zone 'UTC' + delay) at time zone 'UTC';
     end if;
     -- Transactions that notify commit one after another, so a busy channel is watched instead. They also cannot be prepared.
-    -- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.
     if watched is not true then
-        if (current_setting('postrider.notify', true) ~* '^ *(off?|no?|0|f|fa|fal|false?) *$') is not true then
-            perform pg_notify('postrider_wake', of_channel);
-        end if;
+        watched := postrider.wake_channel(of_channel);
     end if;
     return statement_timestamp();
 end
@@ -3689,6 +3746,106 @@ end
 $$;
 $text$;
 
+execute $text$-- Makes a common call for Rust's `Statement`, and returns the ids of the deliveries. `given` has one JSON object with
+-- all arguments. call_with_texts says why these functions exist, and why they set no search path.
+create or replace function postrider.call_with_json(function text, given text[]) returns jsonb
+    language plpgsql volatile
+as $$
+declare
+    ids pg_catalog.jsonb;
+begin
+    if function = 'send_mail' then
+        select to_jsonb(postrider.send_mail(
+                   recipients => m.recipients, subject => m.subject, text => m.text, html => m.html, sender => m.sender,
+                   reply_to => m.reply_to, headers => m.headers, template => m.template, fields => m.fields,
+                   language => m.language, mime => decode(m.mime, 'base64'), sealed => decode(m.sealed, 'base64'),
+                   max_age => m.max_age, dedup_key => m.dedup_key, account => m.account, delay => m.delay,
+                   traceparent => m.traceparent, attachments => m.attachments, bulk => m.bulk, replace => m.replace,
+                   reference => m.reference))
+          into ids
+          from json_to_record(given[1]::json) as m (
+                   recipients text[], subject text, text text, html text, sender text, reply_to text, headers jsonb,
+                   template text, fields jsonb, language text, mime text, sealed text, max_age interval, dedup_key text,
+                   account text, delay interval, traceparent text, attachments jsonb, bulk boolean, replace boolean,
+                   reference text);
+    elsif function = 'send_webhook' then
+        select case when postrider.send_webhook(
+                             owner => m.owner, type => m.type, data => m.data::jsonb, delay => m.delay,
+                             traceparent => m.traceparent, reference => m.reference) >= 0
+                    then to_jsonb(postrider.last_delivery_ids()) end
+          into ids
+          from json_to_record(given[1]::json) as m (
+                   owner text, type text, data text, delay interval, traceparent text, reference text);
+    elsif function = 'log_out_client' then
+        select jsonb_build_array(postrider.log_out_client(
+                   client => m.client, uri => m.uri, subject => m.subject, session => m.session,
+                   algorithm => m.algorithm, traceparent => m.traceparent))
+          into ids
+          from json_to_record(given[1]::json) as m (
+                   client text, uri text, subject text, session text, algorithm text, traceparent text);
+    elsif function = 'log_out' then
+        select case when postrider.log_out(
+                             subject => m.subject, session => m.session, client => m.client,
+                             traceparent => m.traceparent) >= 0
+                    then to_jsonb(postrider.last_delivery_ids()) end
+          into ids
+          from json_to_record(given[1]::json) as m (subject text, session text, client text, traceparent text);
+    else
+        raise exception 'postrider: call_with_json cannot call %', function using errcode = 'invalid_parameter_value';
+    end if;
+    return ids;
+end
+$$;
+$text$;
+
+execute $text$-- Makes a common call for the packages for Python and Node.js, and returns its result. try_call plans its statement at
+-- each call, which is costly for a function with many defaults. The statements here keep their plans.
+--
+-- `given` has the arguments as texts. Null, or the end of the array, means the default. Each argument that a statement
+-- names costs time, so common mail has short forms. Released packages rely on each form, so never change one. A new
+-- form needs a new function, because the packages only ask whether this one exists.
+--
+-- It runs inside try_call, which has fixed the search path and the collation, and it has only its caller's privileges.
+-- PostgreSQL checks those once in each transaction, so a `set role` after the first call counts from the next
+-- transaction on.
+create or replace function postrider.call_with_texts(form text, given text[]) returns jsonb
+    language plpgsql volatile
+as $$
+begin
+    if form = 'mail' then
+        return to_jsonb(postrider.send_mail(
+            recipients => given[1]::text[], subject => given[2], text => given[3], html => given[4], sender => given[5],
+            max_age => given[6]::interval));
+    elsif form = 'sealed mail' then
+        return to_jsonb(postrider.send_mail(
+            recipients => given[1]::text[], sealed => given[2]::bytea, max_age => given[3]::interval,
+            sender => given[4], headers => given[5]::jsonb, account => given[6], reference => given[7]));
+    elsif form = 'webhook' then
+        return to_jsonb(postrider.send_webhook(
+            owner => given[1], type => given[2], data => given[3]::jsonb,
+            delay => coalesce(given[4]::interval, interval '0'), traceparent => given[5], reference => given[6]));
+    elsif form = 'client logout' then
+        return to_jsonb(postrider.log_out_client(
+            client => given[1], uri => given[2], subject => given[3], session => given[4], algorithm => given[5],
+            traceparent => given[6]));
+    elsif form = 'logout' then
+        return to_jsonb(postrider.log_out(
+            subject => given[1], session => given[2], client => given[3], traceparent => given[4]));
+    elsif form = 'any mail' then
+        return to_jsonb(postrider.send_mail(
+            recipients => given[1]::text[], sealed => given[2]::bytea, max_age => given[3]::interval,
+            dedup_key => given[4], replace => coalesce(given[5]::boolean, false), sender => given[6],
+            headers => given[7]::jsonb, account => given[8], reference => given[9], traceparent => given[10],
+            subject => given[11], text => given[12], html => given[13], template => given[14],
+            fields => given[15]::jsonb, language => given[16], mime => given[17]::bytea, reply_to => given[18],
+            attachments => given[19]::jsonb, bulk => coalesce(given[20]::boolean, false),
+            delay => coalesce(given[21]::interval, interval '0')));
+    end if;
+    raise exception 'postrider: call_with_texts has no form %', form using errcode = 'invalid_parameter_value';
+end
+$$;
+$text$;
+
 execute $text$-- The channel that sends bulk mail. That is `announcement`, unless the running replicas could
 -- send a mail only in `email`: hosts in Rust that did not give both channels the same mailer.
 create or replace function postrider.channel_of_bulk_mail() returns text
@@ -3810,7 +3967,8 @@ $$;
 $text$;
 
 execute $text$-- Refuses the arguments of send_mail from which no message can be made. Returns the fields of a template as they are stored.
--- No error repeats the content, because errors end up in logs.
+-- No error repeats the content, because errors end up in logs. The short way of send_mail skips this function, so a new rule may
+-- need a bound there.
 create or replace function postrider.check_mail_content(
     subject text, text text, html text, sender text, reply_to text, headers jsonb, template text, fields jsonb, language text,
     mime bytea, sealed bytea, attachments jsonb
@@ -4546,6 +4704,8 @@ $text$;
 
 execute $text$-- Tells one client, which need not be registered, that a subject or one of its sessions has ended. Returns the id of the
 -- delivery. The caller chooses where a signed token goes, so grant this function with care.
+--
+-- A plain https URL takes a short way, as in send_mail.
 create or replace function postrider.log_out_client(
     client      text,
     uri         text,
@@ -4555,17 +4715,45 @@ create or replace function postrider.log_out_client(
     traceparent text default null
 ) returns uuid
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
-    set standard_conforming_strings = on
+    set plan_cache_mode = force_generic_plan
+as $$
+begin
+    if pg_collation_for(client) <> '"default"' then
+        return postrider.log_out_client(client collate "default", uri, subject, session, algorithm, traceparent);
+    end if;
+
+    if client is not null and coalesce(subject, session) is not null
+       and least(octet_length(client), octet_length(subject), octet_length(session)) > 0
+       and greatest(octet_length(client), octet_length(subject), octet_length(session), octet_length(uri)) <= 500
+       and (algorithm is null or algorithm in ('ES256', 'RS256', 'EdDSA'))
+       and uri ~ '^https://[A-Za-z0-9.-]+(?::[1-9][0-9]?[0-9]?[0-9]?)?(?:/[!$-;=?-Z_a-z~]*)?$' then
+        return postrider.record_one(
+            postrider.new_id(), 'backchannel_logout', client, coalesce(subject, session), uri,
+            jsonb_strip_nulls(jsonb_object('{client_id,sub,sid,algorithm}', array[client, subject, session, coalesce(algorithm, 'ES256')])),
+            null, null, postrider.read_traceparent(traceparent), null);
+    end if;
+
+    return postrider.log_out_client_in_full(client, uri, subject, session, algorithm, traceparent);
+end
+$$;
+$text$;
+
+execute $text$-- The full way of log_out_client: it takes every call, and has all the refusals. The caller needs the privileges on the tables.
+create or replace function postrider.log_out_client_in_full(
+    client text, uri text, subject text, session text, algorithm text, traceparent text
+) returns uuid
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set standard_conforming_strings = on
 as $$
 declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub     text := nullif(subject, '');
     sid     text := nullif(session, '');
     signing text := coalesce(nullif(algorithm, ''), 'ES256');
+    one     postrider.new_delivery;
     new_id  uuid;
 begin
     if pg_collation_for(client) <> '"default"' then
-        return postrider.log_out_client(client collate "default", uri, subject, session, algorithm, traceparent);
+        return postrider.log_out_client_in_full(client collate "default", uri, subject, session, algorithm, traceparent);
     end if;
     if coalesce(client, '') = '' or coalesce(sub, sid) is null then
         raise exception 'postrider: log_out_client needs a client, and a subject, a session or both'
@@ -4580,10 +4768,11 @@ begin
         raise exception 'postrider: cannot sign a logout token with %', signing
             using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
     end if;
-    new_id := postrider.record_delivery(
+    one := postrider.checked_delivery(
         'backchannel_logout', client, uri,
-        jsonb_strip_nulls(jsonb_build_object('client_id', client, 'sub', sub, 'sid', sid, 'algorithm', signing)),
+        jsonb_strip_nulls(jsonb_object('{client_id,sub,sid,algorithm}', array[client, sub, sid, signing])),
         subject => coalesce(sub, sid), traceparent => traceparent);
+    new_id := (postrider.record_deliveries(one.id, array[one]))[1];
     -- No sender takes such a URI. An error would keep the session alive because of one client's settings, so the delivery
     -- fails at once instead. The sender judges the address, because its settings say which networks are open.
     if uri collate "C" !~* '^(https://([^][/?#@:\\]+|\[[0-9a-f:.]+\])|http://(([a-z0-9_-]+[.])*localhost[.]?|127[.][0-9.]+|\[::1\]))(:[0-9]*)?([/?][^#\\]*)?$'
@@ -4813,8 +5002,46 @@ end
 $$;
 $text$;
 
+execute $text$-- The full way of send_webhook: records a message for each of a customer's endpoints, in their order, and returns the ids.
+-- The caller has checked the message, and needs the privileges on the tables. Like record_one, it fixes no search path.
+create or replace function postrider.record_webhooks(
+    customer text, endpoints text[], urls text[], are_ordered boolean[], message jsonb, delay interval, labels jsonb, traceparent text
+) returns uuid[]
+    language plpgsql volatile
+as $$
+#variable_conflict use_variable
+declare
+    event_id pg_catalog.uuid := postrider.new_id();
+    next_id  pg_catalog.uuid := event_id;
+    wanted   postrider.new_delivery[];
+    ids      pg_catalog.uuid[];
+begin
+    delay := postrider.schedule('webhook', least(delay, interval '3599 days'), null) - statement_timestamp();
+    for nth in 1 .. cardinality(endpoints) loop
+        if wanted is not null then
+            next_id := postrider.new_id();
+            -- Each one has a copy of the message, so a call gets a bounded number.
+            if cardinality(wanted) = 100 then
+                ids := array_cat(ids, postrider.record_deliveries(event_id, wanted));
+                wanted := null;
+            end if;
+        end if;
+        wanted := array_append(wanted, postrider.make_delivery(
+            id => next_id, channel => 'webhook', owner => endpoints[nth], destination => urls[nth], payload => message,
+            subject => customer, ordering_key => case when are_ordered[nth] then endpoints[nth] end, delay => delay,
+            metadata => labels, traceparent => traceparent));
+    end loop;
+    return array_cat(ids, postrider.record_deliveries(event_id, wanted));
+end
+$$;
+$text$;
+
 execute $text$-- Records one e-mail for each recipient, and returns the ids of the deliveries in that order. Rust calls it too.
--- docs/mail.md describes the arguments. No error repeats the content, because errors end up in logs.
+-- docs/mail.md describes the arguments.
+--
+-- PL/pgSQL prepares each expression anew in each transaction, so every check costs a login time, even one that finds nothing.
+-- The common call therefore takes a short way: one plain address, with short texts or a seal. That way only accepts, and leaves
+-- any other call to send_mail_in_full. tests/database/channels/short_ways compares the two.
 create or replace function postrider.send_mail(
     recipients  text[],
     subject     text default null,
@@ -4839,6 +5066,125 @@ create or replace function postrider.send_mail(
     reference   text default null
 ) returns uuid[]
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
+    set plan_cache_mode = force_generic_plan
+as $$
+#variable_conflict use_variable
+declare
+    -- mail_address returns such a text unchanged, if it has at most 64 bytes.
+    plain_address constant text := '^[A-Za-z0-9_+-][A-Za-z0-9._+-]*@[A-Za-z0-9]+(?:[.-][A-Za-z0-9]+)*$';
+    mailbox  text := recipients[1];
+    -- The address whose domain a replica must allow.
+    origin   text := sender;
+    id       uuid;
+    owner    text;
+    own_key  text;
+    metadata jsonb;
+    message  jsonb;
+    body     bytea;
+begin
+    if pg_collation_for(recipients) <> '"default"' then
+        return postrider.send_mail(
+            recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
+            sealed, max_age, dedup_key, account, delay, traceparent, attachments, bulk, replace, reference);
+    end if;
+
+    <<short_way>>
+    begin
+        exit short_way when bulk or mime is not null or coalesce(fields, attachments) is not null
+                         or coalesce(reply_to, template, language) is not null;
+        exit short_way when (case when replace then dedup_key is null else dedup_key is not null end)
+                         or delay <> '0' or cardinality(recipients) <> 1;
+        exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
+        if sealed is null then
+            -- These texts fit into the payload even if each byte needs an escape.
+            exit short_way when (headers is null and least(octet_length(text), octet_length(html)) > 0
+                                 and greatest(octet_length(text), octet_length(html)) <= 20000
+                                 and octet_length(subject) <= 998 and subject !~ E'[[:cntrl:]\\u2028\\u2029]') is not true;
+        else
+            -- A seal has 38 bytes around its content. A content of over 180 KiB is shown to operators as large.
+            exit short_way when coalesce(subject, text, html) is not null or octet_length(sealed) not between 38 and 38 + 184320
+                             or get_byte(sealed, 0) <> 1;
+        end if;
+
+        if sender is not null or headers is not null then
+            if sender like '%>' then
+                exit short_way when octet_length(sender) > 998 or sender !~ E'^[^[:cntrl:]\\u2028\\u2029@<>]*<[^<>]+>$';
+                origin := rtrim(split_part(sender, '<', 2), '>');
+            end if;
+            if headers is not null then
+                origin := coalesce(origin, headers ->> 'From');
+                exit short_way when (headers = jsonb_build_object('From', headers ->> 'From')
+                                     and split_part(headers ->> 'From', '@', -1) = split_part(origin, '@', -1)) is not true;
+            end if;
+            exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
+            origin := lower(split_part(origin, '@', 2) collate "C");
+            perform from postrider.replicas r
+              where r.seen_at > statement_timestamp() - interval '15 seconds'
+                and r.channels #> '{email,offers,domains}' ?| array[origin, '*'];
+            exit short_way when not found;
+        end if;
+
+        if max_age is not null then
+            exit short_way when max_age <= '0' or max_age > '876000 hours';
+        end if;
+        if coalesce(dedup_key, reference, traceparent) is not null then
+            if dedup_key is not null then
+                exit short_way when octet_length(dedup_key) not between 1 and 400;
+                own_key := postrider.key_of_mail(dedup_key, mailbox);
+            end if;
+            if reference is not null then
+                exit short_way when octet_length(reference) not between 1 and 200 or reference ~ '[[:cntrl:]]';
+                metadata := jsonb_build_object('reference', reference);
+            end if;
+            traceparent := postrider.read_traceparent(traceparent);
+        end if;
+        if account is null then
+            -- This is what mail_owner comes to for an address, without two calls. A server in FIPS mode refuses md5.
+            begin
+                owner := md5('postrider account ' || lower(mailbox))::uuid;
+            exception when others then
+                owner := postrider.computed_md5(convert_to('postrider account ' || lower(mailbox), getdatabaseencoding()));
+            end;
+        else
+            exit short_way when octet_length(account) not between 1 and 500;
+            owner := postrider.account_id(account);
+        end if;
+
+        id := postrider.new_id();
+        if sealed is null then
+            message := jsonb_object('{kind,address,sender,subject,text,html}', array['mail', mailbox, sender, subject, text, html]);
+        elsif octet_length(sealed) <= 38 + 2048 then
+            message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
+                                          'sealed', replace(encode(sealed, 'base64'), E'\n', ''));
+        else
+            body := sealed;
+            message := jsonb_build_object('kind', 'mail', 'address', mailbox, 'sender', sender, 'recipients', recipients,
+                                          'sealed', '', 'small', true, 'body', id);
+        end if;
+        id := postrider.record_one(
+            id, 'email', owner, coalesce(account, owner), 'account ' || owner,
+            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key);
+        if body is not null then
+            insert into postrider.bodies (id, deliveries, content) values (id, array[id], body);
+        end if;
+        return array[id];
+    end;
+
+    return postrider.send_mail_in_full(
+        recipients, subject, text, html, sender, reply_to, headers, template, fields, language, mime, sealed, max_age, dedup_key,
+        account, delay, traceparent, attachments, bulk, replace, reference);
+end
+$$;
+$text$;
+
+execute $text$-- The full way of send_mail: it takes every call, and has all the refusals. The caller needs the privileges on the tables.
+-- No error repeats the content, because errors end up in logs.
+create or replace function postrider.send_mail_in_full(
+    recipients text[], subject text, text text, html text, sender text, reply_to text, headers jsonb, template text, fields jsonb,
+    language text, mime bytea, sealed bytea, max_age interval, dedup_key text, account text, delay interval, traceparent text,
+    attachments jsonb, bulk boolean, replace boolean, reference text
+) returns uuid[]
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
 #variable_conflict use_variable
 declare
@@ -4848,7 +5194,7 @@ declare
     -- The format's version, key id, nonce and tag, and the byte that tells MIME from JSON.
     seal_bytes  constant integer := 38;
     event_id  uuid := postrider.new_id();
-    plain     text := nullif(send_mail.text, '');
+    plain     text := nullif(send_mail_in_full.text, '');
     channel   text := 'email';
     parts     jsonb;
     given     jsonb;
@@ -4866,11 +5212,14 @@ declare
     owner     text;
     next_id   uuid := event_id;
     own_key   text;
+    payload   jsonb;
+    -- One delivery that is due now needs only one statement.
+    is_single boolean;
     wanted    postrider.new_delivery[];
     ids       uuid[];
 begin
     if pg_collation_for(recipients) <> '"default"' then
-        return postrider.send_mail(
+        return postrider.send_mail_in_full(
             recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
             sealed, max_age, dedup_key, account, delay, traceparent, attachments, bulk, replace, reference);
     end if;
@@ -4925,8 +5274,8 @@ begin
     elsif greatest(octet_length(subject), octet_length(plain), octet_length(html)) > most_bytes then
         bytes := greatest(octet_length(subject), octet_length(plain), octet_length(html));
     else
-        parts := jsonb_strip_nulls(jsonb_build_object(
-            'subject', subject, 'text', plain, 'html', html, 'reply_to', reply_to, 'template', template, 'language', language));
+        parts := jsonb_strip_nulls(jsonb_object(
+            '{subject,text,html,reply_to,template,language}', array[subject, plain, html, reply_to, template, language]));
         -- The fields stay apart, because each operator would build their tree, which can take a hundred times their size.
         if coalesce(headers, attachments) is not null then
             parts := parts || (jsonb_build_object('headers', headers, 'attachments', attachments)
@@ -4991,10 +5340,14 @@ begin
     if traceparent is not null then
         traceparent := postrider.read_traceparent(traceparent);
     end if;
-    delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
-    if delay > interval '0' then
-        -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
-        metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
+
+    is_single := cardinality(recipients) = 1 and coalesce(delay, '0') = '0' and (dedup_key is null or replace is true);
+    if not is_single then
+        delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
+        if delay > interval '0' then
+            -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
+            metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
+        end if;
     end if;
     foreach recipient in array recipients loop
         mailbox := postrider.mail_address(recipient);
@@ -5003,24 +5356,34 @@ begin
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass one address in each element, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.';
         end if;
-        mailboxes := mailboxes || mailbox;
+        mailboxes := array_append(mailboxes, mailbox);
         continue when mailbox = any (distinct_ones);
-        distinct_ones := distinct_ones || mailbox;
+        distinct_ones := array_append(distinct_ones, mailbox);
         owner := postrider.mail_owner(account, mailbox);
-        if wanted is not null then
+        if payload is not null then
             next_id := postrider.new_id();
         end if;
         if dedup_key is not null then
-            -- A digest, because lists show the key.
-            own_key := dedup_key || ' ' || left(encode(sha256(convert_to(mailbox, 'UTF8')), 'hex'), 32);
+            own_key := postrider.key_of_mail(dedup_key, mailbox);
         end if;
-        wanted := wanted || postrider.make_delivery(
-            id => next_id, channel => channel, owner => owner, destination => 'account ' || owner,
-            payload => jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_build_object(
-                'kind', 'mail', 'address', mailbox, 'sender', sender, 'body', case when body is not null then event_id end))),
+        payload := jsonb_build_object('account', owner, 'message', message || jsonb_strip_nulls(jsonb_object(
+            '{kind,address,sender,body}', array['mail', mailbox, sender, case when body is not null then event_id::text end])));
+        exit when is_single;
+        wanted := array_append(wanted, postrider.make_delivery(
+            id => next_id, channel => channel, owner => owner, destination => 'account ' || owner, payload => payload,
             subject => coalesce(account, owner), dedup_key => own_key, delay => delay, max_age => max_age, metadata => metadata,
-            traceparent => traceparent, replaces => replace);
+            traceparent => traceparent, replaces => replace));
     end loop;
+
+    if is_single then
+        ids := array[postrider.record_one(
+            event_id, channel, owner, coalesce(account, owner), 'account ' || owner, payload, max_age, metadata, traceparent, own_key)];
+        if body is not null then
+            insert into postrider.bodies (id, deliveries, content) values (event_id, ids, body);
+        end if;
+        return ids;
+    end if;
+
     ids := postrider.record_deliveries(event_id, wanted);
     if body is not null then
         -- A recipient whose earlier mail still waits needs no body.
@@ -5040,6 +5403,8 @@ $$;
 $text$;
 
 execute $text$-- Records an event for each endpoint of the owner that wants its type, and returns how many there are. Rust calls it too.
+--
+-- One unordered endpoint without a delay takes a short way, as in send_mail.
 create or replace function postrider.send_webhook(
     owner       text,
     type        text,
@@ -5049,19 +5414,25 @@ create or replace function postrider.send_webhook(
     reference   text default null
 ) returns bigint
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
-    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set enable_indexscan = on set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_variable
 declare
-    event_id uuid := postrider.new_id();
-    message  jsonb;
-    labels   jsonb;
-    endpoint record;
-    pattern  text;
-    wants    boolean;
-    next_id  uuid;
-    wanted   postrider.new_delivery[];
-    ids      uuid[];
+    message   jsonb;
+    labels    jsonb;
+    endpoint  record;
+    pattern   text;
+    -- The last endpoint that wants this type. Most customers have no other, and need no arrays.
+    last_id   text;
+    last_url  text;
+    has_order boolean;
+    -- The endpoints before it.
+    owners    text[];
+    urls      text[];
+    orders    boolean[];
+    id        text;
+    ids       uuid[];
+    noted     text;
 begin
     if pg_collation_for(owner) <> '"default"' then
         return postrider.send_webhook(owner collate "default", type, data, delay, traceparent, reference);
@@ -5082,36 +5453,45 @@ begin
         labels := postrider.metadata_of_reference(reference);
         traceparent := postrider.read_traceparent(traceparent);
     end if;
+
+    -- All sessions lock the keys in the order of the ids. Planner hint: only webhook_endpoints_by_owner gives this order without a
+    -- sort. With `=`, the primary key would too. `using` spares a new connection the look-up of the default sort operator.
     for endpoint in
         select e.id, e.url, e.event_types, e.is_ordered
           from postrider.webhook_endpoints e
-         where e.owner = owner
-         order by e.id -- the order in which all sessions lock the keys
+         where e.owner between owner and owner
+         order by e.owner using <, e.id using <
     loop
         foreach pattern in array endpoint.event_types loop
-            wants := pattern = '*' or pattern = type or (pattern like '%.*' and starts_with(type, left(pattern, -1)));
-            exit when wants;
+            exit when pattern = any (array['*', type]);
+            exit when pattern like '%.*' and starts_with(type, left(pattern, -1));
+            pattern := null;
         end loop;
-        continue when wants is not true;
-        if next_id is null then
-            delay := postrider.schedule('webhook', least(delay, interval '3599 days'), null) - statement_timestamp();
-            next_id := event_id;
-        else
-            next_id := postrider.new_id();
-            -- Each one has a copy of the message, so a call gets a bounded number.
-            if cardinality(wanted) = 100 then
-                ids := ids || postrider.record_deliveries(event_id, wanted);
-                wanted := null;
-            end if;
+        continue when pattern is null;
+        if last_id is not null then
+            owners := array_append(owners, last_id);
+            urls := array_append(urls, last_url);
+            orders := array_append(orders, has_order);
         end if;
-        wanted := wanted || postrider.make_delivery(
-            id => next_id, channel => 'webhook', owner => endpoint.id::text, destination => endpoint.url, payload => message,
-            subject => owner, ordering_key => case when endpoint.is_ordered then endpoint.id::text end, delay => delay,
-            metadata => labels, traceparent => traceparent);
+        last_id := endpoint.id;
+        last_url := endpoint.url;
+        has_order := endpoint.is_ordered;
     end loop;
-    ids := ids || postrider.record_deliveries(event_id, coalesce(wanted, '{}'));
-    -- `perform` would run a whole query.
-    ids := set_config('postrider.last_delivery_ids', ids::text, true);
+
+    -- The notes are assigned, because `perform` would run a whole query.
+    if owners is null and not has_order and delay = '0' then
+        id := postrider.record_one(postrider.new_id(), 'webhook', last_id, owner, last_url, message, null, labels, traceparent, null);
+        noted := set_config('postrider.last_delivery_ids', '{' || id || '}', true);
+        return 1;
+    elsif last_id is null then
+        noted := set_config('postrider.last_delivery_ids', '{}', true);
+        return 0;
+    end if;
+
+    ids := postrider.record_webhooks(
+        owner, array_append(owners, last_id), array_append(urls, last_url), array_append(orders, has_order), message, delay, labels,
+        traceparent);
+    noted := set_config('postrider.last_delivery_ids', ids::text, true);
     return cardinality(ids);
 end
 $$;
@@ -5252,10 +5632,10 @@ $$;
 $text$;
 
 execute $text$-- Derives an account's UUID from the host's own id. It never changes, so the deliveries of an account
--- that is removed and put again stay in order.
+-- that is removed and put again stay in order. The length spares a new connection the pattern.
 create or replace function postrider.account_id(id text) returns uuid
     language sql immutable
-return case when id ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then id::uuid
+return case when octet_length(id) = 36 and id ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then id::uuid
             else postrider.name_digest('postrider account ' || id) end;
 $text$;
 
@@ -5300,6 +5680,12 @@ execute $text$-- The first column of the indexes deliveries_period_*: the period
 create or replace function postrider.index_key(id uuid, key text) returns bigint
     language sql immutable parallel safe
 return (('x' || left(id::text, 7))::bit(25)::bigint << 32) + hashtext(key);
+$text$;
+
+execute $text$-- The dedup key of one recipient's mail. It has a digest of the address, because lists show the key.
+create or replace function postrider.key_of_mail(dedup_key text, address text) returns text
+    language sql stable parallel safe
+return dedup_key || ' ' || left(encode(sha256(convert_to(address, 'UTF8')), 'hex'), 32);
 $text$;
 
 execute $text$-- Names the state of a lane. An owner whose lane is not `free` must ask it before each attempt.
@@ -5372,6 +5758,16 @@ begin atomic
          where p.began > 0 and before.id >= lowest)
     select s.id from step s where s.id is not null;
 end;
+$text$;
+
+execute $text$-- Wakes a channel's claimers at the commit, unless the host has switched that off. Callers assign the result to a variable,
+-- because `perform` would run a whole query.
+--
+-- The pattern has PostgreSQL's words for false. A cast would fail the transaction for any unknown word.
+create or replace function postrider.wake_channel(channel text) returns boolean
+    language sql volatile
+return case when current_setting('postrider.notify', true) ~* '^ *(off?|no?|0|f|fa|fal|false?) *$' then false
+            else pg_notify('postrider_wake', channel) is not null end;
 $text$;
 
 update postrider.compatibility set queue_functions = 20;
@@ -5450,9 +5846,10 @@ declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
-    event_id uuid := postrider.new_id();
+    trace    text;
     told     record;
     one      postrider.new_delivery;
+    checked  postrider.new_delivery;
     wanted   postrider.new_delivery[];
     ids      uuid[] := '{}';
 begin
@@ -5464,6 +5861,10 @@ begin
             using errcode = 'null_value_not_allowed',
                   hint = 'They are the sub and the sid of the ID tokens that your service issued.';
     end if;
+    if traceparent is not null then
+        trace := postrider.read_traceparent(traceparent);
+    end if;
+
     for told in
         select c.id, c.backchannel_logout_uri as uri, c.backchannel_logout_session_required as needs_sid,
                jsonb_strip_nulls(jsonb_build_object(
@@ -5474,7 +5875,7 @@ begin
                        'retry_400', nullif(c.logout_retry_400, false))), '{}'))) as payload
           from postrider_identity.oidc_clients c
          where c.backchannel_logout_uri is not null and c.id = coalesce(log_out.client, c.id)
-         order by c.id
+         order by c.id using < -- `using` spares a new connection the look-up of the default sort operator
     loop
         -- One client's settings must not keep the session alive.
         if octet_length(told.id) not between 1 and 500 or octet_length(told.uri) > 8192 then
@@ -5487,22 +5888,22 @@ begin
             raise warning 'postrider: the client % requires a session, but this logout names only a subject', told.id
                 using hint = 'The client may refuse it. Call log_out once for each session, with session => its sid.';
         end if;
-        if wanted is null then
-            one := postrider.checked_delivery(
-                'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => log_out.traceparent);
-        else
-            one.id := postrider.new_id();
-            one.owner := told.id;
-            one.destination := told.uri;
-            one.payload := told.payload;
-        end if;
-        wanted := wanted || one;
+        one := postrider.make_delivery(
+            postrider.new_id(), 'backchannel_logout', told.id, told.uri, told.payload, subject => coalesce(sub, sid), traceparent => trace);
+        wanted := array_append(wanted, one);
     end loop;
-    if wanted is not null then
-        ids := postrider.record_deliveries(event_id, wanted);
+
+    -- One client and short names take a short way, as in send_mail.
+    if cardinality(wanted) = 1 and greatest(octet_length(sub), octet_length(sid)) <= 500 then
+        ids := array[postrider.record_one(one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null)];
+    elsif wanted is not null then
+        -- The deliveries differ only in their clients, which the loop has checked. So one check stands for all, and wakes the channel.
+        one := wanted[1];
+        checked := postrider.checked_delivery(one.channel, one.owner, one.destination, one.payload, one.subject);
+        ids := postrider.record_deliveries(one.id, wanted);
     end if;
     -- An error would undo the sign-out itself.
-    if ids = '{}' and log_out.client is not null then
+    if wanted is null and log_out.client is not null then
         raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
@@ -6179,7 +6580,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -6191,7 +6592,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -6309,7 +6710,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,send_mail,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,lane_state,mail_owner,make_delivery,new_id,periods,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -6341,7 +6742,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'send_mail', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own
