@@ -185,9 +185,11 @@ fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
     let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/go_on.sql"));
     let find = include_str!("owners/find.sql");
-    let channel_facts = find.split("\n\n").find_map(|part| part.split_once("with channel as")).map(|(_, facts)| facts);
+    let Some((_, channel_facts)) = find.split("\n\n").find_map(|part| part.split_once("with channel as")) else {
+        unreachable!("find.sql reads the facts about the channel")
+    };
     for (file, rule) in [
-        (claim, channel_facts.expect("find.sql reads the facts about the channel")),
+        (claim, channel_facts),
         (find, is_paced!("$1", "o.owner")),
         (claim, is_ready!("$1", "s.owner")),
         (claim, is_paced!("$1", "s.owner")),

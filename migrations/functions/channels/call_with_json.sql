@@ -1,5 +1,5 @@
 -- Makes a common call for Rust's `Statement`, and returns the ids of the deliveries. `given` has one JSON object with
--- all arguments. call_with_texts says why these functions exist, and why they set no search path.
+-- all arguments. call_with_texts says why these functions exist. Like record_one, it fixes no search path.
 create or replace function postrider.call_with_json(function text, given text[]) returns jsonb
     language plpgsql volatile
 as $$

@@ -1,7 +1,7 @@
 -- The full way of send_webhook: records a message for each of a customer's endpoints, in their order, and returns the ids.
 -- The caller has checked the message, and needs the privileges on the tables. Like record_one, it fixes no search path.
 create or replace function postrider.record_webhooks(
-    customer text, endpoints text[], urls text[], are_ordered boolean[], message jsonb, delay interval, labels jsonb, traceparent text
+    customer text, endpoints uuid[], urls text[], are_ordered boolean[], message jsonb, delay interval, labels jsonb, traceparent text
 ) returns uuid[]
     language plpgsql volatile
 as $$
@@ -23,8 +23,8 @@ begin
             end if;
         end if;
         wanted := array_append(wanted, postrider.make_delivery(
-            id => next_id, channel => 'webhook', owner => endpoints[nth], destination => urls[nth], payload => message,
-            subject => customer, ordering_key => case when are_ordered[nth] then endpoints[nth] end, delay => delay,
+            id => next_id, channel => 'webhook', owner => endpoints[nth]::text, destination => urls[nth], payload => message,
+            subject => customer, ordering_key => case when are_ordered[nth] then endpoints[nth]::text end, delay => delay,
             metadata => labels, traceparent => traceparent));
     end loop;
     return array_cat(ids, postrider.record_deliveries(event_id, wanted));

@@ -44,18 +44,11 @@ declare
     message  jsonb;
     body     bytea;
 begin
-    if pg_collation_for(recipients) <> '"default"' then
-        return postrider.send_mail(
-            recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
-            sealed, max_age, dedup_key, account, delay, traceparent, attachments, bulk, replace, reference);
-    end if;
-
     <<short_way>>
     begin
-        exit short_way when bulk or mime is not null or coalesce(fields, attachments) is not null
-                         or coalesce(reply_to, template, language) is not null;
-        exit short_way when (case when replace then dedup_key is null else dedup_key is not null end)
-                         or delay <> '0' or cardinality(recipients) <> 1;
+        exit short_way when pg_collation_for(recipients) <> '"default"' or bulk or mime is not null or delay <> '0'
+                         or coalesce(fields, attachments) is not null or coalesce(reply_to, template, language) is not null
+                         or (case when replace then dedup_key is null else dedup_key is not null end) or cardinality(recipients) <> 1;
         exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
         if sealed is null then
             -- These texts fit into the payload even if each byte needs an escape.
@@ -103,13 +96,13 @@ begin
         if account is null then
             -- This is what mail_owner comes to for an address, without two calls. A server in FIPS mode refuses md5.
             begin
-                owner := md5('postrider account ' || lower(mailbox))::uuid;
+                owner := md5('postrider account ' || lower(mailbox))::uuid::text;
             exception when others then
                 owner := postrider.computed_md5(convert_to('postrider account ' || lower(mailbox), getdatabaseencoding()));
             end;
         else
             exit short_way when octet_length(account) not between 1 and 500;
-            owner := postrider.account_id(account);
+            owner := postrider.account_id(account)::text;
         end if;
 
         id := postrider.new_id();

@@ -180,7 +180,7 @@ begin
         mailboxes := array_append(mailboxes, mailbox);
         continue when mailbox = any (distinct_ones);
         distinct_ones := array_append(distinct_ones, mailbox);
-        owner := postrider.mail_owner(account, mailbox);
+        owner := postrider.mail_owner(account, mailbox)::text;
         if payload is not null then
             next_id := postrider.new_id();
         end if;

@@ -19,14 +19,13 @@ declare
     endpoint  record;
     pattern   text;
     -- The last endpoint that wants this type. Most customers have no other, and need no arrays.
-    last_id   text;
+    last_id   uuid;
     last_url  text;
     has_order boolean;
     -- The endpoints before it.
-    owners    text[];
+    owners    uuid[];
     urls      text[];
     orders    boolean[];
-    id        text;
     ids       uuid[];
     noted     text;
 begin
@@ -59,7 +58,7 @@ begin
          order by e.owner using <, e.id using <
     loop
         foreach pattern in array endpoint.event_types loop
-            exit when pattern = any (array['*', type]);
+            exit when pattern = '*' or pattern = type;
             exit when pattern like '%.*' and starts_with(type, left(pattern, -1));
             pattern := null;
         end loop;
@@ -74,20 +73,20 @@ begin
         has_order := endpoint.is_ordered;
     end loop;
 
-    -- The notes are assigned, because `perform` would run a whole query.
+    -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
     if owners is null and not has_order and delay = '0' then
-        id := postrider.record_one(postrider.new_id(), 'webhook', last_id, owner, last_url, message, null, labels, traceparent, null);
-        noted := set_config('postrider.last_delivery_ids', '{' || id || '}', true);
-        return 1;
+        noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
+            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null)), true);
+        return 1::bigint;
     elsif last_id is null then
         noted := set_config('postrider.last_delivery_ids', '{}', true);
-        return 0;
+        return 0::bigint;
     end if;
 
     ids := postrider.record_webhooks(
         owner, array_append(owners, last_id), array_append(urls, last_url), array_append(orders, has_order), message, delay, labels,
         traceparent);
     noted := set_config('postrider.last_delivery_ids', ids::text, true);
-    return cardinality(ids);
+    return cardinality(ids)::bigint;
 end
 $$;

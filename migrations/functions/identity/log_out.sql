@@ -33,6 +33,7 @@ begin
         trace := postrider.read_traceparent(traceparent);
     end if;
 
+    -- Do not force a generic plan here. It would read all clients to find the one that is named.
     for told in
         select c.id, c.backchannel_logout_uri as uri, c.backchannel_logout_session_required as needs_sid,
                jsonb_strip_nulls(jsonb_build_object(

@@ -13,7 +13,7 @@ create or replace function postrider.record_one(
 as $$
 declare
     expires pg_catalog.timestamptz;
-    watched pg_catalog.bool;
+    woken   pg_catalog.bool;
     token   pg_catalog.uuid;
 begin
     if max_age is not null then
@@ -26,8 +26,9 @@ begin
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
         values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                 new_metadata, trace)
-     returning (select c.watched_until > statement_timestamp() + interval '1 second'
-                  from postrider.channels c where c.name = of_channel) into watched;
+     returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
+                            from postrider.channels c where c.name = of_channel) is not true
+                    then postrider.wake_channel(of_channel) end into woken;
     else
         loop
             token := postrider.cancel_replaced(of_channel, replaced_key);
@@ -37,15 +38,12 @@ begin
             values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                     new_metadata, trace, replaced_key, token)
                 on conflict do nothing
-         returning (select c.watched_until > statement_timestamp() + interval '1 second'
-                      from postrider.channels c where c.name = of_channel) into watched;
+         returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
+                                from postrider.channels c where c.name = of_channel) is not true
+                        then postrider.wake_channel(of_channel) end into woken;
             -- Another host may have committed a delivery with this key just now. The next round cancels it.
             exit when found;
         end loop;
-    end if;
-
-    if watched is not true then
-        watched := postrider.wake_channel(of_channel);
     end if;
     return new_id;
 end

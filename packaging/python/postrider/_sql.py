@@ -34,7 +34,7 @@ class Kept:
     """A call through `postrider.call_with_texts`, which keeps its plans."""
 
     form: str
-    # Of each parameter in the form. They ascend from 1.
+    # The parameters' positions in the form, counted from 1. There is at least one, and they ascend with gaps.
     positions: list[int]
 
     def sent(self, statement: str, parameters: list[str | None], placeholder: str) -> tuple[str, list[str | None]]:

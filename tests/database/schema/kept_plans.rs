@@ -70,5 +70,11 @@ async fn a_role_keeps_exactly_the_calls_that_it_was_granted() {
     let logout = "select postrider.call_with_texts('client logout', '{shop,https://127.0.0.1,7}')";
     let refused = site.try_run(":app", logout).await.unwrap_err();
     assert!(refused.contains("permission denied for function log_out_client"), "{refused}");
+
+    // A call by another role in the same transaction lends nothing.
+    site.run(":owner", &format!("begin; {logout}")).await;
+    let refused = site.try_run(":app", logout).await.unwrap_err();
+    assert!(refused.contains("permission denied for function log_out_client"), "{refused}");
+    execute(&mut site.connection, "rollback").await;
     site.close().await;
 }

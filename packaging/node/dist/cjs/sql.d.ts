@@ -15,7 +15,7 @@ export interface Call<T> {
 /** A call through `postrider.call_with_texts`, which keeps its plans. */
 interface Kept {
     form: string;
-    /** Of each parameter in the form. They ascend from 1. */
+    /** The parameters' positions in the form, counted from 1. There is at least one, and they ascend with gaps. */
     positions: number[];
 }
 /** Calls a function that returns one value. */

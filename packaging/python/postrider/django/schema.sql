@@ -3428,7 +3428,7 @@ create or replace function postrider.record_one(
 as $$
 declare
     expires pg_catalog.timestamptz;
-    watched pg_catalog.bool;
+    woken   pg_catalog.bool;
     token   pg_catalog.uuid;
 begin
     if max_age is not null then
@@ -3441,8 +3441,9 @@ begin
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
         values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                 new_metadata, trace)
-     returning (select c.watched_until > statement_timestamp() + interval '1 second'
-                  from postrider.channels c where c.name = of_channel) into watched;
+     returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
+                            from postrider.channels c where c.name = of_channel) is not true
+                    then postrider.wake_channel(of_channel) end into woken;
     else
         loop
             token := postrider.cancel_replaced(of_channel, replaced_key);
@@ -3452,15 +3453,12 @@ begin
             values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                     new_metadata, trace, replaced_key, token)
                 on conflict do nothing
-         returning (select c.watched_until > statement_timestamp() + interval '1 second'
-                      from postrider.channels c where c.name = of_channel) into watched;
+         returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
+                                from postrider.channels c where c.name = of_channel) is not true
+                        then postrider.wake_channel(of_channel) end into woken;
             -- Another host may have committed a delivery with this key just now. The next round cancels it.
             exit when found;
         end loop;
-    end if;
-
-    if watched is not true then
-        watched := postrider.wake_channel(of_channel);
     end if;
     return new_id;
 end
@@ -3747,7 +3745,7 @@ $$;
 $text$;
 
 execute $text$-- Makes a common call for Rust's `Statement`, and returns the ids of the deliveries. `given` has one JSON object with
--- all arguments. call_with_texts says why these functions exist, and why they set no search path.
+-- all arguments. call_with_texts says why these functions exist. Like record_one, it fixes no search path.
 create or replace function postrider.call_with_json(function text, given text[]) returns jsonb
     language plpgsql volatile
 as $$
@@ -3803,45 +3801,55 @@ execute $text$-- Makes a common call for the packages for Python and Node.js, an
 --
 -- `given` has the arguments as texts. Null, or the end of the array, means the default. Each argument that a statement
 -- names costs time, so common mail has short forms. Released packages rely on each form, so never change one. A new
--- form needs a new function, because the packages only ask whether this one exists.
+-- form needs a function with a new name, because the packages only ask whether this one exists.
 --
--- It runs inside try_call, which has fixed the search path and the collation, and it has only its caller's privileges.
--- PostgreSQL checks those once in each transaction, so a `set role` after the first call counts from the next
--- transaction on.
+-- It runs inside try_call, which has fixed the search path and the collation, so it follows the rule of record_one. It has only its
+-- caller's privileges. Each statement has a `from`, because PL/pgSQL checks the privileges of a plain expression only once in a
+-- transaction, and the role can change in between.
 create or replace function postrider.call_with_texts(form text, given text[]) returns jsonb
     language plpgsql volatile
 as $$
+declare
+    result pg_catalog.jsonb;
 begin
     if form = 'mail' then
-        return to_jsonb(postrider.send_mail(
+        select to_jsonb(postrider.send_mail(
             recipients => given[1]::text[], subject => given[2], text => given[3], html => given[4], sender => given[5],
-            max_age => given[6]::interval));
+            max_age => given[6]::interval))
+          into result from (select) once;
     elsif form = 'sealed mail' then
-        return to_jsonb(postrider.send_mail(
+        select to_jsonb(postrider.send_mail(
             recipients => given[1]::text[], sealed => given[2]::bytea, max_age => given[3]::interval,
-            sender => given[4], headers => given[5]::jsonb, account => given[6], reference => given[7]));
+            sender => given[4], headers => given[5]::jsonb, account => given[6], reference => given[7]))
+          into result from (select) once;
     elsif form = 'webhook' then
-        return to_jsonb(postrider.send_webhook(
+        select to_jsonb(postrider.send_webhook(
             owner => given[1], type => given[2], data => given[3]::jsonb,
-            delay => coalesce(given[4]::interval, interval '0'), traceparent => given[5], reference => given[6]));
+            delay => coalesce(given[4]::interval, interval '0'), traceparent => given[5], reference => given[6]))
+          into result from (select) once;
     elsif form = 'client logout' then
-        return to_jsonb(postrider.log_out_client(
+        select to_jsonb(postrider.log_out_client(
             client => given[1], uri => given[2], subject => given[3], session => given[4], algorithm => given[5],
-            traceparent => given[6]));
+            traceparent => given[6]))
+          into result from (select) once;
     elsif form = 'logout' then
-        return to_jsonb(postrider.log_out(
-            subject => given[1], session => given[2], client => given[3], traceparent => given[4]));
+        select to_jsonb(postrider.log_out(
+            subject => given[1], session => given[2], client => given[3], traceparent => given[4]))
+          into result from (select) once;
     elsif form = 'any mail' then
-        return to_jsonb(postrider.send_mail(
+        select to_jsonb(postrider.send_mail(
             recipients => given[1]::text[], sealed => given[2]::bytea, max_age => given[3]::interval,
             dedup_key => given[4], replace => coalesce(given[5]::boolean, false), sender => given[6],
             headers => given[7]::jsonb, account => given[8], reference => given[9], traceparent => given[10],
             subject => given[11], text => given[12], html => given[13], template => given[14],
             fields => given[15]::jsonb, language => given[16], mime => given[17]::bytea, reply_to => given[18],
             attachments => given[19]::jsonb, bulk => coalesce(given[20]::boolean, false),
-            delay => coalesce(given[21]::interval, interval '0')));
+            delay => coalesce(given[21]::interval, interval '0')))
+          into result from (select) once;
+    else
+        raise exception 'postrider: call_with_texts has no form %', form using errcode = 'invalid_parameter_value';
     end if;
-    raise exception 'postrider: call_with_texts has no form %', form using errcode = 'invalid_parameter_value';
+    return result;
 end
 $$;
 $text$;
@@ -5005,7 +5013,7 @@ $text$;
 execute $text$-- The full way of send_webhook: records a message for each of a customer's endpoints, in their order, and returns the ids.
 -- The caller has checked the message, and needs the privileges on the tables. Like record_one, it fixes no search path.
 create or replace function postrider.record_webhooks(
-    customer text, endpoints text[], urls text[], are_ordered boolean[], message jsonb, delay interval, labels jsonb, traceparent text
+    customer text, endpoints uuid[], urls text[], are_ordered boolean[], message jsonb, delay interval, labels jsonb, traceparent text
 ) returns uuid[]
     language plpgsql volatile
 as $$
@@ -5027,8 +5035,8 @@ begin
             end if;
         end if;
         wanted := array_append(wanted, postrider.make_delivery(
-            id => next_id, channel => 'webhook', owner => endpoints[nth], destination => urls[nth], payload => message,
-            subject => customer, ordering_key => case when are_ordered[nth] then endpoints[nth] end, delay => delay,
+            id => next_id, channel => 'webhook', owner => endpoints[nth]::text, destination => urls[nth], payload => message,
+            subject => customer, ordering_key => case when are_ordered[nth] then endpoints[nth]::text end, delay => delay,
             metadata => labels, traceparent => traceparent));
     end loop;
     return array_cat(ids, postrider.record_deliveries(event_id, wanted));
@@ -5082,18 +5090,11 @@ declare
     message  jsonb;
     body     bytea;
 begin
-    if pg_collation_for(recipients) <> '"default"' then
-        return postrider.send_mail(
-            recipients collate "default", subject, text, html, sender, reply_to, headers, template, fields, language, mime,
-            sealed, max_age, dedup_key, account, delay, traceparent, attachments, bulk, replace, reference);
-    end if;
-
     <<short_way>>
     begin
-        exit short_way when bulk or mime is not null or coalesce(fields, attachments) is not null
-                         or coalesce(reply_to, template, language) is not null;
-        exit short_way when (case when replace then dedup_key is null else dedup_key is not null end)
-                         or delay <> '0' or cardinality(recipients) <> 1;
+        exit short_way when pg_collation_for(recipients) <> '"default"' or bulk or mime is not null or delay <> '0'
+                         or coalesce(fields, attachments) is not null or coalesce(reply_to, template, language) is not null
+                         or (case when replace then dedup_key is null else dedup_key is not null end) or cardinality(recipients) <> 1;
         exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
         if sealed is null then
             -- These texts fit into the payload even if each byte needs an escape.
@@ -5141,13 +5142,13 @@ begin
         if account is null then
             -- This is what mail_owner comes to for an address, without two calls. A server in FIPS mode refuses md5.
             begin
-                owner := md5('postrider account ' || lower(mailbox))::uuid;
+                owner := md5('postrider account ' || lower(mailbox))::uuid::text;
             exception when others then
                 owner := postrider.computed_md5(convert_to('postrider account ' || lower(mailbox), getdatabaseencoding()));
             end;
         else
             exit short_way when octet_length(account) not between 1 and 500;
-            owner := postrider.account_id(account);
+            owner := postrider.account_id(account)::text;
         end if;
 
         id := postrider.new_id();
@@ -5359,7 +5360,7 @@ begin
         mailboxes := array_append(mailboxes, mailbox);
         continue when mailbox = any (distinct_ones);
         distinct_ones := array_append(distinct_ones, mailbox);
-        owner := postrider.mail_owner(account, mailbox);
+        owner := postrider.mail_owner(account, mailbox)::text;
         if payload is not null then
             next_id := postrider.new_id();
         end if;
@@ -5423,14 +5424,13 @@ declare
     endpoint  record;
     pattern   text;
     -- The last endpoint that wants this type. Most customers have no other, and need no arrays.
-    last_id   text;
+    last_id   uuid;
     last_url  text;
     has_order boolean;
     -- The endpoints before it.
-    owners    text[];
+    owners    uuid[];
     urls      text[];
     orders    boolean[];
-    id        text;
     ids       uuid[];
     noted     text;
 begin
@@ -5463,7 +5463,7 @@ begin
          order by e.owner using <, e.id using <
     loop
         foreach pattern in array endpoint.event_types loop
-            exit when pattern = any (array['*', type]);
+            exit when pattern = '*' or pattern = type;
             exit when pattern like '%.*' and starts_with(type, left(pattern, -1));
             pattern := null;
         end loop;
@@ -5478,21 +5478,21 @@ begin
         has_order := endpoint.is_ordered;
     end loop;
 
-    -- The notes are assigned, because `perform` would run a whole query.
+    -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
     if owners is null and not has_order and delay = '0' then
-        id := postrider.record_one(postrider.new_id(), 'webhook', last_id, owner, last_url, message, null, labels, traceparent, null);
-        noted := set_config('postrider.last_delivery_ids', '{' || id || '}', true);
-        return 1;
+        noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
+            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null)), true);
+        return 1::bigint;
     elsif last_id is null then
         noted := set_config('postrider.last_delivery_ids', '{}', true);
-        return 0;
+        return 0::bigint;
     end if;
 
     ids := postrider.record_webhooks(
         owner, array_append(owners, last_id), array_append(urls, last_url), array_append(orders, has_order), message, delay, labels,
         traceparent);
     noted := set_config('postrider.last_delivery_ids', ids::text, true);
-    return cardinality(ids);
+    return cardinality(ids)::bigint;
 end
 $$;
 $text$;
@@ -5865,6 +5865,7 @@ begin
         trace := postrider.read_traceparent(traceparent);
     end if;
 
+    -- Do not force a generic plan here. It would read all clients to find the one that is named.
     for told in
         select c.id, c.backchannel_logout_uri as uri, c.backchannel_logout_session_required as needs_sid,
                jsonb_strip_nulls(jsonb_build_object(

@@ -125,7 +125,6 @@ const ANY_MAIL: &[Argument] = &[
             "array['Ada.Iris+7@Rcpt-1.example']",
             "array['_..a.@7']",
             "array[repeat('a', 51) || '@rcpt.example']",
-            "array['ADA@rcpt.example' collate \"POSIX\"]",
         ],
         &[
             "null",
@@ -144,6 +143,7 @@ const ANY_MAIL: &[Argument] = &[
             "array['ada@rcpt..example']",
             "array['ada@rcpt.example-']",
             "array['zoë@rcpt.example']",
+            "array['ADA@rcpt.example' collate \"POSIX\"]",
         ],
     ),
     argument(

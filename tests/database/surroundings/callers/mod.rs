@@ -190,7 +190,7 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
                   ('needs set search_path', 'search_path=pg_catalog, pg_temp' = any (p.proconfig)),
                   ('needs all of {planner}', fixed.settings @> '{{{planner}}}' or not fixed.settings && '{{enable_seqscan}}'),
                   ('must begin with the check of its collation',
-                   p.prosrc ~ '\nbegin\n    if pg_collation_for\(\w+\) <> ''"default"'' then'
+                   p.prosrc ~ '\nbegin\n    (if|<<short_way>>\s+begin\s+exit short_way when) pg_collation_for\(\w+\) <> ''"default"'' '
                    or p.prosrc ~ '^\nbegin\n    return postrider[.]\w+\([\w\s,]*\)( is null)?;' -- The function that it calls checks.
                    or not exists (select from pg_type t where t.oid = any (p.proargtypes) and t.typcollation <> 0))
                   ) as rule (lack, is_kept)
@@ -201,6 +201,12 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
         [format!("{name} must begin with the check of its collation"), format!("{name} needs set search_path")]
     });
     assert_eq!(texts(connection, &lacking).await.unwrap(), exceptions.concat());
+    let unqualified = format!(
+        r"select p.proname || ': ' || variable
+            from pg_proc p, string_to_table(substring(p.prosrc from '(?s)\ndeclare\n(.*?)\nbegin\n'), E'\n') as variable
+           where {OURS} and p.proconfig is null and variable !~ '^ *(--|\w+ +(pg_catalog|postrider)[.])'"
+    );
+    assert_eq!(texts(connection, &unqualified).await.unwrap(), [""; 0]);
     let definers = format!("select proname::text from pg_proc p where {OURS} and prosecdef and proconfig is null");
     assert_eq!(texts(connection, &definers).await.unwrap(), [""; 0]);
 }
