@@ -26,7 +26,7 @@ begin
         return postrider.record_one(
             postrider.new_id(), 'backchannel_logout', client, coalesce(subject, session), uri,
             jsonb_strip_nulls(jsonb_object('{client_id,sub,sid,algorithm}', array[client, subject, session, coalesce(algorithm, 'ES256')])),
-            null, null, postrider.read_traceparent(traceparent), null);
+            null, null, postrider.read_traceparent(traceparent), null, null);
     end if;
 
     return postrider.log_out_client_in_full(client, uri, subject, session, algorithm, traceparent);

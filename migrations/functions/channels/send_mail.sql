@@ -118,7 +118,7 @@ begin
         end if;
         id := postrider.record_one(
             id, 'email', owner, coalesce(account, owner), 'account ' || owner,
-            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key);
+            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key, null);
         if body is not null then
             insert into postrider.bodies (id, deliveries, content) values (id, array[id], body);
         end if;

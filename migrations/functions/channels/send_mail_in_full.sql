@@ -198,7 +198,7 @@ begin
 
     if is_single then
         ids := array[postrider.record_one(
-            event_id, channel, owner, coalesce(account, owner), 'account ' || owner, payload, max_age, metadata, traceparent, own_key)];
+            event_id, channel, owner, coalesce(account, owner), 'account ' || owner, payload, max_age, metadata, traceparent, own_key, null)];
         if body is not null then
             insert into postrider.bodies (id, deliveries, content) values (event_id, ids, body);
         end if;

@@ -76,7 +76,7 @@ begin
     -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
     if owners is null and not has_order and delay = '0' then
         noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
-            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null)), true);
+            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null, null)), true);
         return 1::bigint;
     elsif last_id is null then
         noted := set_config('postrider.last_delivery_ids', '{}', true);

@@ -14,6 +14,8 @@ declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
+    -- new_destination tells these logouts from those of log_out_client by their event of their own.
+    event_id uuid := postrider.new_id();
     trace    text;
     told     record;
     one      postrider.new_delivery;
@@ -64,12 +66,13 @@ begin
 
     -- One client and short names take a short way, as in send_mail.
     if cardinality(wanted) = 1 and greatest(octet_length(sub), octet_length(sid)) <= 500 then
-        ids := array[postrider.record_one(one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null)];
+        ids := array[postrider.record_one(
+            one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null, event_id)];
     elsif wanted is not null then
         -- The deliveries differ only in their clients, which the loop has checked. So one check stands for all, and wakes the channel.
         one := wanted[1];
         checked := postrider.checked_delivery(one.channel, one.owner, one.destination, one.payload, one.subject);
-        ids := postrider.record_deliveries(one.id, wanted);
+        ids := postrider.record_deliveries(event_id, wanted);
     end if;
     -- An error would undo the sign-out itself.
     if wanted is null and log_out.client is not null then

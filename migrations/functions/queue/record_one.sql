@@ -1,13 +1,14 @@
 -- Inserts one delivery that is due now and has no ordering key, and wakes its channel at the commit. It does in one statement what
 -- schedule and record_deliveries do for such a delivery. With `replaced_key`, the delivery replaces those with that dedup key.
--- The caller has checked the values and the channel, and needs the privileges on the tables.
+-- Without `event`, the delivery's id is also its event's. The caller has checked the values and the channel, and needs the
+-- privileges on the tables.
 --
 -- Its callers have fixed the search path and the collation, so it saves the time for both. Any role can call it with another path,
 -- and the session keeps what PL/pgSQL has compiled then. Statements are read anew when the path changes, but the types of variables
 -- are not: so qualify the type of every variable, as in pg_catalog.uuid.
 create or replace function postrider.record_one(
     new_id uuid, of_channel text, of_owner text, of_subject text, to_destination text, new_payload jsonb, max_age interval,
-    new_metadata jsonb, trace text, replaced_key text
+    new_metadata jsonb, trace text, replaced_key text, event uuid
 ) returns uuid
     language plpgsql volatile
 as $$
@@ -24,7 +25,7 @@ begin
     if replaced_key is null then
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
-        values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+        values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                 new_metadata, trace)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
@@ -35,7 +36,7 @@ begin
             insert into postrider.deliveries
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                     dedup_key, dedup_after)
-            values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+            values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                     new_metadata, trace, replaced_key, token)
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'

@@ -50,7 +50,7 @@ fn a_function_that_calls_itself_passes_every_argument() {
         for call in &calls {
             assert_eq!(call.len(), inputs.len(), "{name} takes {inputs:?}, and calls itself with {call:?}");
         }
-        if text.contains("pg_collation_for") {
+        if text.contains("if pg_collation_for") {
             let passed = Vec::from_iter(calls[0].iter().map(|one| one.trim_end_matches(" collate \"default\"")));
             assert_eq!(passed, inputs, "{name} must change nothing but the collation");
             checked += 1;
@@ -60,11 +60,28 @@ fn a_function_that_calls_itself_passes_every_argument() {
 }
 
 #[test]
+fn a_short_way_passes_every_argument_to_its_full_way() {
+    let functions = functions();
+    let names =
+        |declared: &[String]| Vec::from_iter(declared.iter().map(|one| one.split(' ').next().unwrap().to_owned()));
+    for name in ["postrider.send_mail", "postrider.log_out_client"] {
+        let full_way = format!("{name}_in_full");
+        let passed = &lists(&functions[name], &full_way)[0];
+        assert_eq!(*passed, names(&lists(&functions[name], name)[0]));
+        assert_eq!(*passed, names(&lists(&functions[&full_way], &full_way)[0]));
+    }
+}
+
+#[test]
 fn rust_names_the_arguments_of_a_function_that_takes_several() {
     let (functions, mut checked) = (functions(), 0);
     for (path, source) in sources("src") {
         let starts = Vec::from_iter(source.match_indices("postrider").map(|(at, _)| &source[at..]));
         for name in functions.keys().filter(|name| starts.iter().any(|start| start.starts_with(*name))) {
+            // Each call parses this one anew, so it has no names. Its two arguments differ in type.
+            if name == "postrider.call_with_json" {
+                continue;
+            }
             // Examples in messages bind nothing and read no column.
             let has_values = |call: &Vec<String>| call.iter().any(|one| one.contains('$') || one.starts_with("d."));
             for call in lists(&source, name).into_iter().filter(|call| call.len() > 1 && has_values(call)) {

@@ -3415,14 +3415,15 @@ $text$;
 
 execute $text$-- Inserts one delivery that is due now and has no ordering key, and wakes its channel at the commit. It does in one statement what
 -- schedule and record_deliveries do for such a delivery. With `replaced_key`, the delivery replaces those with that dedup key.
--- The caller has checked the values and the channel, and needs the privileges on the tables.
+-- Without `event`, the delivery's id is also its event's. The caller has checked the values and the channel, and needs the
+-- privileges on the tables.
 --
 -- Its callers have fixed the search path and the collation, so it saves the time for both. Any role can call it with another path,
 -- and the session keeps what PL/pgSQL has compiled then. Statements are read anew when the path changes, but the types of variables
 -- are not: so qualify the type of every variable, as in pg_catalog.uuid.
 create or replace function postrider.record_one(
     new_id uuid, of_channel text, of_owner text, of_subject text, to_destination text, new_payload jsonb, max_age interval,
-    new_metadata jsonb, trace text, replaced_key text
+    new_metadata jsonb, trace text, replaced_key text, event uuid
 ) returns uuid
     language plpgsql volatile
 as $$
@@ -3439,7 +3440,7 @@ begin
     if replaced_key is null then
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
-        values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+        values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                 new_metadata, trace)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
@@ -3450,7 +3451,7 @@ begin
             insert into postrider.deliveries
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                     dedup_key, dedup_after)
-            values (new_id, new_id, of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
+            values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
                     new_metadata, trace, replaced_key, token)
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
@@ -4738,7 +4739,7 @@ begin
         return postrider.record_one(
             postrider.new_id(), 'backchannel_logout', client, coalesce(subject, session), uri,
             jsonb_strip_nulls(jsonb_object('{client_id,sub,sid,algorithm}', array[client, subject, session, coalesce(algorithm, 'ES256')])),
-            null, null, postrider.read_traceparent(traceparent), null);
+            null, null, postrider.read_traceparent(traceparent), null, null);
     end if;
 
     return postrider.log_out_client_in_full(client, uri, subject, session, algorithm, traceparent);
@@ -5164,7 +5165,7 @@ begin
         end if;
         id := postrider.record_one(
             id, 'email', owner, coalesce(account, owner), 'account ' || owner,
-            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key);
+            jsonb_strip_nulls(jsonb_build_object('account', owner, 'message', message)), max_age, metadata, traceparent, own_key, null);
         if body is not null then
             insert into postrider.bodies (id, deliveries, content) values (id, array[id], body);
         end if;
@@ -5378,7 +5379,7 @@ begin
 
     if is_single then
         ids := array[postrider.record_one(
-            event_id, channel, owner, coalesce(account, owner), 'account ' || owner, payload, max_age, metadata, traceparent, own_key)];
+            event_id, channel, owner, coalesce(account, owner), 'account ' || owner, payload, max_age, metadata, traceparent, own_key, null)];
         if body is not null then
             insert into postrider.bodies (id, deliveries, content) values (event_id, ids, body);
         end if;
@@ -5481,7 +5482,7 @@ begin
     -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
     if owners is null and not has_order and delay = '0' then
         noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
-            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null)), true);
+            postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null, null)), true);
         return 1::bigint;
     elsif last_id is null then
         noted := set_config('postrider.last_delivery_ids', '{}', true);
@@ -5846,6 +5847,8 @@ declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
+    -- new_destination tells these logouts from those of log_out_client by their event of their own.
+    event_id uuid := postrider.new_id();
     trace    text;
     told     record;
     one      postrider.new_delivery;
@@ -5896,12 +5899,13 @@ begin
 
     -- One client and short names take a short way, as in send_mail.
     if cardinality(wanted) = 1 and greatest(octet_length(sub), octet_length(sid)) <= 500 then
-        ids := array[postrider.record_one(one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null)];
+        ids := array[postrider.record_one(
+            one.id, one.channel, one.owner, one.subject, one.destination, one.payload, null, null, trace, null, event_id)];
     elsif wanted is not null then
         -- The deliveries differ only in their clients, which the loop has checked. So one check stands for all, and wakes the channel.
         one := wanted[1];
         checked := postrider.checked_delivery(one.channel, one.owner, one.destination, one.payload, one.subject);
-        ids := postrider.record_deliveries(one.id, wanted);
+        ids := postrider.record_deliveries(event_id, wanted);
     end if;
     -- An error would undo the sign-out itself.
     if wanted is null and log_out.client is not null then

@@ -29,8 +29,8 @@ const TRAPS: &str = r"
     grant usage on schema shadows to public";
 
 const DIRECT_CALLS: [&str; 3] = [
-    "select postrider.record_one('00000000000000000000000000000001', 'webhook', 'a', 'a', 'https://a.example', '1', null, null, null, null)",
-    "select postrider.record_one('00000000000000000000000000000001', 'email', 'a', 'a', 'a', '1', '1 min', null, null, 'code')",
+    "select postrider.record_one('00000000000000000000000000000001', 'webhook', 'a', 'a', 'https://a.example', '1', null, null, null, null, null)",
+    "select postrider.record_one('00000000000000000000000000000001', 'email', 'a', 'a', 'a', '1', '1 min', null, null, 'code', null)",
     "select postrider.record_webhooks('a', '{00000000000000000000000000000001}', '{https://a.example}', '{false}', '1', '0', null, null)",
 ];
 
