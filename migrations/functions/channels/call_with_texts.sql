@@ -5,9 +5,9 @@
 -- names costs time, so common mail has short forms. Released packages rely on each form, so never change one. A new
 -- form needs a function with a new name, because the packages only ask whether this one exists.
 --
--- It runs inside try_call, which has fixed the search path and the collation, so it follows the rule of record_one. It has only its
--- caller's privileges. Each statement has a `from`, because PL/pgSQL checks the privileges of a plain expression only once in a
--- transaction, and the role can change in between.
+-- It runs inside try_call, so it fixes neither the search path nor the collation. The rule in the head of record_one applies. It has
+-- only its caller's privileges. Each statement has a `from`, because PL/pgSQL checks the privileges of a plain expression only once
+-- in a transaction, and the role can change in between.
 create or replace function postrider.call_with_texts(form text, given text[]) returns jsonb
     language plpgsql volatile
 as $$

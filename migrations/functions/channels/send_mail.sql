@@ -4,6 +4,7 @@
 -- PL/pgSQL prepares each expression anew in each transaction, so every check costs a login time, even one that finds nothing.
 -- The common call therefore takes a short way: one plain address, with short texts or a seal. That way only accepts, and leaves
 -- any other call to send_mail_in_full. tests/database/channels/short_ways compares the two.
+-- The full way also resets a caller's collation. The explicit casts spare PL/pgSQL a separate expression for each conversion.
 create or replace function postrider.send_mail(
     recipients  text[],
     subject     text default null,

@@ -73,7 +73,8 @@ begin
         has_order := endpoint.is_ordered;
     end loop;
 
-    -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
+    -- The notes are assigned, because `perform` would run a whole query.
+    -- Without an explicit cast, PL/pgSQL would prepare a separate expression for the conversion in each transaction.
     if owners is null and not has_order and delay = '0' then
         noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
             postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null, null)), true);

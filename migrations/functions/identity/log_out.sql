@@ -14,7 +14,7 @@ declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
-    -- new_destination tells these logouts from those of log_out_client by their event of their own.
+    -- It differs from each delivery's id. That is how new_destination tells these logouts from those of log_out_client.
     event_id uuid := postrider.new_id();
     trace    text;
     told     record;

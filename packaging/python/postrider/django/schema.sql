@@ -3804,9 +3804,9 @@ execute $text$-- Makes a common call for the packages for Python and Node.js, an
 -- names costs time, so common mail has short forms. Released packages rely on each form, so never change one. A new
 -- form needs a function with a new name, because the packages only ask whether this one exists.
 --
--- It runs inside try_call, which has fixed the search path and the collation, so it follows the rule of record_one. It has only its
--- caller's privileges. Each statement has a `from`, because PL/pgSQL checks the privileges of a plain expression only once in a
--- transaction, and the role can change in between.
+-- It runs inside try_call, so it fixes neither the search path nor the collation. The rule in the head of record_one applies. It has
+-- only its caller's privileges. Each statement has a `from`, because PL/pgSQL checks the privileges of a plain expression only once
+-- in a transaction, and the role can change in between.
 create or replace function postrider.call_with_texts(form text, given text[]) returns jsonb
     language plpgsql volatile
 as $$
@@ -5051,6 +5051,7 @@ execute $text$-- Records one e-mail for each recipient, and returns the ids of t
 -- PL/pgSQL prepares each expression anew in each transaction, so every check costs a login time, even one that finds nothing.
 -- The common call therefore takes a short way: one plain address, with short texts or a seal. That way only accepts, and leaves
 -- any other call to send_mail_in_full. tests/database/channels/short_ways compares the two.
+-- The full way also resets a caller's collation. The explicit casts spare PL/pgSQL a separate expression for each conversion.
 create or replace function postrider.send_mail(
     recipients  text[],
     subject     text default null,
@@ -5479,7 +5480,8 @@ begin
         has_order := endpoint.is_ordered;
     end loop;
 
-    -- The notes are assigned, because `perform` would run a whole query. The casts spare PL/pgSQL an expression of its own.
+    -- The notes are assigned, because `perform` would run a whole query.
+    -- Without an explicit cast, PL/pgSQL would prepare a separate expression for the conversion in each transaction.
     if owners is null and not has_order and delay = '0' then
         noted := set_config('postrider.last_delivery_ids', format('{%s}', postrider.record_one(
             postrider.new_id(), 'webhook', last_id::text, owner, last_url, message, null, labels, traceparent, null, null)), true);
@@ -5847,7 +5849,7 @@ declare
     -- A token cannot have an empty claim, and some languages have no null.
     sub      text := nullif(log_out.subject, '');
     sid      text := nullif(log_out.session, '');
-    -- new_destination tells these logouts from those of log_out_client by their event of their own.
+    -- It differs from each delivery's id. That is how new_destination tells these logouts from those of log_out_client.
     event_id uuid := postrider.new_id();
     trace    text;
     told     record;

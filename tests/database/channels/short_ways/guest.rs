@@ -1,4 +1,6 @@
 //! `record_one` and `record_webhooks` fix no search path. That must not help a role that may only record.
+//!
+//! `call_with_texts` and `call_with_json` fix none either, but no function with its owner's privileges calls them.
 
 use support::sql::{execute, scalar, try_execute};
 
