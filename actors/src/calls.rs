@@ -88,7 +88,8 @@ impl<E: Send + Sync + 'static> QueueCalls<E> {
             let result = timeout(deadline, future).await;
             reply.result = Some(convert(result.unwrap_or(Err(QueueError::TimedOut { during, deadline }))));
         });
-        let (claimer, stuck_at) = (claimer.actor().get_id(), Instant::now() + deadline + STUCK_CALL_GRACE_PERIOD);
+        let claimer = claimer.actor().get_id();
+        let stuck_at = Instant::now() + deadline + STUCK_CALL_GRACE_PERIOD;
         lock(&self.in_flight)[call as usize] =
             Some(InFlightCall { result: receiver, batch, claimer, stuck_at, _task: task });
     }

@@ -117,7 +117,8 @@ impl<Q: Queue> Actor for Claimer<Q> {
     async fn pre_start(&self, me: ActorRef<Self::Msg>, (): ()) -> Result<Self::State, ActorProcessingErr> {
         let me = ActorHandle::new(me, Arc::clone(&self.stats));
         me.send(ClaimerMsg::Poll);
-        let (ledger, inbox) = (Arc::clone(&self.calls.ledger), me.clone());
+        let ledger = Arc::clone(&self.calls.ledger);
+        let inbox = me.clone();
         let ledger_watcher = AbortOnDropTask::spawn(async move {
             loop {
                 ledger.wait_for_change().await;
@@ -301,7 +302,8 @@ impl<Q: Queue> Claimer<Q> {
         }
         let leases = self.calls.ledger.take_unstarted();
         if !leases.is_empty() {
-            let (queue, channel) = (Arc::clone(&self.queue), self.channel.name.clone());
+            let queue = Arc::clone(&self.queue);
+            let channel = self.channel.name.clone();
             let future = async move { queue.give_back(&channel, &leases).await };
             self.calls.spawn(
                 (&state.me, self.config.queue_timeout),
@@ -328,8 +330,10 @@ impl<Q: Queue> Claimer<Q> {
         let options = RecordOptions { hand_over, instead_of_claim: call == QueueCallKind::Claim };
         let ended: Vec<Ended<Q::Effect>> = batch.ended_attempts().cloned().collect();
         let rows = ended.len();
-        let (queue, channel) = (Arc::clone(&self.queue), self.channel.clone());
-        let (ledger, claimed_at) = (Arc::clone(&self.calls.ledger), Instant::now());
+        let queue = Arc::clone(&self.queue);
+        let channel = self.channel.clone();
+        let ledger = Arc::clone(&self.calls.ledger);
+        let claimed_at = Instant::now();
         let future = async move {
             let (recorded, successors) = queue.record_with(&channel, &ended, options).await?;
             let open = |Successor { after, lease }| (after, ledger.track_lease(lease, claimed_at));
@@ -432,8 +436,11 @@ impl<Q: Queue> Claimer<Q> {
         }
         // Clear the request now. Deliveries that become due during this claim are for the next one.
         let Some(search) = state.next_search.take() else { return };
-        let (queue, channel, lease) = (Arc::clone(&self.queue), self.channel.name.clone(), self.config.lease);
-        let (ledger, claimed_at) = (Arc::clone(&self.calls.ledger), Instant::now());
+        let queue = Arc::clone(&self.queue);
+        let channel = self.channel.name.clone();
+        let lease = self.config.lease;
+        let ledger = Arc::clone(&self.calls.ledger);
+        let claimed_at = Instant::now();
         let future = async move {
             let leases = queue.claim(&channel, slots, lease, search).await?;
             Ok(leases.into_iter().map(|lease| ledger.track_lease(lease, claimed_at)).collect())

@@ -211,7 +211,8 @@ impl EngineConfig {
 
     /// Checks that no retry can be scheduled past the channel's maximum age.
     pub(crate) fn check_max_age(&self, channel: &ChannelPolicy) -> Result<(), ConfigError> {
-        let (cap, max_age) = (self.backoff.cap, channel.max_age);
+        let cap = self.backoff.cap;
+        let max_age = channel.max_age;
         if cap <= max_age {
             return Ok(());
         }

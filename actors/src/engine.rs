@@ -148,7 +148,8 @@ impl Engine {
             .collect();
         let outage_log = SharedOutageLog::default();
         let database = DatabaseHealth::new(&ChildId::Supervisor, &queue, &outage_log);
-        let (registry, board) = (ActorRegistry::default(), HealthBoard::default());
+        let registry = ActorRegistry::default();
+        let board = HealthBoard::default();
         let supervisor = Supervisor {
             queue,
             channels,

@@ -136,7 +136,8 @@ impl<E> LeaseLedger<E> {
 
     /// Applies the time that has passed. The claimer calls this before it takes anything.
     pub(crate) fn sweep(&self) -> SweepResult<E> {
-        let (now, mut guard) = (Instant::now(), self.lock_entries());
+        let now = Instant::now();
+        let mut guard = self.lock_entries();
         let entries = &mut *guard;
         entries.is_wake_pending = false;
         entries.unwritten.extend(entries.aborted.extract_if(.., |(from, _)| *from <= now).map(|(_, outcome)| outcome));
@@ -153,7 +154,8 @@ impl<E> LeaseLedger<E> {
     /// Gives each new outcome the `wait` until its write, and frees the slots of those that wait. Returns the time until the
     /// next write is due. From `batch_size` outcomes on, none waits and all keep their slots, so a slow queue slows the claims.
     pub(crate) fn schedule_writes(&self, batch_size: usize, mut wait: impl FnMut(&Ended<E>) -> Duration) -> Duration {
-        let (now, mut entries) = (Instant::now(), self.lock_entries());
+        let now = Instant::now();
+        let mut entries = self.lock_entries();
         if entries.unwritten.len() >= batch_size {
             return Duration::ZERO;
         }

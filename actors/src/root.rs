@@ -43,7 +43,8 @@ pub(crate) struct TreeHandle {
 
 impl TreeHandle {
     pub(crate) async fn start<Q: Queue>(tree: Supervisor<Q>, parent: Option<ActorCell>) -> Result<Self, SpawnErr> {
-        let (request, (ended, report)) = (watch::Sender::new(LifecycleRequest::Run), watch::channel(NOTHING_ABORTED));
+        let request = watch::Sender::new(LifecycleRequest::Run);
+        let (ended, report) = watch::channel(NOTHING_ABORTED);
         let restarter = SupervisorRestarter { tree, parent, request: request.clone() };
         let first = restarter.spawn().await?;
         let linked = restarter.parent.as_ref().map(|_| first.clone());
@@ -111,7 +112,8 @@ impl<Q: Queue> SupervisorRestarter<Q> {
     }
 
     async fn keep_running(&self, first: ActorCell) -> ShutdownReport {
-        let (mut supervisor, mut window) = (Some(first), RestartWindow::default());
+        let mut supervisor = Some(first);
+        let mut window = RestartWindow::default();
         loop {
             if let Some(supervisor) = supervisor.take()
                 && let Some(report) = self.forward_requests_until_exit(&supervisor).await

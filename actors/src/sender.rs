@@ -164,7 +164,8 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         };
         // This runs the host's subscriber. If that kills the sender, the guard already counts the attempt.
         let span = attempt_span(&guard.granted.lease);
-        let (transport, max_age) = (Arc::clone(&self.transport), self.channel.max_age);
+        let transport = Arc::clone(&self.transport);
+        let max_age = self.channel.max_age;
         state.attempts.spawn(run_attempt(Box::new(guard), transport, max_age).instrument(span));
     }
 }

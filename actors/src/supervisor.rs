@@ -255,11 +255,14 @@ impl<Q: Queue> Supervisor<Q> {
         state: &mut SupervisorState<Q::Effect>,
     ) -> Option<ActorCell> {
         let root = state.me.actor().get_cell();
-        let (queue, config, stats) = (Arc::clone(&self.queue), Arc::clone(&self.config), Arc::clone(stats));
+        let queue = Arc::clone(&self.queue);
+        let config = Arc::clone(&self.config);
+        let stats = Arc::clone(stats);
         match child {
             ChildId::Claimer(name) => {
                 let configured = self.channel(name)?;
-                let (channel, config) = (configured.policy.clone(), Arc::clone(&configured.config));
+                let channel = configured.policy.clone();
+                let config = Arc::clone(&configured.config);
                 let hint_pending = self.hints.flag(name);
                 hint_pending.store(false, Ordering::Release);
                 let claimer = Claimer {
@@ -347,8 +350,10 @@ impl<Q: Queue> Supervisor<Q> {
         let restart = entry.window.on_exit(&self.config.restart_intensity);
         let actor_state = if restart.past_limit { ActorState::Down } else { ActorState::Restarting };
         self.board.mark_exited(&child, reason, actor_state);
-        let (channel, actor) = (child.channel().map(ChannelName::as_str), child.kind());
-        let (reason, wait) = (reason.as_str(), restart.wait);
+        let channel = child.channel().map(ChannelName::as_str);
+        let actor = child.kind();
+        let reason = reason.as_str();
+        let wait = restart.wait;
         if restart.past_limit {
             tracing::error!(channel, actor, reason, ?wait, "an actor keeps ending and is down until its next restart");
         } else {
@@ -370,7 +375,8 @@ impl<Q: Queue> Supervisor<Q> {
             {
                 // Log this once. The actor ends only when its thread is free again.
                 if entry.kill_reason.replace(RestartReason::Stuck).is_none() {
-                    let (channel, actor) = (child.channel().map(ChannelName::as_str), child.kind());
+                    let channel = child.channel().map(ChannelName::as_str);
+                    let actor = child.kind();
                     let longest = self.step_timeout(child);
                     tracing::error!(channel, actor, ?longest, "an actor hangs in one step; replacing it");
                 }

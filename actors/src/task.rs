@@ -56,7 +56,9 @@ struct TaskState {
 impl SupervisedTask {
     /// Creates the handle. Nothing runs before [`keep_running`](Self::keep_running).
     pub fn new(name: impl Into<String>, intensity: RestartIntensity) -> Self {
-        let (name, window, state) = (name.into(), RestartWindow::default(), ActorState::Running);
+        let name = name.into();
+        let window = RestartWindow::default();
+        let state = ActorState::Running;
         Self(Arc::new(Mutex::new(TaskState {
             name,
             intensity,
@@ -184,7 +186,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_the_end_a_task_gets_one_more_run_without_a_wait() {
-        let (task, began) = (SupervisedTask::new("a", RestartIntensity::default()), Instant::now());
+        let task = SupervisedTask::new("a", RestartIntensity::default());
+        let began = Instant::now();
         assert_eq!(run_with_panics(&task, u64::MAX, Box::pin(async {})).await, 2);
         assert_eq!((task.health().state, began.elapsed()), (ActorState::Stopped, Duration::ZERO));
     }

@@ -56,7 +56,10 @@ impl FromStr for TraceParent {
             let field = fields.next().filter(|field| field.len() == digits);
             field.filter(|field| field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
         };
-        let (version, trace, span, flags) = (next(2), next(32), next(16), next(2));
+        let version = next(2);
+        let trace = next(32);
+        let span = next(16);
+        let flags = next(2);
         let more = fields.next().is_some();
         let version = version.filter(|version| *version != "ff" && !(more && *version == "00"));
         let read = || {

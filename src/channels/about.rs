@@ -138,8 +138,8 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
     let Some(message) = payload.get_mut("message").and_then(Value::as_object_mut) else {
         return (Value::Null, Some(Withheld::Secret));
     };
-    let (members, reason) =
-        (message.len(), if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret });
+    let members = message.len();
+    let reason = if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret };
     // Only the body of a large mail tells an operator anything.
     if message.contains_key("small") {
         message.remove("body");

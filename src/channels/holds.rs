@@ -33,7 +33,8 @@ pub async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Resu
 /// # Errors
 /// The database failed, and nothing was released.
 pub async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<Vec<ChannelName>, sqlx::Error> {
-    let (mut transaction, mut released) = (connection.begin().await?, Vec::new());
+    let mut transaction = connection.begin().await?;
+    let mut released = Vec::new();
     for channel in MAIL_CHANNELS.map(parse_channel_name) {
         if queue::release_channel(&mut transaction, &channel, by).await? {
             released.push(channel);
@@ -58,7 +59,8 @@ pub struct Notice {
 /// One notice for each of the `held` channels. The mail channels share the first if both are held.
 pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
     let describe = |hold: &HeldChannel| format!("by {} since {}", hold.held_by, format_timestamp(hold.held_since));
-    let (mut notices, mut rest) = (Vec::new(), Vec::from_iter(held));
+    let mut notices = Vec::new();
+    let mut rest = Vec::from_iter(held);
     if let [hold, other] = Vec::from_iter(held.iter().filter(|hold| is_mail(&hold.channel)))[..] {
         let details = match hold.held_by == other.held_by {
             true => describe(if hold.held_since > other.held_since { hold } else { other }),

@@ -91,7 +91,8 @@ impl ManagedKind for Endpoints {
     ) -> Result<Vec<Listed<EndpointDetails>>, sqlx::Error> {
         let listed = |details: EndpointDetails| {
             let endpoint = details.endpoint.clone();
-            let (id, url) = (endpoint.id.to_string(), Some(endpoint.url));
+            let id = endpoint.id.to_string();
+            let url = Some(endpoint.url);
             let receiver = Receiver { id, name: endpoint.owner, url, channel: Webhook::channel_name() };
             (receiver, details)
         };

@@ -119,7 +119,9 @@ impl Directory for ReferenceDirectory {
         let addressees =
             addressees.into_iter().map(|(address_id, address)| Addressee { address_id, address }).collect();
         let notice = decode_notice(&found.kind, &found.facts, found.undoable)?;
-        let (account, handle, at) = (found.account_id, found.handle, found.created_at);
+        let account = found.account_id;
+        let handle = found.handle;
+        let at = found.created_at;
         Ok(Some(NotificationMail { account, handle, at, notice, addressees }))
     }
 

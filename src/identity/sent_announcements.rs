@@ -100,7 +100,8 @@ pub(crate) async fn read_progress(
     id: Uuid,
     sent_at: Option<DateTime<Utc>>,
 ) -> Result<AnnouncementProgress, sqlx::Error> {
-    let (id, read) = (id.to_string(), MAX_COUNTED_MAILS + 1);
+    let id = id.to_string();
+    let read = MAX_COUNTED_MAILS + 1;
     // The action is stored right after `sent_at`.
     let total = sqlx::query_scalar(
         "select (e.payload #>> '{changes,e-mails,to}')::bigint

@@ -53,7 +53,8 @@ impl Server {
         let tls = TlsAcceptor::from(Arc::new(identity.server_config()));
         let router = TowerToHyperService::new(router);
         let accepting = spawn_accept_loop(listener, move |stream| {
-            let (handshake, router) = (tls.accept(stream), router.clone());
+            let handshake = tls.accept(stream);
+            let router = router.clone();
             let service = service_fn(move |request| {
                 let response = router.call(request);
                 async {

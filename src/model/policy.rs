@@ -52,7 +52,8 @@ impl ChannelPolicy {
     /// A policy with a maximum age of a day, no limits, and the backoff and send timeout of the
     /// [`EngineConfig`](postrider_actors::EngineConfig).
     pub fn new(name: ChannelName) -> Self {
-        let (limits, timing) = (Limits::default(), ChannelTiming::default());
+        let limits = Limits::default();
+        let timing = ChannelTiming::default();
         Self {
             name,
             max_age: Self::DEFAULT_MAX_AGE,

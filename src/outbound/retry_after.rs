@@ -68,7 +68,8 @@ fn parse_rfc850_date(text: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
     let (day_name, rest) = text.split_once(", ")?;
     let [date, time, "GMT"] = split_exact(rest, ' ')? else { return None };
     let [day, month, year] = split_exact(date, '-')?;
-    let (day, year) = (parse_digits(day, 2)?, parse_digits(year, 2)?);
+    let day = parse_digits(day, 2)?;
+    let year = parse_digits(year, 2)?;
     if !DAYS.contains(&day_name) {
         return None;
     }
@@ -98,7 +99,9 @@ fn parse_digits(text: &str, digits: usize) -> Option<u32> {
 fn build_date_time(year: u32, month: &str, day: u32, time: &str) -> Option<DateTime<Utc>> {
     let month = u32::try_from(MONTHS.iter().position(|name| *name == month)?).ok()? + 1;
     let [hour, minute, second] = split_exact(time, ':')?;
-    let (hour, minute, second) = (parse_digits(hour, 2)?, parse_digits(minute, 2)?, parse_digits(second, 2)?);
+    let hour = parse_digits(hour, 2)?;
+    let minute = parse_digits(minute, 2)?;
+    let second = parse_digits(second, 2)?;
     if second > 60 {
         return None;
     }

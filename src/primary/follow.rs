@@ -121,7 +121,8 @@ impl PrimaryTracker {
             // A short command ends before this pause does, and so needs no connection for checks.
             sleep(CHECK_INTERVAL).await;
             let Err(error) = self.watch_until_lost().await;
-            let (from, began) = (self.host_index(), Instant::now());
+            let from = self.host_index();
+            let began = Instant::now();
             let report =
                 |no_primary: &NoPrimary| self.choice.send_modify(|choice| choice.search = Some(no_primary.clone()));
             let host_index = find_primary(&self.url, Some(from), report).await;

@@ -67,7 +67,9 @@ impl FailoverFollower {
     fn start(&self, tracker: &PrimaryTracker) {
         self.task.get_or_init(|| {
             let task = SupervisedTask::new("primary", RestartIntensity::default());
-            let (supervised, tracker, pools) = (task.clone(), tracker.clone(), self.pools.clone());
+            let supervised = task.clone();
+            let tracker = tracker.clone();
+            let pools = self.pools.clone();
             let following = tokio::spawn(async move {
                 supervised.keep_running(Box::pin(pending()), &|| Box::pin(tracker.follow(&pools))).await;
             });
@@ -94,7 +96,8 @@ impl Primary {
             no_primary = so_far.clone();
         });
         let Ok(host_index) = tokio::time::timeout(timeout, searching).await else { return Err(no_primary) };
-        let (tracker, follower) = (PrimaryTracker::new(url, host_index), Arc::<FailoverFollower>::default());
+        let tracker = PrimaryTracker::new(url, host_index);
+        let follower = Arc::<FailoverFollower>::default();
         follower.start(&tracker);
         Ok(Self { tracker, follower: Some(follower), pool_owner: Arc::default() })
     }

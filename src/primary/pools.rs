@@ -118,8 +118,9 @@ impl TrackedPools {
 impl PrimaryTracker {
     /// Makes the pool close connections that are silent or lead to an earlier primary.
     pub(super) fn with_connection_checks(&self, options: PgPoolOptions, owner: &PoolOwner) -> PgPoolOptions {
-        let (acquiring, releasing, closes_on_release) =
-            (self.clone(), self.clone(), Arc::clone(&owner.closes_on_release));
+        let acquiring = self.clone();
+        let releasing = self.clone();
+        let closes_on_release = Arc::clone(&owner.closes_on_release);
         options
             .test_before_acquire(false)
             .before_acquire(move |connection, metadata| {
@@ -129,7 +130,8 @@ impl PrimaryTracker {
                 })
             })
             .after_release(move |connection, metadata| {
-                let (tracker, released) = (releasing.clone(), std::time::Instant::now());
+                let tracker = releasing.clone();
+                let released = std::time::Instant::now();
                 let closes_on_release = Arc::clone(&closes_on_release);
                 Box::pin(async move {
                     let is_current = || tracker.is_connection_current(metadata.age + released.elapsed());

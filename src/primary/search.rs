@@ -88,9 +88,11 @@ pub(super) async fn find_primary(
     current: Option<usize>,
     mut report: impl FnMut(&NoPrimary),
 ) -> usize {
-    let (mut no_primary, mut probes) = (NoPrimary::from_url(url), JoinSet::new());
+    let mut no_primary = NoPrimary::from_url(url);
+    let mut probes = JoinSet::new();
     let spawn_probe = |probes: &mut JoinSet<_>, index: usize, pause: Duration| {
-        let (options, needs_writable) = (url.hosts()[index].clone(), url.needs_writable());
+        let options = url.hosts()[index].clone();
+        let needs_writable = url.needs_writable();
         probes.spawn(async move {
             sleep(pause).await;
             (
@@ -100,7 +102,8 @@ pub(super) async fn find_primary(
         });
     };
     (0..url.hosts().len()).for_each(|index| spawn_probe(&mut probes, index, Duration::ZERO));
-    let (head_start, mut best) = (Instant::now() + PREFERRED_HOST_TIMEOUT, None::<usize>);
+    let head_start = Instant::now() + PREFERRED_HOST_TIMEOUT;
+    let mut best = None::<usize>;
     loop {
         let result = match best {
             None => probes.join_next().await,

@@ -51,7 +51,8 @@ async fn read_next_chunk(
                  offset 0) r",
     );
     let from = i32::try_from(content.len() + 1).unwrap_or(i32::MAX);
-    let (mut parts, mut is_complete) = (parts.bind(id).bind(from).bind(CHUNK_BYTES).fetch(connection), None);
+    let mut parts = parts.bind(id).bind(from).bind(CHUNK_BYTES).fetch(connection);
+    let mut is_complete = None;
     while let Some(part) = poll_fn(|context| parts.as_mut().poll_next(context)).await.transpose()? {
         content.extend_from_slice(part.try_get(0)?);
         is_complete = Some(part.try_get(1)?);

@@ -46,7 +46,8 @@ impl ProblemWatch {
         otherwise: ProblemGaugesGuard,
     ) -> Result<(), sqlx::Error> {
         let snapshot = QueueSnapshot::take(connection, None, None).await?;
-        let (found, now) = (snapshot.problems(), snapshot.context.now);
+        let found = snapshot.problems();
+        let now = snapshot.context.now;
         let mut gauges = ProblemGauges::default();
         for channel in channels.iter().map(ChannelName::as_str).chain(snapshot.verdicts.keys().map(String::as_str)) {
             let verdict = snapshot.verdicts.get(channel);

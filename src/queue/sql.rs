@@ -183,7 +183,8 @@ pub(crate) use was_cancelled_by_postrider;
 #[test]
 fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
-    let (claim, outcome) = (include_str!("claim/claim.sql"), include_str!("outcome/go_on.sql"));
+    let claim = include_str!("claim/claim.sql");
+    let outcome = include_str!("outcome/go_on.sql");
     let find = include_str!("owners/find.sql");
     let Some((_, channel_facts)) = find.split("\n\n").find_map(|part| part.split_once("with channel as")) else {
         unreachable!("find.sql reads the facts about the channel")

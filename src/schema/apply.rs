@@ -83,7 +83,8 @@ pub(super) async fn commit_with_retries(connection: &mut PgConnection, transacti
                 if matches!(error.code().as_deref(), Some("55P03" | "40P01"))
                     && started.elapsed() < TABLE_LOCK_TIMEOUT =>
             {
-                let (cause, waited) = (error.message().trim_start_matches("postrider: "), started.elapsed().as_secs());
+                let cause = error.message().trim_start_matches("postrider: ");
+                let waited = started.elapsed().as_secs();
                 tracing::info!("{cause}; still trying after {waited} s");
                 sleep(LOCK_RETRY_INTERVAL).await;
             }
@@ -98,7 +99,8 @@ pub(super) async fn finish_index_builds(
     part: &SchemaPart,
     migration: &Migration,
 ) -> Result<(), sqlx::Error> {
-    let (plan, started) = (MigrationPlan::parse(migration.sql.as_str()), Instant::now());
+    let plan = MigrationPlan::parse(migration.sql.as_str());
+    let started = Instant::now();
     // The timeout also limits the wait for older transactions. No login queues behind that wait.
     execute_sql(connection, &format!("set lock_timeout = {}", MIGRATION_LOCK_TIMEOUT.as_millis())).await?;
     let indexes: Vec<&NewIndex<'_>> = plan.new_indexes().collect();
@@ -108,7 +110,9 @@ pub(super) async fn finish_index_builds(
     for drop in plan.drop_replaced_indexes_sql().collect::<Vec<_>>() {
         execute_sql(connection, &drop).await?;
     }
-    let (took, list, version) = (started.elapsed().as_nanos(), part.migrations_table, part.stored_version(migration));
+    let took = started.elapsed().as_nanos();
+    let list = part.migrations_table;
+    let version = part.stored_version(migration);
     let done = format!(
         "update {list} set success = true, execution_time = execution_time + {took} where version = {version};
          set lock_timeout = '{LOCK_TIMEOUT}'"

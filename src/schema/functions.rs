@@ -67,7 +67,8 @@ pub(super) fn install_sql() -> String {
 fn replace_functions_sql(SchemaPart { migrations_table, functions, revision_column, .. }: &SchemaPart) -> String {
     let names: Vec<&str> = functions.iter().map(|(name, _)| *name).collect();
     let texts: Vec<String> = functions.iter().map(|(_, text)| format!("execute {};", dollar_quote(text))).collect();
-    let (names, texts) = (names.join("', '"), texts.join("\n\n"));
+    let names = names.join("', '");
+    let texts = texts.join("\n\n");
     format!(
         "if to_regclass('{migrations_table}') is not null and (select {revision_column} from postrider.compatibility) < {REVISION} then\n\
          unrevised := unrevised || (select array['{names}'] from postrider.compatibility where {revision_column} = 0);\n\n\

@@ -48,7 +48,8 @@ pub(super) fn create_schema_sql(name: &str) -> String {
 
 impl<'a> MigrationPlan<'a> {
     pub(super) fn parse(text: &'a str) -> Self {
-        let (mut steps, mut created) = (Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut created = Vec::new();
         for Statement { text, words } in split_statements(text) {
             let after =
                 |keyword: &'static str| words.windows(2).filter(move |pair| pair[0] == keyword).map(|pair| pair[1]);

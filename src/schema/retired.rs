@@ -67,7 +67,7 @@ pub(super) async fn drop_indexes(connection: &mut PgConnection) -> Result<(), sq
 
 /// The block of PL/pgSQL that drops them.
 pub(super) fn drop_indexes_sql() -> String {
-    let (indexes, lock) =
-        (table_locks::text_array_sql(&RETIRED_INDEXES), table_locks::lock_block_sql("retired", TABLE_LOCK_TIMEOUT));
+    let indexes = table_locks::text_array_sql(&RETIRED_INDEXES);
+    let lock = table_locks::lock_block_sql("retired", TABLE_LOCK_TIMEOUT);
     format!(include_str!("retired.sql"), indexes = indexes, lock = lock)
 }

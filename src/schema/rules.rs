@@ -95,7 +95,8 @@ async fn no_migration_holds_up_logins() {
     let server = PrivatePostgres::start_blocking(options).unwrap();
     let connection = &mut PgConnection::connect(&server.url("postgres")).await.unwrap();
     execute_sql(connection, "create schema postrider").await;
-    let (mut broken, mut of_harmful) = (Vec::new(), Vec::new());
+    let mut broken = Vec::new();
+    let mut of_harmful = Vec::new();
     for part in [&QUEUE_SCHEMA, &IDENTITY_SCHEMA] {
         for migration in part.migrator.iter() {
             let rules = apply_and_list_broken_rules(connection, migration.sql.as_str()).await;

@@ -23,10 +23,11 @@ pub fn migration_sql(adds_identity: bool) -> String {
         migrations.extend(part.migrator.iter().map(|migration| {
             let plan = MigrationPlan::parse(migration.sql.as_str());
             let locks = table_locks::text_array_sql(&plan.tables_to_lock(IndexBuildMode::InTransaction));
-            let (description, text) =
-                (dollar_quote(&migration.description), dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction)));
-            let (list, version, checksum) =
-                (part.migrations_table, part.stored_version(migration), hex(&migration.checksum));
+            let description = dollar_quote(&migration.description);
+            let text = dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction));
+            let list = part.migrations_table;
+            let version = part.stored_version(migration);
+            let checksum = hex(&migration.checksum);
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }

@@ -10,7 +10,10 @@ pub(super) struct Statement<'a> {
 
 /// Reads only what Postrider's own migrations use: no block comments, and no strings with backslash escapes.
 pub(super) fn split_statements(text: &str) -> Vec<Statement<'_>> {
-    let (mut all, mut words, mut start, mut at) = (Vec::new(), Vec::new(), 0, 0);
+    let mut all = Vec::new();
+    let mut words = Vec::new();
+    let mut start = 0;
+    let mut at = 0;
     while at <= text.len() {
         let token = first_token(&text[at..]);
         if token.starts_with(is_word_char) {

@@ -29,7 +29,8 @@ impl Headline {
         let mut clauses = Vec::new();
         for (channel, singular, plural) in LOGIN_CRITICAL_CHANNELS {
             let Some(verdict) = verdicts.get(channel) else { continue };
-            let (outcomes, share) = (&verdict.outcomes, format_delivered_ratio(&verdict.outcomes, scene.now));
+            let outcomes = &verdict.outcomes;
+            let share = format_delivered_ratio(&verdict.outcomes, scene.now);
             let last = ago(outcomes.delivered.last_at.min(scene.now), scene.now);
             let label = success_label(channel);
             let verb = label.to_ascii_lowercase();

@@ -110,8 +110,9 @@ pub fn read_status<'a>(
 ) -> BoxFuture<'a, Result<StatusReport, sqlx::Error>> {
     Box::pin(async move {
         let snapshot = QueueSnapshot::take(connection, channel, owner).await?;
-        let (now, recent, mut problems) =
-            (snapshot.context.now, snapshot.context.recent_since, snapshot.merge_problems(MAX_LISTED_OWNERS, true));
+        let now = snapshot.context.now;
+        let recent = snapshot.context.recent_since;
+        let mut problems = snapshot.merge_problems(MAX_LISTED_OWNERS, true);
         // A role that may only use the queue sees ids instead.
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
@@ -182,7 +183,9 @@ fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: Date
         reasons.sort_by_key(|reason| (!reason.problem.is_hold(), urgency_sort_key(&reason.problem, now)));
         let first = &reasons.first()?.problem;
         let (affected, role) = ChannelNouns::for_channel(&first.channel).describe_affected(first);
-        let (channel, owner, severity) = (first.channel.clone(), first.owner.clone(), first.diagnosis.severity);
+        let channel = first.channel.clone();
+        let owner = first.owner.clone();
+        let severity = first.diagnosis.severity;
         Some(Incident { channel, owner, affected, role, severity, reasons })
     };
     let mut incidents: Vec<Incident> = grouped.into_values().filter_map(incident).collect();

@@ -48,7 +48,8 @@ impl ChannelNouns {
 
     /// Says how many deliveries a problem has. It is empty if the problem is not about deliveries.
     pub(super) fn count_sentences(&self, problem: &Problem) -> String {
-        let (count, [singular, plural]) = (problem.count(), self.message);
+        let count = problem.count();
+        let [singular, plural] = self.message;
         let is_one = count == Counted { least: 1, more: false };
         let own = match (problem.diagnosis.label, is_one) {
             (StateLabel::Mismatch, _) => return String::new(),

@@ -138,7 +138,8 @@ impl StandaloneFailureLog {
                 *delivery,
             );
             self.writer.get_or_init(|| {
-                let (log, end) = (Arc::clone(&self.log), CancellationToken::new());
+                let log = Arc::clone(&self.log);
+                let end = CancellationToken::new();
                 let guard = end.clone().drop_guard();
                 tokio::spawn(async move { log.run_writer(end).await });
                 guard

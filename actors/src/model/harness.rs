@@ -26,7 +26,8 @@ impl Harness for Model {
         let ids = wishes
             .into_iter()
             .map(|wish| {
-                let (id, position) = (DeliveryId::from_uuid(self.0.next_id()), store.next_position);
+                let id = DeliveryId::from_uuid(self.0.next_id());
+                let position = store.next_position;
                 store.next_position += 1;
                 let row = ModelRow::new(id, position, wish, now);
                 store.rows.insert(position, row);
@@ -77,7 +78,8 @@ impl Harness for Model {
             if defect != Some(Defect::CancelKeepsClaim) {
                 row.token = None;
             }
-            let (due, channel) = (row.due, row.delivery.channel.clone());
+            let due = row.due;
+            let channel = row.delivery.channel.clone();
             if let Some(key) = row.delivery.ordering_key.clone().filter(|_| leased) {
                 let held = store.key_blocked_until.entry((channel, key)).or_default();
                 *held = due.max(*held);

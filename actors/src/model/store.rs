@@ -113,7 +113,8 @@ impl RowStore {
 
     pub(super) fn move_row(&mut self, from: u64, to: u64) {
         self.next_position = to + 1;
-        let (row, journalled) = (self.rows.remove(&from), self.journalled.remove(&from));
+        let row = self.rows.remove(&from);
+        let journalled = self.journalled.remove(&from);
         self.rows.extend(row.map(|row| (to, row)));
         self.journalled.extend(journalled.map(|row| (to, row)));
     }
@@ -128,9 +129,13 @@ impl RowStore {
             }
         }
         for (position, row) in &self.rows {
-            let (status, token, attempt, due) = (row.status, row.token, row.attempt, row.due);
+            let status = row.status;
+            let token = row.token;
+            let attempt = row.attempt;
+            let due = row.due;
             let claimable = status != Status::Pending || !self.is_behind_head(row);
-            let (delivery, after) = (row.delivery.id, RowState { status, token, attempt, due, claimable });
+            let delivery = row.delivery.id;
+            let after = RowState { status, token, attempt, due, claimable };
             let before = self.journalled.insert(*position, (delivery, after)).map(|(_, before)| before);
             if before != Some(after) {
                 self.journal.push(Transition { delivery, at, before, after: Some(after) });

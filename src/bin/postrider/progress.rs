@@ -25,7 +25,8 @@ impl ProgressBar {
     }
 
     pub(super) fn draw(&mut self, done: u64) {
-        let (total, unit) = (self.total.max(done).max(1), self.unit);
+        let total = self.total.max(done).max(1);
+        let unit = self.unit;
         if self.is_terminal {
             let full = (done * BAR_WIDTH / total) as usize;
             let bar = format!("{}{}", "#".repeat(full), ".".repeat(BAR_WIDTH as usize - full));

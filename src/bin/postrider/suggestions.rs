@@ -59,7 +59,8 @@ fn append_flags(mut text: &str, flags: &str) -> String {
 
 /// The bytes up to the closing backtick. One in a quoted argument, such as an owner's name, does not close.
 fn command_length(command: &str) -> usize {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let closes = |c: char| {
         is_quoted ^= c == '\'' && !is_escaped;
         is_escaped = c == '\\' && !is_quoted;

@@ -118,7 +118,8 @@ impl Channel for BackchannelLogout {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let (client, signer) = (Arc::clone(&self.client), self.signer.clone());
+        let client = Arc::clone(&self.client);
+        let signer = self.signer.clone();
         Arc::new(LogoutTransport {
             client,
             signer,

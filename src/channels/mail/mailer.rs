@@ -64,8 +64,9 @@ impl Mailer {
     /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
     /// been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
     pub fn new(from: Mailbox, renderer: Renderer, smtp: Option<Smtp>) -> Self {
-        let (domains, seal_keys, named) =
-            (BTreeMap::from([(from.address.domain().to_owned(), None)]), Vec::new(), Mutex::default());
+        let domains = BTreeMap::from([(from.address.domain().to_owned(), None)]);
+        let seal_keys = Vec::new();
+        let named = Mutex::default();
         Self {
             from,
             renderer,

@@ -83,8 +83,10 @@ pub async fn send_test_announcement(
     text: &str,
 ) -> Result<DeliveryId, sqlx::Error> {
     let account = AccountId(Uuid::now_v7());
-    let (handle, page) = (SUBJECT.to_owned(), TEST_PAGE.to_owned());
-    let (subject, text) = (subject.to_owned(), text.to_owned());
+    let handle = SUBJECT.to_owned();
+    let page = TEST_PAGE.to_owned();
+    let subject = subject.to_owned();
+    let text = text.to_owned();
     let notice = Box::new(Announcement { handle, subject, text, page, unsubscribe: None }.into());
     let notification = NotificationId(Uuid::now_v7());
     let message = EmailMessage::Notification { notification, address: address.to_owned(), notice };

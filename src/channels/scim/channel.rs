@@ -137,7 +137,8 @@ impl Channel for Scim {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
+        let directory = Arc::clone(&self.directory);
+        let sender = self.sender.clone();
         let settings = AttemptSettings {
             linking_by_name: self.linking_by_name.clone(),
             has_rate_limit: self.limits.owner_per_second.is_some() || self.limits.channel_per_second.is_some(),

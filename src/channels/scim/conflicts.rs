@@ -115,7 +115,8 @@ impl Provisioner<'_> {
 
     /// Finds the holder of `content`'s name at the destination.
     pub(super) async fn find_name_holder(&mut self, content: &DesiredResource) -> StepResult<NameHolder> {
-        let (subject, preferred) = (content.subject, Some(content.external_id()));
+        let subject = content.subject;
+        let preferred = Some(content.external_id());
         match self
             .peer
             .find(subject, SearchFilter { attribute: subject.name_attribute(), value: content.name(), preferred })
@@ -172,7 +173,8 @@ impl Provisioner<'_> {
 
     /// Whether a resource with the subject's name is the subject's own, or the result of this delivery's creation.
     fn can_adopt(&self, content: &DesiredResource, found: &FoundResource) -> bool {
-        let (theirs, shares_name) = (found.external_id.as_deref(), found.is_one_of_several);
+        let theirs = found.external_id.as_deref();
+        let shares_name = found.is_one_of_several;
         // A destination that shows no externalId hides the result of a creation whose response was lost.
         let is_new = |created| created >= Utc::now() - self.age - MAX_CLOCK_SKEW;
         let is_unanswered = self.is_retry && found.emails.is_empty() && found.created.is_some_and(is_new);

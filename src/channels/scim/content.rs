@@ -288,7 +288,8 @@ impl DesiredResource {
     /// that Postrider manages if the last request is not known. `None` if there is no difference. A group's members are
     /// changed by requests of their own.
     pub(super) fn build_patch_body(&self, link: &ResourceLink) -> Option<Value> {
-        let (sent, digests) = (&link.content.0, self.digests());
+        let sent = &link.content.0;
+        let digests = self.digests();
         let changed = self.request_attributes().filter(|(name, _)| sent.get(*name) != digests.get(*name));
         let mut operations: Vec<Value> = changed.map(|(name, value)| replace_operation(name, value)).collect();
         operations.extend(sent.keys().filter(|name| !digests.contains_key(*name)).map(|name| remove_operation(name)));

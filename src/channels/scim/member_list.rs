@@ -30,7 +30,9 @@ pub(super) async fn read_all_members(
     peer: &ScimPeer<'_>,
     group: &str,
 ) -> Result<(MemberListStatus, RemoteIds, bool), ListError> {
-    let (mut paging, mut members, mut list) = (PagingState::default(), RemoteIds::default(), MemberListStatus::Partial);
+    let mut paging = PagingState::default();
+    let mut members = RemoteIds::default();
+    let mut list = MemberListStatus::Partial;
     while list == MemberListStatus::Partial {
         list = read_members(peer, group, &mut paging, &mut members).await?;
     }

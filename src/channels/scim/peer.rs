@@ -193,7 +193,8 @@ impl ScimPeer<'_> {
     /// it.
     pub(super) async fn find_in_list(&self, subject: Subject, id: &str) -> Result<Option<FoundResource>, Outcome> {
         let (size, max_pages) = PAGE_SIZE_AND_MAX_PAGES;
-        let (mut seen, mut compared) = (0, 0);
+        let mut seen = 0;
+        let mut compared = 0;
         for _ in 0..max_pages {
             let page = format!("startIndex={}&count={size}", seen + 1);
             match self.search(subject, &page, SearchFilter::new("externalId", id)).await {

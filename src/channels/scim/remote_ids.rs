@@ -44,7 +44,8 @@ impl RemoteIds {
         if self.is_empty() || others.is_empty() {
             return if self.is_empty() { others } else { self }.clone();
         }
-        let (mut text, mut rest) = (String::with_capacity(self.0.len() + others.0.len()), self.0.as_str());
+        let mut text = String::with_capacity(self.0.len() + others.0.len());
+        let mut rest = self.0.as_str();
         for id in others.iter().filter(|id| !self.contains(id)) {
             let (before, after) = rest.split_at(lower_bound(rest, id));
             text.extend([before, id, "\n"]);
@@ -103,7 +104,8 @@ impl RemoteIds {
 
 /// The offset of `id` in sorted lines: where it is, or where it would be.
 fn lower_bound(lines: &str, id: &str) -> usize {
-    let (mut start, mut end) = (0, lines.len());
+    let mut start = 0;
+    let mut end = lines.len();
     while start < end {
         let middle = start + (end - start) / 2;
         let is_end = |byte: &u8| *byte == b'\n';

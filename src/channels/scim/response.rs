@@ -34,10 +34,12 @@ impl ScimResponse {
     pub(super) async fn read(reply: Reply, keep: BodySelection<'_>) -> Self {
         // GitHub says so without Retry-After when a rate limit is used up.
         let is_used_up = reply.headers().get("x-ratelimit-remaining").is_some_and(|left| left == "0");
-        let (status, retry_after) = (reply.status, reply.retry_after.or(is_used_up.then_some(RATE_LIMIT_RETRY_DELAY)));
+        let status = reply.status;
+        let retry_after = reply.retry_after.or(is_used_up.then_some(RATE_LIMIT_RETRY_DELAY));
         let header =
             |headers: &HeaderMap, name| headers.get(name).and_then(|value| validate_identifier(value.to_str().ok()?));
-        let (etag, location) = (header(reply.headers(), ETAG), header(reply.headers(), LOCATION));
+        let etag = header(reply.headers(), ETAG);
+        let location = header(reply.headers(), LOCATION);
         Self { status, retry_after, etag, location, body: read_body(reply, keep).await }
     }
 
@@ -142,7 +144,8 @@ async fn read_body(mut reply: Reply, keep: BodySelection<'_>) -> Result<ParsedBo
         return Err(BodyError::Compressed);
     }
     reply.set_body_limit(2 * MAX_BODY_BYTES); // the framing counts too
-    let (mut reader, mut left) = (BodyReader::new(keep), MAX_BODY_BYTES);
+    let mut reader = BodyReader::new(keep);
+    let mut left = MAX_BODY_BYTES;
     while let Some(part) = reply.next_chunk().await.map_err(BodyError::Truncated)? {
         left = left.checked_sub(part.len()).ok_or(BodyError::TooLarge)?;
         reader.read(&part)?;

@@ -66,7 +66,8 @@ pub(crate) async fn defer_or_cancel_if_blocked(
         }
         _ => {}
     }
-    let (owner, id) = (&lease.delivery.owner, lease.delivery.id);
+    let owner = &lease.delivery.owner;
+    let id = lease.delivery.id;
     let is_early = if set.is_about_stream() {
         let waits_for = if is_status_event { STATUS_EVENT_BLOCKING_WINDOW } else { OTHER_EVENT_BLOCKING_WINDOW } / 2;
         let earlier = match status {

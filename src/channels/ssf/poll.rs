@@ -268,7 +268,8 @@ impl PollState {
         if results.is_empty() {
             return Ok(());
         }
-        let (channel, owner) = (names::parse_channel_name(names::SSF_POLL), stream.to_string());
+        let channel = names::parse_channel_name(names::SSF_POLL);
+        let owner = stream.to_string();
         let settling = async {
             let mut connection = self.pool.acquire().await?;
             fetch::settle_and_list_failed(&mut connection, &channel, &owner, &results).await

@@ -139,7 +139,8 @@ impl Channel for SsfPush {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let (directory, sender) = (Arc::clone(&self.directory), self.sender.clone());
+        let directory = Arc::clone(&self.directory);
+        let sender = self.sender.clone();
         Arc::new(PushTransport {
             directory,
             sender,

@@ -71,7 +71,8 @@ impl Streams {
     /// None in practice.
     pub fn recorder() -> Result<Recorder, ReceiverError> {
         let directory = Arc::new(ReferenceDirectory);
-        let (push, poll) = (SsfPush::recording(directory.clone()), SsfPoll::new(directory));
+        let push = SsfPush::recording(directory.clone());
+        let poll = SsfPoll::new(directory);
         Channels::new(vec![Arc::new(push), Arc::new(poll)]).map(Recorder::new).map_err(ReceiverError::refused)
     }
 }
@@ -83,7 +84,8 @@ impl StreamSettings {
             return Err(ReceiverError::refused("the name and the audience must not be empty"));
         }
         let Some(words) = &self.events else { return Ok((EventType::ALL.to_vec(), RiscEvent::ALL.to_vec())) };
-        let (mut events, mut risc_events) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut risc_events = Vec::new();
         for word in words {
             match (word.parse(), word.parse()) {
                 (Ok(event), _) => events.push(event),

@@ -29,7 +29,8 @@ pub(crate) async fn classify_push_response(
         Ok(reply) if matches!(reply.status.get(), 400 | 401) || client.is_retry_status(reply.status) => reply,
         other => return judge(&other),
     };
-    let (status, not_before) = (reply.status, reply.retry_after);
+    let status = reply.status;
+    let not_before = reply.retry_after;
     let code = Reason::Code(status);
     let reason = if status.get() == 400 { read_error_code(reply).await.unwrap_or(code) } else { code };
     let may_pass = status.get() == 401 || matches!(reason, Reason::InvalidKey | Reason::AuthenticationFailed);

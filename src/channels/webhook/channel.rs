@@ -194,7 +194,8 @@ impl WebhookSender {
                 headers.insert(name, value);
             }
         }
-        let (id, body) = (lease.delivery.id.to_string(), &lease.delivery.payload);
+        let id = lease.delivery.id.to_string();
+        let body = &lease.delivery.payload;
         let signatures: Vec<String> =
             credentials.signing_secrets(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
         let texts = [(ID_HEADER, id), (TIMESTAMP_HEADER, now.to_string()), (SIGNATURE_HEADER, signatures.join(" "))];

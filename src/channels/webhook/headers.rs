@@ -51,7 +51,8 @@ impl HeaderChanges {
     /// # Errors
     /// The name is not valid or is reserved, or the value is not 1 to 8,000 characters of printable ASCII.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ReceiverError> {
-        let (name, value) = (normalize_name(name)?, value.trim());
+        let name = normalize_name(name)?;
+        let value = value.trim();
         if RESERVED_NAMES.contains(&name.as_str()) || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             let why = format!("the header {name} would change the framing or the signature of requests");
             return Err(ReceiverError::refused_with_hint(why, "leave it out"));

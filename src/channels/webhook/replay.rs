@@ -183,7 +183,8 @@ async fn retry(
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
     let by = &by.with_action(audit_action(period));
-    let (mut after, mut sent) = (Uuid::nil(), 0);
+    let mut after = Uuid::nil();
+    let mut sent = 0;
     loop {
         let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
             "select d.id, pg_catalog.statement_timestamp()

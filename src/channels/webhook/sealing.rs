@@ -157,7 +157,9 @@ async fn change_headers(
     url: &str,
     settings: &EndpointSettings,
 ) -> Result<(), ReceiverError> {
-    let (changes, key, label) = (&settings.headers, settings.key.as_ref(), headers_label(url));
+    let changes = &settings.headers;
+    let key = settings.key.as_ref();
+    let label = headers_label(url);
     let moves = label != headers_label(&credentials.url);
     if changes.is_empty() && !moves {
         return Ok(());

@@ -90,7 +90,8 @@ impl BackgroundTasks {
         state: T,
         work: for<'a> fn(&'a T, &'a TaskContext) -> TaskFuture<'a>,
     ) {
-        let (task, shared) = (SupervisedTask::new(name, self.intensity), Arc::clone(&self.shared));
+        let task = SupervisedTask::new(name, self.intensity);
+        let shared = Arc::clone(&self.shared);
         self.all.push(task.clone());
         let supervised: TaskFuture<'_> =
             Box::pin(
@@ -102,7 +103,8 @@ impl BackgroundTasks {
     /// Ends the tasks and closes the connections after the actors, however those end. Returns the tasks, and a tracker that
     /// waits for the closing.
     pub(super) fn end_with_actors(self) -> (Vec<SupervisedTask>, TaskTracker) {
-        let (guard, closing) = (CloseConnectionsOnDrop(self.shared), TaskTracker::new());
+        let guard = CloseConnectionsOnDrop(self.shared);
+        let closing = TaskTracker::new();
         self.running.close();
         closing.spawn(async move {
             let CloseConnectionsOnDrop(shared) = &guard;

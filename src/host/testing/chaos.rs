@@ -201,7 +201,8 @@ impl Paused {
     /// # Errors
     /// The delivery failed, was cancelled, or did not succeed in time.
     pub async fn delivered(self) -> Result<DeliveryRow, ChaosError> {
-        let (id, Self { chaos, attempt }) = (self.id(), self);
+        let id = self.id();
+        let Self { chaos, attempt } = self;
         drop(attempt);
         let mut state = "the database does not answer".to_owned();
         let polling = async {

@@ -103,7 +103,8 @@ async fn drain_queue(
     channels: &Channels,
     receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
-    let (mut attempts, mut moves) = (Vec::new(), 0);
+    let mut attempts = Vec::new();
+    let mut moves = 0;
     let policies = channels.policies_with_timing();
     loop {
         let before = attempts.len();

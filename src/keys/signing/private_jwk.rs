@@ -74,7 +74,9 @@ impl JwkMembers<'_> {
             let other = UNSUPPORTED_CURVES.into_iter().find(|other| *other == curve);
             return Err(other.map_or(KeyProblem::Unsupported, KeyProblem::OtherCurve));
         }
-        let (d, x, y) = (self.private_octets()?, self.octets("x")?, self.octets("y")?);
+        let d = self.private_octets()?;
+        let x = self.octets("x")?;
+        let y = self.octets("y")?;
         if [&d, &x, &y].iter().any(|number| number.len() != P256_BYTES) {
             return Err(KeyProblem::Damaged);
         }

@@ -92,7 +92,8 @@ impl Mailbox {
     }
 
     fn spawn(listener: TcpListener, tls: Option<TlsAcceptor>) -> io::Result<Self> {
-        let (address, state) = (listener.local_addr()?, Arc::<MailboxState>::default());
+        let address = listener.local_addr()?;
+        let state = Arc::<MailboxState>::default();
         let shared = Arc::clone(&state);
         let listening =
             spawn_accept_loop(listener, move |stream| handle_connection(stream, tls.clone(), Arc::clone(&shared)));
@@ -194,7 +195,8 @@ async fn run_smtp_session(
     connection: usize,
 ) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let (mut from, mut to) = (None, None);
+    let mut from = None;
+    let mut to = None;
     let mut logged_in = false;
     write_reply(&mut stream, "220 mailbox.example.com ESMTP").await?;
     while let Some(line) = read_line(&mut stream).await? {

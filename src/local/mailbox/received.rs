@@ -63,7 +63,8 @@ impl Received {
 
     /// The URLs in the plain text, and then those that the HTML links to. Each is listed once, as a browser would request it.
     pub fn links(&self) -> Vec<String> {
-        let (text, html) = (self.plain_text().unwrap_or_default(), self.html().unwrap_or_default());
+        let text = self.plain_text().unwrap_or_default();
+        let html = self.html().unwrap_or_default();
         let in_text = LinkFinder::new().kinds(&[LinkKind::Url]).links(&text).map(|link| link.as_str().to_owned());
         let mut links = Vec::new();
         for link in in_text.chain(extract_hrefs(&html)) {

@@ -152,7 +152,8 @@ impl PrivatePostgres {
             let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte);
             text.bytes().map(|b| if plain(b) { char::from(b).into() } else { format!("%{b:02X}") }).collect()
         };
-        let (database, host) = (encode(database), encode(&self.running.run_folder.to_string_lossy()));
+        let database = encode(database);
+        let host = encode(&self.running.run_folder.to_string_lossy());
         format!("postgresql:///{database}?host={host}&port={}&user={SUPERUSER}&sslmode=disable", folder::PORT)
     }
 

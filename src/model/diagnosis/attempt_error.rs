@@ -196,7 +196,8 @@ impl AttemptError {
 
     pub(super) fn explain(&self, channel: &str) -> ErrorExplanation {
         let peer = Party::peer_of(channel);
-        let (code, is_mail) = (self.error.parse::<u16>().ok(), peer == Party::Relay);
+        let code = self.error.parse::<u16>().ok();
+        let is_mail = peer == Party::Relay;
         // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
         let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(match code.filter(|_| is_mail) {
             Some(530 | 534 | 535) => Some(ErrorCause::LoginRefused),

@@ -198,7 +198,8 @@ pub struct Diagnosis {
 impl Diagnosis {
     fn new(label: StateLabel, clause: impl Into<String>) -> Self {
         let cause = clause.into();
-        let (party, severity) = (Party::Nobody, Severity::Notice);
+        let party = Party::Nobody;
+        let severity = Severity::Notice;
         Self {
             label,
             sentence: to_sentence(&cause),
@@ -342,7 +343,8 @@ impl DeliverySituation {
 
 fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diagnosis {
     let explanation = fault.explain(channel);
-    let (party, is_paused) = (explanation.party, fault.is_receiver_paused() && !has_failed);
+    let party = explanation.party;
+    let is_paused = fault.is_receiver_paused() && !has_failed;
     // A mail fails with a temporary refusal if it has no time left. Its address may be right.
     let is_bounce = has_failed && party == Party::Person && !fault.error.starts_with('4');
     let is_ordinary =
@@ -456,7 +458,8 @@ fn advise_on_automatic_hold(channel: &str, last_error: Option<&AttemptError>) ->
 }
 
 fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {
-    let (peer, noun) = (Party::peer_of(channel), attempt_error::peer_noun(channel));
+    let peer = Party::peer_of(channel);
+    let noun = attempt_error::peer_noun(channel);
     let waits = |clause: &str| Diagnosis::new(StateLabel::Waiting, clause);
     match cause {
         DelayCause::Unserved(unserved) => {

@@ -56,7 +56,8 @@ struct NumberWithUnit<'a> {
 
 /// There is at least one part.
 fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError> {
-    let (mut parts, mut rest) = (Vec::new(), text.trim());
+    let mut parts = Vec::new();
+    let mut rest = text.trim();
     while !rest.is_empty() || parts.is_empty() {
         let (digits, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
         let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
@@ -64,7 +65,8 @@ fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError
             return Err(ParseDurationError::Malformed);
         }
         // The text has only digits, so parsing fails only if the number is too large.
-        let (number, unit) = (digits.parse::<u64>().map_err(|_| ParseDurationError::TooLong)?, unit.trim());
+        let number = digits.parse::<u64>().map_err(|_| ParseDurationError::TooLong)?;
+        let unit = unit.trim();
         let unit_millis = match unit.to_lowercase().as_str() {
             "ms" | "millisecond" | "milliseconds" => 1,
             "s" | "sec" | "secs" | "second" | "seconds" => 1000,

@@ -150,7 +150,8 @@ async fn await_second_family(first: &QueryResult, second: impl Future<Output = Q
 }
 
 fn interleave(v4: Vec<IpAddr>, v6: Vec<IpAddr>) -> Vec<IpAddr> {
-    let (mut v4, mut v6) = (v4.into_iter(), v6.into_iter());
+    let mut v4 = v4.into_iter();
+    let mut v6 = v6.into_iter();
     let mut all = Vec::with_capacity(v4.len() + v6.len());
     while v4.len() + v6.len() > 0 {
         all.extend(v4.next().into_iter().chain(v6.next()));

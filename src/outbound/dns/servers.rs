@@ -72,10 +72,12 @@ impl NameServers {
     }
 
     async fn query_staggered(&self, name: &Name, kind: RecordType) -> Result<AddressRecords, DnsQueryError> {
-        let (first, count) = (self.preferred_index(), self.servers.len());
+        let first = self.preferred_index();
+        let count = self.servers.len();
         let mut turns = (0..count * MAX_QUERIES_PER_SERVER).map(|turn| (first + turn) % count);
         let mut running: Vec<QueryFuture<'_>> = Vec::new();
-        let (mut error, mut was_silent) = (DnsQueryError::Timeout, false);
+        let mut error = DnsQueryError::Timeout;
+        let mut was_silent = false;
         loop {
             let turn = turns.next();
             if let Some(server) = turn {

@@ -33,8 +33,8 @@ pub(super) async fn acquire(pool: &Pool) -> Result<PoolConnection<Postgres>, sql
 }
 
 async fn diagnose_slow_acquire(pool: &PgPool) -> Result<PoolConnection<Postgres>, sqlx::Error> {
-    let (began, acquire_timeout) =
-        (Instant::now(), pool.options().get_acquire_timeout().min(Duration::from_secs(3600)));
+    let began = Instant::now();
+    let acquire_timeout = pool.options().get_acquire_timeout().min(Duration::from_secs(3600));
     let end = began + acquire_timeout * 9 / 10;
     sleep_until(began + acquire_timeout / 5).await;
     static DIAGNOSIS_PERMIT: Semaphore = Semaphore::const_new(1);

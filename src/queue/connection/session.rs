@@ -80,7 +80,8 @@ fn failover_pool_options(primary: &Primary, settings: SessionSettings, size: u32
     let options =
         PgPoolOptions::new().acquire_timeout(settings.statement_timeout).acquire_slow_threshold(Duration::MAX);
     options.max_connections(size).idle_timeout(IDLE_TIMEOUT).after_connect(move |connection, _| {
-        let (settings, server) = (settings.clone(), server.clone());
+        let settings = settings.clone();
+        let server = server.clone();
         Box::pin(async move {
             loop {
                 server.reconnect_until_primary(connection, connect_options).await;

@@ -196,7 +196,8 @@ async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Res
 /// Puts a finding into the released form.
 fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) -> Vec<Why> {
     let Finding { group: facts, situation, restrictions: restraint, .. } = finding;
-    let (since, due_at) = (facts.counts.since, facts.counts.due_at);
+    let since = facts.counts.since;
+    let due_at = facts.counts.due_at;
     let behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
     match (situation, details.head) {
         (DeliverySituation::Delivered, _) => return vec![Why::Succeeded(since)],
@@ -242,7 +243,8 @@ fn restraint_reason(
     Finding { group: facts, restrictions: restraint, .. }: &Finding,
     now: DateTime<Utc>,
 ) -> Option<Why> {
-    let (by, turn_at) = (restraint.held_by.clone().unwrap_or_default(), restraint.turn_at.unwrap_or(now));
+    let by = restraint.held_by.clone().unwrap_or_default();
+    let turn_at = restraint.turn_at.unwrap_or(now);
     Some(match (restraint.held_since, restraint.hold_kind) {
         (Some(since), Some(HoldKind::Automatic)) => Why::ReceiverDead(since, restraint.is_probed.then_some(turn_at)),
         (Some(since), Some(HoldKind::Customer)) => Why::Held(since, format!("its customer ({by})")),

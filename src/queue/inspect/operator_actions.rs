@@ -99,7 +99,8 @@ impl OperatorAct {
 
     /// The action in words, without the operator's name: `held wiki in backchannel_logout`.
     pub fn words(&self) -> String {
-        let (channel, owner) = (self.text_field("channel"), self.text_field("owner"));
+        let channel = self.text_field("channel");
+        let owner = self.text_field("owner");
         let listed = self.payload["deliveries"].as_array().map(|ids| ids.len() as u64);
         // A retry may redirect a part of its deliveries, and its plan says nothing about that part.
         let planned = self.payload["planned"].as_u64().filter(|_| self.kind != "deliveries_moved");

@@ -117,7 +117,8 @@ impl PlanResult {
 
     /// Sentences that say how the result differs from the plan.
     pub fn notes(&self) -> Vec<String> {
-        let (skipped, under_way) = (self.skipped(), self.under_way);
+        let skipped = self.skipped();
+        let under_way = self.under_way;
         let notes = [
             (skipped, format!("Skipped {skipped}: they changed meanwhile, or another session locks them.")),
             (under_way, format!("{under_way} were being sent and may still reach their receivers.")),
@@ -222,7 +223,8 @@ impl BulkPlanner {
         let query = search.build_query(connection).await?;
         let mut planned_marks = Vec::new();
         for (channel, status) in query.channel_status_pairs(&self.statuses) {
-            let (mut after, mut step) = (None, FIRST_STEP_ROWS);
+            let mut after = None;
+            let mut step = FIRST_STEP_ROWS;
             while !plan.more {
                 let (ids, mut marked, last) =
                     query.find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks, step).await?;

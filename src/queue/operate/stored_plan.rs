@@ -78,7 +78,8 @@ impl Plan {
         .bind(MAX_STORED_DELIVERIES)
         .execute(&mut *connection)
         .await?;
-        let (id, mut ids) = (Uuid::new_v4(), Vec::with_capacity(self.ids.len() * ID_BYTES));
+        let id = Uuid::new_v4();
+        let mut ids = Vec::with_capacity(self.ids.len() * ID_BYTES);
         self.ids.iter().for_each(|id| ids.extend_from_slice(id.as_uuid().as_bytes()));
         sqlx::query(
             "insert into postrider.operator_plans (id, action, planned_at, deliveries, planned, act) values ($1, $2, $3, $4, $5, $6)",

@@ -113,7 +113,10 @@ impl Attempt {
     }
 
     const fn without_details(number: u32, outcome: AttemptOutcome) -> Self {
-        let (started_at, ended_at, code, duration_ms) = (None, None, None, None);
+        let started_at = None;
+        let ended_at = None;
+        let code = None;
+        let duration_ms = None;
         Self { number, started_at, ended_at, outcome, error: None, replica: None, code, duration_ms, cause: None }
     }
 

@@ -204,7 +204,8 @@ impl PgQueue {
         }
         self.locked_outcomes.remove(outcome.token);
         self.channel_state(&channel.name).with_scheduler(|scheduler, now| scheduler.remove_attempt(outcome.token, now));
-        let (ended, settled) = (std::slice::from_ref(outcome), [settled]);
+        let ended = std::slice::from_ref(outcome);
+        let settled = [settled];
         self.meters.for_channel(&channel.name).observe_outcomes(ended, &settled);
         self.observers.notify_outcomes(&channel.name, ended, &settled, Effect::why_not_sent);
         tracing::info!(

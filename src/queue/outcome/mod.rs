@@ -329,7 +329,8 @@ pub(in crate::queue) async fn store_with_effect(
         }
         Err(failed) if failed.database_error().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
         Err(failed) => {
-            let (delivery, channel) = (outcomes[0].delivery, &channel.name);
+            let delivery = outcomes[0].delivery;
+            let channel = &channel.name;
             tracing::warn!(
                 %channel,
                 %delivery,

@@ -44,7 +44,8 @@ pub(crate) async fn hold_channels(
 ) -> Result<Vec<ChannelName>, sqlx::Error> {
     // A replica that starts locks the rows in this order too.
     channels.sort_by(|policy, other| policy.name.cmp(&other.name));
-    let (mut transaction, mut held) = (connection.begin().await?, Vec::new());
+    let mut transaction = connection.begin().await?;
+    let mut held = Vec::new();
     for ChannelPolicy { name, max_age } in channels {
         // `dev` takes any later time of declaration for the start of a real service.
         let add =

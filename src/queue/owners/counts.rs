@@ -100,7 +100,8 @@ pub async fn count_by_owner(
     rows.into_iter()
         .map(|(owner, status, deliveries, subjects, capped)| {
             let status = status.parse().map_err(sqlx::Error::decode)?;
-            let (deliveries, subjects) = (deliveries.unsigned_abs(), subjects.unsigned_abs());
+            let deliveries = deliveries.unsigned_abs();
+            let subjects = subjects.unsigned_abs();
             Ok(OwnerCount { owner, status, deliveries, subjects, capped })
         })
         .collect()

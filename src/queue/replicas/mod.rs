@@ -174,8 +174,11 @@ impl Replicas {
         let service = replica.channels.get(channel).filter(|service| service.can_send())?;
         let (oldest, standard) = self.oldest_sender(channel)?;
         let (own, theirs) = service.conflicting_settings(standard).max_by_key(|(own, _)| own.is_binding)?;
-        let (id, flag, blocks_sending) = (&replica.id, &own.flag, own.is_binding);
-        let (own, theirs) = (own.values.join(", "), theirs.values.join(", "));
+        let id = &replica.id;
+        let flag = &own.flag;
+        let blocks_sending = own.is_binding;
+        let own = own.values.join(", ");
+        let theirs = theirs.values.join(", ");
         let mut message = format!("{flag} is {own} in replica {id}, but {theirs} in the older replica {}", oldest.id);
         if blocks_sending {
             message += &format!(", so {id} sends nothing here until that one ends");

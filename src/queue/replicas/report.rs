@@ -308,7 +308,8 @@ impl ActorReport {
     }
 
     fn describe_restarts(&self, now: DateTime<Utc>) -> Option<String> {
-        let (cause, when) = (self.last_cause.as_ref()?, ago(self.last_restart_at?.min(now), now));
+        let cause = self.last_cause.as_ref()?;
+        let when = ago(self.last_restart_at?.min(now), now);
         Some(match self.restarts {
             1 => format!("1 restart, {cause} {when}"),
             restarts => format!("{restarts} restarts, last {cause} {when}"),

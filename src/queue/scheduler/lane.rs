@@ -98,7 +98,8 @@ impl LaneAllowance {
     pub(super) fn update_after_claim(&self, claimed: u32) -> Option<LaneUpdate> {
         let update = self.update.clone()?;
         let has_changed = if claimed > 0 { self.is_limited } else { !update.is_stopped && !update.wait.is_zero() };
-        let (begun, tokens) = (update.begun.saturating_add(claimed), (update.tokens - f64::from(claimed)).max(0.0));
+        let begun = update.begun.saturating_add(claimed);
+        let tokens = (update.tokens - f64::from(claimed)).max(0.0);
         has_changed.then_some(LaneUpdate { begun, tokens, ..update })
     }
 }
@@ -119,7 +120,8 @@ impl Lane {
         let (max_attempts, update) = self.limit_and_update(rate.map(|rate| f64::from(rate.get())));
         let room =
             limits.owner_in_flight.map_or(u32::MAX, |max_attempts| max_attempts.get().saturating_sub(self.in_flight));
-        let (wait, is_limited) = (if max_attempts == 0 { update.wait } else { MAX_COOLDOWN }, max_attempts < u32::MAX);
+        let wait = if max_attempts == 0 { update.wait } else { MAX_COOLDOWN };
+        let is_limited = max_attempts < u32::MAX;
         LaneAllowance {
             max_attempts: max_attempts.min(room),
             wait,
@@ -153,7 +155,8 @@ impl Lane {
         let until_risen = ((f64::from(begun) + 1.0) / SLOW_START_BURST).log2() - since;
         let until_refilled = rate.zip(tokens).map_or(0.0, |(rate, tokens)| (1.0 - tokens) / rate);
         let wait = if max_attempts > 0 { 0.0 } else { until_risen.max(until_refilled).clamp(0.001, 20.0) };
-        let (wait, resumes) = (Duration::from_secs_f64(wait), self.state == LaneState::Stopped);
+        let wait = Duration::from_secs_f64(wait);
+        let resumes = self.state == LaneState::Stopped;
         (
             max_attempts,
             LaneUpdate { wait, resumes, begun, tokens: tokens.unwrap_or(self.tokens), ..LaneUpdate::default() },

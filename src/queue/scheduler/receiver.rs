@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_receiver_that_has_just_answered_is_not_paused_and_any_answer_ends_a_pause() {
-        let (receiver, now) = (&mut ReceiverHealth::default(), Instant::now());
+        let receiver = &mut ReceiverHealth::default();
+        let now = Instant::now();
         assert_eq!(receiver.observe(ReceiverSignal::Accepted, now), None);
         assert_eq!(attempts_until_pause(receiver, ReceiverSignal::Unavailable, now), None);
         assert_eq!(attempts_until_pause(receiver, ReceiverSignal::Unavailable, now + PAUSE_GRACE_PERIOD * 2), Some(1));
@@ -158,8 +159,8 @@ mod tests {
 
     #[test]
     fn a_fault_of_our_own_neither_counts_towards_a_hold_nor_ends_one() {
-        let (mut summary, key) =
-            (SignalSummary::default(), Reason::declared(&crate::model::error_kinds::WEBHOOK_KEY_ERROR));
+        let mut summary = SignalSummary::default();
+        let key = Reason::declared(&crate::model::error_kinds::WEBHOOK_KEY_ERROR);
         let retries = [Reason::Timeout, Reason::SENDER_DIED, Reason::Secret, key].map(Outcome::retry);
         for outcome in retries.iter().chain([&Outcome::failed(Reason::Expired)]) {
             summary.add(ReceiverSignal::from_outcome(outcome, true), None, None);

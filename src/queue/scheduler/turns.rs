@@ -244,7 +244,8 @@ impl SlotAllocator {
             let is_in_order = !owner.receiver.is_paused;
             owner.waiting = owner.waiting.take().filter(|_| !is_crowded).and_then(|waiting| {
                 let ClaimedShare { count, last } = *taken.get(&*share.owner)?;
-                let (from, max_due) = (last.filter(|_| is_in_order), waiting.max_due.saturating_sub(count));
+                let from = last.filter(|_| is_in_order);
+                let max_due = waiting.max_due.saturating_sub(count);
                 (count >= share.slots && max_due > 0).then_some(DueBacklog {
                     from,
                     max_due,
@@ -350,7 +351,8 @@ impl SlotAllocator {
 
     fn enqueue_owner(&mut self, found: &DueOwner, from: QueuePosition, max_due: u32) {
         self.last_ticket += 1;
-        let (ticket, is_paced) = (self.last_ticket, found.is_paced || self.policy.limits.has_owner_limit());
+        let ticket = self.last_ticket;
+        let is_paced = found.is_paced || self.policy.limits.has_owner_limit();
         let owner = self.get_or_insert_owner(found.owner.as_str().into());
         let new =
             DueBacklog { from, max_due: 0, ticket, latest: found.last_recorded_at, is_paced, cooldown_until: None };

@@ -80,7 +80,8 @@ fn compare_keys(keys: &SigningKeys, published: &[Value], jwks_uri: &str) -> Vec<
 }
 
 fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -> Option<CheckResult> {
-    let (kid, algorithm) = (key.kid(), key.algorithm().as_str());
+    let kid = key.kid();
+    let algorithm = key.algorithm().as_str();
     let text = |jwk: &Value, member: &str| jwk.get(member).and_then(Value::as_str).map(str::to_owned);
     let publish = format!("add this key to the issuer's key set: {}", key.jwk());
     let named = published.iter().find(|jwk| text(jwk, "kid").as_deref() == Some(kid));

@@ -90,7 +90,8 @@ impl Database {
 
     /// Describes the database for people, without the password.
     pub fn describe(&self) -> String {
-        let (user, port) = (self.options.get_username(), self.options.get_port());
+        let user = self.options.get_username();
+        let port = self.options.get_port();
         let host = match self.options.get_socket() {
             Some(socket) => socket.display().to_string(),
             None => self.options.get_host().to_owned(),

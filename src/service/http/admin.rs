@@ -81,7 +81,8 @@ impl AdminAuthentication {
         let admin = read_key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
         Ok(match self {
             Self::Credentials(logins) => {
-                let (known, hashes) = (Arc::clone(&logins), Arc::clone(&logins));
+                let known = Arc::clone(&logins);
+                let hashes = Arc::clone(&logins);
                 let admin = admin.with_password_hashes(move |name| hashes.password_hash(name));
                 let admin = admin.with_session_check(move |visitor, began| known.is_session_valid(visitor, began));
                 admin.with_login(move |name, password| logins.verify(name, password))

@@ -274,7 +274,8 @@ struct UnregisteredChannelReport {
 
 impl From<&PendingCount> for UnregisteredChannelReport {
     fn from(count: &PendingCount) -> Self {
-        let (name, oldest_pending_age_seconds) = (count.channel.to_string(), count.oldest_age.as_secs_f64());
+        let name = count.channel.to_string();
+        let oldest_pending_age_seconds = count.oldest_age.as_secs_f64();
         Self { name, pending: count.pending, oldest_pending_age_seconds }
     }
 }

@@ -130,12 +130,14 @@ mod tests {
         let folder = support::temp_dir();
         let file = folder.path().join("logins");
         let line = |name, password| hash_password(name, CredentialRole::Viewer, password).unwrap();
-        let (ada, bob) = (line("ada", "the first password"), line("bob", "the password of bob"));
+        let ada = line("ada", "the first password");
+        let bob = line("bob", "the password of bob");
         std::fs::write(&file, format!("\u{feff}{ada}{bob}")).unwrap();
         let logins = ReloadingCredentials::read(file.clone()).unwrap();
-        let (ada_visitor, bob_visitor) =
-            (logins.verify("ada", "the first password"), logins.verify("bob", "the password of bob"));
-        let (ada_visitor, bob_visitor) = (ada_visitor.unwrap(), bob_visitor.unwrap());
+        let ada_visitor = logins.verify("ada", "the first password");
+        let bob_visitor = logins.verify("bob", "the password of bob");
+        let ada_visitor = ada_visitor.unwrap();
+        let bob_visitor = bob_visitor.unwrap();
         let began = Instant::now();
         assert!(logins.is_session_valid(&ada_visitor, began) && logins.is_session_valid(&bob_visitor, began));
 

@@ -26,7 +26,8 @@ pub(crate) struct HttpServer {
 impl HttpServer {
     pub(crate) fn start(listener: TcpListener, router: Router) -> Result<Self, Failure> {
         let address = listener.local_addr().map_err(|error| Failure::of(Exit::Failed, &error))?;
-        let (task, shutdown) = (TaskTracker::new(), CancellationToken::new());
+        let task = TaskTracker::new();
+        let shutdown = CancellationToken::new();
         task.spawn(serve(listener, router, HttpServerLimits::default(), shutdown.clone()));
         task.close();
         Ok(Self { address, task, startup_guard: Some(shutdown.clone().drop_guard()), shutdown })

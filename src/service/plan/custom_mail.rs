@@ -21,7 +21,8 @@ impl Settings {
 
     pub(crate) fn read_seal_keys(&self) -> Result<Vec<SealKey>, Failure> {
         let secrets = given_keys::read_secrets(&self.seal_keys).map_err(|error| {
-            let (file, problem) = (error.path.display(), error.problem);
+            let file = error.path.display();
+            let problem = error.problem;
             Failure::new(Exit::Usage, format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {file} {problem}"))
                 .advise("create one with `postrider keys generate-secret FILE`, and give your application the same key")
         })?;

@@ -40,7 +40,8 @@ pub(crate) struct MailChannels {
 impl MailChannels {
     /// Without a `host_directory`, the channels read the reference tables.
     pub(crate) fn new(settings: &Settings, host_directory: Option<Arc<dyn Directory>>) -> Result<Self, Failure> {
-        let (pages, link_keys) = (settings.build_link_pages()?, settings.read_link_keys()?);
+        let pages = settings.build_link_pages()?;
+        let link_keys = settings.read_link_keys()?;
         if link_keys.is_some() && pages.is_none() {
             let what = "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
             return Err(Failure::new(Exit::Usage, what)

@@ -166,8 +166,8 @@ impl StartupPlan {
         let config =
             SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.subsystem_config() };
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
-        let (mut link_keys, mut mail_description) =
-            (None, "e-mail is left to other processes, because --smtp-url is not set".to_owned());
+        let mut link_keys = None;
+        let mut mail_description = "e-mail is left to other processes, because --smtp-url is not set".to_owned();
         if let Some(TokenIssuer { issuer, keys }) = &identity {
             let logout =
                 BackchannelLogout::new(parts.directory(), build_client(settings)?, issuer.clone(), keys.clone());

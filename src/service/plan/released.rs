@@ -126,7 +126,8 @@ fn serve_command() -> Command {
 
 fn describe_plan(settings: &Settings) -> Vec<String> {
     let plan = StartupPlan::new(settings, &HostComponents::default()).unwrap();
-    let (config, engine) = (&plan.config, &plan.config.engine);
+    let config = &plan.config;
+    let engine = &plan.config.engine;
     let each = |what: &str, of: &dyn Fn(&ChannelPolicy) -> Option<String>| {
         let sending =
             plan.channels.iter_with_policies().map(|(_, it)| it).filter(|it| it.name().as_str() != "ssf_poll");
@@ -195,7 +196,8 @@ fn a_released_setting_changes_the_plan_as_documented() {
         let settings = if flags.is_empty() { Settings::from_env().unwrap() } else { of_flags() };
         return describe_plan(&settings).iter().for_each(|fact| println!("fact: {fact}"));
     }
-    let (scratch, mut wrong) = (temp_dir(), Vec::new());
+    let scratch = temp_dir();
+    let mut wrong = Vec::new();
     secret(&scratch, "secret");
     for (name, key) in [("first.pem", "p256_pkcs8.pem"), ("second.pem", "p256_second_pkcs8.pem")] {
         std::fs::copy(support::repository("tests/data/keys").join(key), scratch.join(name)).unwrap();
@@ -247,7 +249,8 @@ fn every_released_setting_of_serve_has_a_row() {
     missing.retain(|name| !name.contains('=') && !rows.contains(name));
     assert!(missing.is_empty(), "add a row with the documented effect of {missing:?}");
 
-    let (mut sources, mut paths) = (String::new(), vec![support::repository("tests/program")]);
+    let mut sources = String::new();
+    let mut paths = vec![support::repository("tests/program")];
     while let Some(path) = paths.pop() {
         paths.extend(std::fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
         sources.extend(std::fs::read_to_string(path));

@@ -28,7 +28,8 @@ pub(super) fn build_channels(
     issuer: &str,
     keys: &SigningKeys,
 ) -> Result<[Arc<dyn Channel>; 2], Failure> {
-    let (directory, secrets) = (Arc::new(ReferenceDirectory), Arc::new(settings.local_secrets()));
+    let directory = Arc::new(ReferenceDirectory);
+    let secrets = Arc::new(settings.local_secrets());
     let push = SsfPush::new(directory.clone(), build_client(settings)?, issuer.to_owned(), keys.clone(), secrets)
         .with_limits(settings.shared_limits());
     let push = settings.read_stream_key()?.into_iter().fold(push, SsfPush::with_stream_key);

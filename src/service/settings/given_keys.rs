@@ -41,7 +41,8 @@ pub(crate) fn register_inline_keys(variable: &str, value: &str) -> Vec<PathBuf> 
 
 /// Splits at commas, except those inside a JWK. Lines are parts too, except in PEM and JWKs.
 fn split_key_list(value: &str) -> Vec<&str> {
-    let (mut depth, has_lines) = (0, value.contains("-----BEGIN"));
+    let mut depth = 0;
+    let has_lines = value.contains("-----BEGIN");
     let separates = |character| {
         depth += i32::from(character == '{') - i32::from(character == '}');
         depth == 0 && (character == ',' || character == '\n' && !has_lines)

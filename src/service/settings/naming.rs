@@ -36,7 +36,8 @@ impl SettingNameStyle {
             return redaction::redact(text);
         }
         let command = variables::host_command();
-        let (mut done, mut rest) = (String::new(), text);
+        let mut done = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once("--") {
             done.push_str(before);
             let (flag, tail) =

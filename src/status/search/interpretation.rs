@@ -136,10 +136,12 @@ impl<'a> Interpreter<'a> {
 
     /// Tries the interpretations with a value that no index knows. It tries at least one.
     async fn try_guesses(&mut self, text: &str, splits: &[[&'a str; 2]]) -> Result<(), sqlx::Error> {
-        let (mut half_known, mut of_one_filter, mut unknown) =
-            (Vec::new(), Vec::new(), single_filter_interpretations(guess_filters(text)));
+        let mut half_known = Vec::new();
+        let mut of_one_filter = Vec::new();
+        let mut unknown = single_filter_interpretations(guess_filters(text));
         for &[first, second] in splits {
-            let (firsts, seconds) = (self.cached_filters(first).await?, self.cached_filters(second).await?);
+            let firsts = self.cached_filters(first).await?;
+            let seconds = self.cached_filters(second).await?;
             half_known.push((first.len(), pair_candidates(&firsts, &guess_filters(second))));
             half_known.push((second.len(), pair_candidates(&guess_filters(first), &seconds)));
             // An address and its account's handle are both the filter `to`.

@@ -69,7 +69,9 @@ impl ObserverQueues {
                 | Verdict::Cancelled { reason } => Some(reason),
             };
             let Ended { delivery, attempt, .. } = *finished;
-            let (channel, owner, subject) = (channel.clone(), finished.owner.clone(), finished.subject.clone());
+            let channel = channel.clone();
+            let owner = finished.owner.clone();
+            let subject = finished.subject.clone();
             self.broadcast(Transition { delivery, channel, owner, subject, status, reason, attempt });
         }
     }
@@ -139,7 +141,8 @@ impl ObserverTask {
 
     /// Calls the observer in a task of its own, so that a panic does not end this one. That task ends with this call.
     async fn call_observer(&self, transition: Arc<Transition>) -> ObserverCallResult {
-        let (observer, mut call) = (Arc::clone(&self.observer), JoinSet::new());
+        let observer = Arc::clone(&self.observer);
+        let mut call = JoinSet::new();
         call.spawn(async move {
             let result = observer.settled(&transition).await;
             result.map_err(|error| tracing::debug!(observer = observer.name(), error, "observer failed"))

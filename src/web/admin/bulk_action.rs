@@ -51,7 +51,8 @@ pub(super) async fn show_confirmation(context: RequestContext) -> Response {
 async fn build_confirmation_page(context: &RequestContext) -> Result<Value, PageError> {
     let (action, scope) = parse_action(&context.query)?;
     let plan = build_plan(context, action, scope).await?;
-    let (count, fields) = (plan.ids.len(), context.query.filter_fields());
+    let count = plan.ids.len();
+    let fields = context.query.filter_fields();
     let mut connection = context.connection().await?;
     let stored = if count > 0 && context.can_write() { Some(plan.store(&mut connection).await?) } else { None };
     let channels = context.channels(&mut connection).await?;
@@ -136,7 +137,9 @@ pub(super) async fn handle_start(request: ActionRequest) -> Response {
 }
 
 async fn start_operation(request: &ActionRequest) -> Result<Response, PageError> {
-    let (context, admin, by) = (&request.context, &request.context.admin.0, request.operator());
+    let context = &request.context;
+    let admin = &request.context.admin.0;
+    let by = request.operator();
     let id = match request.form.get("plan") {
         Some(id) => {
             let StoredPlan { id, planned, state, .. } = find_plan(context, id).await?;

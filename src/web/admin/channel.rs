@@ -33,7 +33,8 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     let channel = context.require_channel(&mut connection, name.parse().ok()).await?;
     let owner = context.query.get("owner");
     let status = read_status(&mut connection, Some(name), owner).await?;
-    let (now, incidents) = (status.now, incidents_view(context, &status, false));
+    let now = status.now;
+    let incidents = incidents_view(context, &status, false);
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = queue::search(&mut connection, &filter, MAX_LATEST_DELIVERIES).await?.rows;
     let latest = build_delivery_rows(context, &mut connection, &latest, now).await?;
@@ -127,7 +128,8 @@ pub(super) async fn handle_action(Path(name): Path<String>, request: ActionReque
 async fn perform_action(request: &ActionRequest, name: &str) -> Result<String, PageError> {
     let mut connection = request.context.connection().await?;
     let channel: ChannelName = request.context.require_channel(&mut connection, name.parse().ok()).await?;
-    let (owner, by) = (request.form.get("owner"), request.operator());
+    let owner = request.form.get("owner");
+    let by = request.operator();
     let done = match (request.form.get("act"), owner) {
         (Some("test"), _) => {
             let tested = testable_receivers(name, owner).ok_or(PageError::MalformedField("channel"))?;

@@ -53,8 +53,8 @@ impl TimeRange {
 /// The chart of the sum of `activity`. The links to other ranges keep `fields`.
 pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime<Utc>, fields: &[FormField]) -> Value {
     let step = range.step.0;
-    let (first, last) =
-        ((now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step), now.timestamp().div_euclid(step));
+    let first = (now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step);
+    let last = now.timestamp().div_euclid(step);
     let mut periods: BTreeMap<i64, [i64; 3]> = BTreeMap::new();
     for bucket in activity {
         let [succeeded, retried, failed] = periods.entry(bucket.began_at.timestamp().div_euclid(step)).or_default();

@@ -23,7 +23,9 @@ const TEXT_CRITERIA: [Criterion; 8] = [
 
 /// Takes each `name:value` out of the text of the box. Returns those filters and the rest of the text.
 pub(super) fn extract_named_filters(text: &str) -> (Vec<(&'static str, &str)>, String) {
-    let (mut named, mut others, mut rest) = (Vec::new(), String::new(), text.trim());
+    let mut named = Vec::new();
+    let mut others = String::new();
+    let mut rest = text.trim();
     while !rest.is_empty() {
         let (name, after) = rest.split_once(':').unwrap_or_default();
         let name = FILTER_NAMES.into_iter().find(|known| known.eq_ignore_ascii_case(name));
@@ -80,7 +82,8 @@ impl FormFields {
     }
 
     pub(super) fn parse_period(&self) -> Result<Period, PageError> {
-        let (since, until) = (self.parse_time("since")?, self.parse_time("until")?);
+        let since = self.parse_time("since")?;
+        let until = self.parse_time("until")?;
         EmptyRangeError::check_order(since, until)?;
         Ok(Period { since, until })
     }

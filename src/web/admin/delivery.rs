@@ -43,7 +43,8 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let about = about(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
     let shown = build_delivery_rows(context, &mut connection, std::slice::from_ref(&row), now).await?;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
-    let (pending, failed) = (row.status == Status::Pending.as_str(), row.status == Status::Failed.as_str());
+    let pending = row.status == Status::Pending.as_str();
+    let failed = row.status == Status::Failed.as_str();
     let ordered = row.ordering_key.is_some();
     let held = diagnosis.remedy == Some(Remedy::Release);
     // A hold of the whole channel is a reason too, but no release of the receiver ends it.
@@ -207,7 +208,8 @@ async fn perform_action<'a>(
     id: &str,
     action: &'a str,
 ) -> Result<(DeliveryId, &'a str), PageError> {
-    let (id, by) = (parse_delivery_id(id)?, request.operator());
+    let id = parse_delivery_id(id)?;
+    let by = request.operator();
     let mut connection = request.context.connection().await?;
     match action {
         "send" => return Ok((id, if queue::send_now(&mut connection, id, by).await? { action } else { "unchanged" })),

@@ -36,7 +36,8 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let filter = ActionFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
     let after = context.query.parse_value("after")?;
     let page = history::read_page(&mut connection, &filter, after, PAGE_SIZE).await?;
-    let (filters, addresses) = (fields.only(&FILTER_NAMES), context.masking_params());
+    let filters = fields.only(&FILTER_NAMES);
+    let addresses = context.masking_params();
     let tab = |topic: Option<ActionTopic>| {
         let chosen = topic.map(|topic| ("topic", topic.as_str()));
         let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), addresses].concat());

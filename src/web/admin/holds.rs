@@ -108,7 +108,8 @@ pub(super) async fn handle_action(request: ActionRequest) -> Response {
 }
 
 async fn perform_action(request: &ActionRequest) -> Result<&'static str, PageError> {
-    let (mut connection, by) = (request.context.connection().await?, request.operator());
+    let mut connection = request.context.connection().await?;
+    let by = request.operator();
     let action = request.form.get("act").unwrap_or_default();
     if action == "hold-mail" {
         let held = holds::hold_all_mail(&mut connection, by).await?;

@@ -33,7 +33,8 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
     let (first, further) = wrong.split_at(wrong.len().min(MAX_VISIBLE_INCIDENTS));
     let (ordinary, further_ordinary) = ordinary.split_at(ordinary.len().min(MAX_VISIBLE_INCIDENTS));
     let replicas = if has_replicas { &status.replicas[..] } else { &[] };
-    let (mut ailing, mut recovered) = (Vec::new(), Vec::new());
+    let mut ailing = Vec::new();
+    let mut recovered = Vec::new();
     for (short, replica) in replicas.iter().take(MAX_LISTED_REPLICAS) {
         let rows = if status.has_recovered(replica) { &mut recovered } else { &mut ailing };
         rows.push(json!({
@@ -80,7 +81,8 @@ fn access_view(context: &RequestContext, warning: &AccessWarning) -> Value {
 }
 
 fn incident_view(context: &RequestContext, status: &StatusReport, incident: &Incident) -> Value {
-    let (channel, owner) = (incident.channel.as_str(), incident.owner.as_deref());
+    let channel = incident.channel.as_str();
+    let owner = incident.owner.as_deref();
     // A link contains the text itself, so a masked owner gets none.
     let linked = owner.filter(|owner| context.mask(owner) == *owner);
     let is_registered = incident.reasons.iter().any(|reason| reason.problem.receiver.is_some());

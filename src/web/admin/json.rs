@@ -7,7 +7,9 @@ const MAX_INDENT_DEPTH: usize = 16;
 
 /// Indents valid JSON, and passes each string and each member's name through `mask`.
 pub(super) fn pretty_print(json: &str, mask: impl Fn(&str) -> String) -> String {
-    let (mut result, mut rest, mut depth) = (String::new(), tokens(json).peekable(), 0_usize);
+    let mut result = String::new();
+    let mut rest = tokens(json).peekable();
+    let mut depth = 0_usize;
     let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(MAX_INDENT_DEPTH)));
     while let Some(token) = rest.next() {
         match token {

@@ -83,7 +83,8 @@ async fn build_page(
     interpretations: &[Interpretation],
     alternative: Option<OtherInterpretation>,
 ) -> Result<Value, PageError> {
-    let (now, channels) = (queue::database_now(connection).await?, context.channels(connection).await?);
+    let now = queue::database_now(connection).await?;
+    let channels = context.channels(connection).await?;
     // An ending that several ids share has no filter of its own.
     let chosen = interpretations.first().filter(|interpretation| delivery_path(interpretation).is_none());
     let given = context.query.without(&["q", "id"]).with_absolute_times(now);
@@ -267,8 +268,8 @@ async fn load_results(
     if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|known| known != channel.as_str())) {
         return Err(PageError::MalformedField("channel"));
     }
-    let (after, status) =
-        (fields.parse_value::<Uuid>("after")?.or(fields.parse_value("before")?), criteria.filter.status);
+    let after = fields.parse_value::<Uuid>("after")?.or(fields.parse_value("before")?);
+    let status = criteria.filter.status;
     let search = criteria.build_search(connection).await?;
     let timeout = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
     let page = search.clone().for_up_to(timeout).page(connection, after, PAGE_SIZE).await?;
@@ -281,7 +282,8 @@ async fn load_results(
         json!({ "name": name, "count": count.to_string(), "chosen": *tab_status == status, "path": path })
     };
     let (dropped, left) = load_rows_off_page(connection, fields, status, &page).await?;
-    let (filters, addresses) = (fields.filter_fields(), context.masking_params());
+    let filters = fields.filter_fields();
+    let addresses = context.masking_params();
     let older = page.next.map(|next| {
         let further = page.back_to.map(|_| ("further", "yes"));
         build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), addresses].concat())
@@ -317,7 +319,8 @@ async fn count_by_status(
     page: &SearchPage,
     is_first: bool,
 ) -> Result<Vec<(Option<Status>, Counted)>, sqlx::Error> {
-    let (mut all, mut counts) = (Counted::default(), Vec::new());
+    let mut all = Counted::default();
+    let mut counts = Vec::new();
     for status in Status::ALL {
         let listed = page.rows.iter().filter(|row| row.status == status.as_str()).count() as u64;
         let is_listed = is_first && page.next.is_none() && chosen.is_none_or(|chosen| chosen == status);

@@ -162,7 +162,8 @@ async fn log_in(
     RawForm(form): RawForm,
 ) -> Response {
     let field = |wanted: &str| parse(&form).find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned());
-    let (name, password) = (field("name").unwrap_or_default(), field("password").unwrap_or_default());
+    let name = field("name").unwrap_or_default();
+    let password = field("password").unwrap_or_default();
     let to = return_path(&form);
     let refused = |status, error| state.render_form(base.as_str(), status, &to, Some(error));
     if !is_same_origin(&headers) {
@@ -190,7 +191,8 @@ async fn log_in(
     tracing::info!(account = visitor.operator.name(), address, "successful login to the admin page");
     let token = state.login.start_session(visitor);
     let secure = secure_attribute(&headers);
-    let (path, age) = (base.as_str(), SESSION_LIFETIME.as_secs());
+    let path = base.as_str();
+    let age = SESSION_LIFETIME.as_secs();
     let session = format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
     let age = BROWSER_LIFETIME.as_secs();
     let browser = mark.map(|mark| {

@@ -178,7 +178,9 @@ impl LoginThrottle {
             _ => Some(self.unknown_browser_lock.lock().await),
         };
         let hashing = Arc::clone(&self.hashing).lock_owned().await;
-        let (verify, name, password) = (Arc::clone(&self.verify), attempt.name.to_owned(), attempt.password.to_owned());
+        let verify = Arc::clone(&self.verify);
+        let name = attempt.name.to_owned();
+        let password = attempt.password.to_owned();
         let began = Instant::now();
         let verified = tokio::task::spawn_blocking(move || {
             // The thread holds the lock, because it goes on if the sender hangs up.
@@ -247,7 +249,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn wrong_passwords_are_verified_slowly_and_only_delay_the_right_one() {
         for trust in [TrustLevel::KnownBrowser, TrustLevel::KnownName, TrustLevel::UncheckedName] {
-            let ((throttle, _), began) = (counting_throttle(), Instant::now());
+            let (throttle, _) = counting_throttle();
+            let began = Instant::now();
             for _ in 0..35 {
                 assert_eq!(
                     throttle.verify(&LoginAttempt { password: "wrong", ..correct_login(trust) }).await,
@@ -298,8 +301,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_hash_keeps_its_turn_if_its_sender_hangs_up() {
-        let (began, end) = (Arc::new(tokio::sync::Notify::new()), Arc::new(std::sync::Barrier::new(2)));
-        let (begins, ends) = (Arc::clone(&began), Arc::clone(&end));
+        let began = Arc::new(tokio::sync::Notify::new());
+        let end = Arc::new(std::sync::Barrier::new(2));
+        let begins = Arc::clone(&began);
+        let ends = Arc::clone(&end);
         let throttle = LoginThrottle::new(Arc::new(move |_: &str, _: &str| {
             begins.notify_one();
             ends.wait();

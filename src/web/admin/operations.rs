@@ -49,7 +49,8 @@ impl BulkOperationRunner {
         let shutdown = self.shutdown.clone();
         tokio::spawn(async move {
             let _permit = permit;
-            let (pool, by) = (&pool, &by);
+            let pool = &pool;
+            let by = &by;
             while !shutdown.is_cancelled() {
                 let advance =
                     || async move { Ok(StoredPlan::run_next_batch(&mut *pool.acquire().await?, plan, by).await?) };

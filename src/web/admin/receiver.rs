@@ -101,7 +101,8 @@ pub(super) async fn build_page_sections(
         stat_tile("Failed", backlog.failed.to_string(), list("failed")),
         stat_tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded")),
     ];
-    let (mut rows, mut repair) = (Vec::new(), Value::Null);
+    let mut rows = Vec::new();
+    let mut repair = Value::Null;
     if let Some(receiver) = &receiver {
         let endpoint = match channel {
             names::WEBHOOK => endpoint_page(connection, None, Some(&receiver.id), None, 1).await?.pop(),

@@ -22,7 +22,8 @@ pub(super) async fn show(context: RequestContext) -> Response {
 }
 
 async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
-    let (kind, text) = (context.query.get("kind"), context.query.get("q").unwrap_or_default());
+    let kind = context.query.get("kind");
+    let text = context.query.get("q").unwrap_or_default();
     let asked: Vec<_> = RECEIVER_KINDS
         .iter()
         .filter(|info| kind.is_none_or(|kind| kind == info.noun))
@@ -60,7 +61,8 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
             "meaning": error.map(|error| describe_error(receiver.channel.as_str(), error)),
         })
     };
-    let (fields, searched) = (context.query.only(&["kind", "q", "addresses"]), context.query.only(&["q", "addresses"]));
+    let fields = context.query.only(&["kind", "q", "addresses"]);
+    let searched = context.query.only(&["q", "addresses"]);
     let all = json!({ "name": "All", "chosen": kind.is_none(), "query": build_query(&searched, &[]) });
     let kinds = RECEIVER_KINDS.iter().map(|info| {
         json!({ "name": info.title, "chosen": kind == Some(info.noun), "query": build_query(&searched, &[("kind", info.noun)]) })

@@ -49,8 +49,8 @@ fn count_in_state(replicas: &[ReplicaReport], state: ReplicaState) -> usize {
 
 /// Such as "3 running (1 in trouble), 1 silent".
 pub(super) fn summarize_states(replicas: &[ReplicaReport]) -> String {
-    let (troubled, silent) =
-        (count_in_state(replicas, ReplicaState::InTrouble), count_in_state(replicas, ReplicaState::Silent));
+    let troubled = count_in_state(replicas, ReplicaState::InTrouble);
+    let silent = count_in_state(replicas, ReplicaState::Silent);
     let mut summary = format!("{} running", replicas.len() - silent);
     if troubled > 0 {
         summary += &format!(" ({troubled} in trouble)");

@@ -29,12 +29,15 @@ pub(super) async fn build_delivery_rows(
     let diagnoses = diagnose(connection, &ids).await?;
     let names = ReceiverNames::read(connection, &owners).await;
     let to_view = |row: &DeliveryRow| {
-        let (id, topic) = (row.id.to_string(), topics.remove(&row.id).unwrap_or_default());
-        let (name, address) = (names.get(&row.channel, &row.owner), topic.address.as_deref());
+        let id = row.id.to_string();
+        let topic = topics.remove(&row.id).unwrap_or_default();
+        let name = names.get(&row.channel, &row.owner);
+        let address = topic.address.as_deref();
         // The destination of a mail is only the id of an account.
         let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
         let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
-        let (since, is_pending) = (time_view(row.status_since, now), row.status == Status::Pending.as_str());
+        let since = time_view(row.status_since, now);
+        let is_pending = row.status == Status::Pending.as_str();
         let diagnosis = diagnoses.get(&row.id);
         let has_reason = |diagnosis: &&Diagnosis| {
             diagnosis.is_problem() || row.last_error.is_some() || diagnosis.label == StateLabel::Cancelled

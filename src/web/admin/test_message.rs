@@ -24,7 +24,8 @@ pub(super) async fn send(
     kind: &dyn Receivers,
     receiver: &Receiver,
 ) -> Result<DeliveryId, PageError> {
-    let (until, channel) = (Instant::now() + FIRST_ATTEMPT_TIMEOUT, receiver.channel.as_str());
+    let until = Instant::now() + FIRST_ATTEMPT_TIMEOUT;
+    let channel = receiver.channel.as_str();
     let mut connection = request.context.connection().await?;
     let mut transaction = connection.begin().await?;
     let delivery = receivers::test(kind, &mut transaction, receiver).await?;

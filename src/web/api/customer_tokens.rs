@@ -145,7 +145,8 @@ async fn list(
     Query(CustomerFilter { customer }): Query<CustomerFilter>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<CustomerToken>>, ApiError> {
-    let (after, limit) = (paging.decode_cursor()?, paging.limit()?);
+    let after = paging.decode_cursor()?;
+    let limit = paging.limit()?;
     let found =
         tokens::list_customer_tokens(&mut *context.connect().await?, customer.as_deref(), after, limit + 1).await?;
     Ok(Json(Page::new(found, limit, |token| token.id, CustomerToken::from)))

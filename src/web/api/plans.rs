@@ -220,7 +220,9 @@ fn plan_not_found() -> ApiError {
 }
 
 async fn run(context: ApiContext, Path(id): Path<String>) -> Result<Json<PlanResult>, ApiError> {
-    let (id, by, began) = (authorize_and_parse_id(&context, &id)?, context.operator(), Instant::now());
+    let id = authorize_and_parse_id(&context, &id)?;
+    let by = context.operator();
+    let began = Instant::now();
     StoredPlan::confirm(&mut *context.connect().await?, id, &by).await?;
     loop {
         let mut transaction = context.begin().await?;

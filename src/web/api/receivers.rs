@@ -21,7 +21,8 @@ use crate::customer::{ReceiverQuery, receivers as actions, test_message};
 use crate::receivers::{self, Change, Listed, Tested};
 
 pub(super) fn routes<K: ReceiverResource>() -> Vec<UtoipaMethodRouter> {
-    let (noun, all) = (K::NOUN, format!("/{}s", K::NOUN));
+    let noun = K::NOUN;
+    let all = format!("/{}s", K::NOUN);
     let item_route = |method, end: &str, verb: &str, summary: &str| {
         RouteBuilder::new(method, &format!("{all}/{{id}}{end}"), &format!("{verb}_{noun}"), &summary.replace('%', noun))
     };
@@ -128,8 +129,9 @@ async fn list<K: ReceiverResource>(
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<K::ResponseBody>>, ApiError> {
     actions::check_kind::<K>(&context.caller)?;
-    let (name, after, limit) =
-        (context.caller.resolve_customer(filter.into_name()?)?, paging.decode_cursor::<String>()?, paging.limit()?);
+    let name = context.caller.resolve_customer(filter.into_name()?)?;
+    let after = paging.decode_cursor::<String>()?;
+    let limit = paging.limit()?;
     let query = ReceiverQuery { id: None, name: name.as_deref(), after: after.as_deref(), limit: limit + 1 };
     let mut connection = context.connect().await?;
     let held = held_channels(&context, &mut connection).await?;

@@ -12,7 +12,8 @@ use super::Arguments;
 /// The files at and below these paths of the repository.
 fn list_files(paths: &[&str]) -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut files, mut paths) = (Vec::new(), Vec::from_iter(paths.iter().map(|path| root.join(path))));
+    let mut files = Vec::new();
+    let mut paths = Vec::from_iter(paths.iter().map(|path| root.join(path)));
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
@@ -33,7 +34,8 @@ fn shell_lines(page: &str) -> Vec<String> {
 /// Splits a line as a shell does, up to the end of the command. It knows plain and quoted words, which is all that the
 /// documentation uses.
 fn split_shell_words(line: &str) -> Vec<String> {
-    let (mut words, mut quote) = (vec![String::new()], None);
+    let mut words = vec![String::new()];
+    let mut quote = None;
     for c in line.chars() {
         match (quote, c) {
             (None, '#' | '>' | '<' | '|' | '&') if words.last().unwrap().is_empty() => break,
@@ -64,7 +66,8 @@ fn every_command_of_the_documentation_is_one_that_the_program_takes() {
 
 #[test]
 fn every_command_that_the_documentation_names_in_a_sentence_has_only_words_and_flags_that_the_program_knows() {
-    let (mut commands, mut wrong) = (0, Vec::new());
+    let mut commands = 0;
+    let mut wrong = Vec::new();
     for page in list_files(&["README.md", "docs"]) {
         let text = fs::read_to_string(&page).unwrap().replace('\n', " ");
         for command in text.split(" `postrider ").skip(1).filter_map(|rest| rest.split('`').next()) {

@@ -64,7 +64,8 @@ const DOCTOR_FOOTER: &str = "It also takes all settings of serve. --help lists t
 /// The program's definition, with the help that `argv` asks for.
 pub(crate) fn build_command(argv: &[OsString]) -> Command {
     let program = with_direct_test_flags(Arguments::command(), argv);
-    let (heading, commands) = (*program.get_styles().get_header(), render_commands(&program));
+    let heading = *program.get_styles().get_header();
+    let commands = render_commands(&program);
     if argv.iter().any(|word| word == "--help") {
         let flags = format!("{heading}Options:{heading:#}\n{{options}}{{after-help}}");
         return program.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{commands}{flags}"));

@@ -85,7 +85,8 @@ fn render_findings(findings: &[Finding]) -> String {
 
 fn render_finding(finding: &Finding) -> String {
     let Finding { kind, channel, found, more, examples, rules } = finding;
-    let (more, channel) = (if *more { "+" } else { "" }, channel.as_deref());
+    let more = if *more { "+" } else { "" };
+    let channel = channel.as_deref();
     let of = channel.map(|channel| format!(" of {channel}")).unwrap_or_default();
     let mut text = format!("{kind}: {found}{more}{of}\n  means: {}\n", meaning(*kind));
     let names = examples.iter().map(Uuid::to_string).chain(rules.iter().cloned());

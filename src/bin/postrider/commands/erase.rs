@@ -104,8 +104,8 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
             let mut again = person;
             again.account = id;
             let withheld = again.address.take_if(|address| !may_print(address));
-            let (again, addition) =
-                (format_erase_command(&again), withheld.map_or("", |_| " with the person's --address"));
+            let again = format_erase_command(&again);
+            let addition = withheld.map_or("", |_| " with the person's --address");
             print_stderr(format!(
                 "some messages must still be sent, or some rows are in use; run {again}{addition} until nothing remains"
             ));
@@ -192,8 +192,9 @@ fn report_not_found(person: &Person, confusable: Option<&Account>) -> Result<(),
 fn handle_as_id_hint(other: &Account, person: &Person) -> String {
     let mut meant = other.person(&person.channels);
     meant.address = None;
-    let (handle, id, command) =
-        (escape_controls(&other.handle), escape_controls(&other.id), format_erase_command(&meant));
+    let handle = escape_controls(&other.handle);
+    let id = escape_controls(&other.id);
+    let command = format_erase_command(&meant);
     format!(
         "--account takes an id, so the account {id} with the handle {handle} stays; if you mean that one, run {command}"
     )

@@ -58,7 +58,9 @@ async fn read_entries(
         (arguments.topic, arguments.period.resolve(&mut *connection, FilterPurpose::List).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
     filter.with_deliveries = arguments.json;
-    let (limit, mut entries, mut after) = (arguments.limit.get(), Vec::new(), None);
+    let limit = arguments.limit.get();
+    let mut entries = Vec::new();
+    let mut after = None;
     loop {
         let page = history::read_page(connection, &filter, after, limit)
             .await

@@ -164,7 +164,9 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
     connection: &mut ReconnectingSession<'_>,
     subcommand: &ReceiverCommand<F>,
 ) -> Result<String, Failure> {
-    let (kind, noun, command) = (&F::Kind::default(), F::Kind::NOUN, F::COMMAND_NAME);
+    let kind = &F::Kind::default();
+    let noun = F::Kind::NOUN;
+    let command = F::COMMAND_NAME;
     match subcommand {
         ReceiverCommand::List { name, json } => {
             let listed = receivers::list(kind, connection, name.as_deref()).await;
@@ -176,8 +178,9 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
         }
         ReceiverCommand::Add { only, given: arguments } => {
             let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
-            let (mut settings, policy, by) =
-                (arguments.flags.settings(Some(only)), networks.policy(), arguments.by.operator_or_uid()?);
+            let mut settings = arguments.flags.settings(Some(only));
+            let policy = networks.policy();
+            let by = arguments.by.operator_or_uid()?;
             networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
             arguments.flags.read_files(&mut settings, false)?;
             let (id, duplicate) = connection
@@ -214,7 +217,8 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
             return Ok(format!("{delivery} waits until the receiver fetches it\n"));
         }
         ReceiverCommand::Hold(ActionArguments { id, by }) => {
-            let (receiver, by) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?);
+            let receiver = find_receiver::<F>(connection, id).await?;
+            let by = by.operator_or_uid()?;
             let held = connection
                 .run_with_retry(async |connection| receivers::hold(connection, &receiver, &by).await)
                 .await
@@ -224,11 +228,13 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
             print_stderr(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
         }
         ReceiverCommand::Release(ActionArguments { id, by }) => {
-            let (receiver, by) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?);
+            let receiver = find_receiver::<F>(connection, id).await?;
+            let by = by.operator_or_uid()?;
             let released = connection
                 .run_with_retry(async |connection| receivers::release(kind, connection, &receiver, &by).await)
                 .await;
-            let (name, channel) = (format_shell_argument::<F>(connection, &receiver).await, &receiver.channel);
+            let name = format_shell_argument::<F>(connection, &receiver).await;
+            let channel = &receiver.channel;
             let retry = format!("`postrider deliveries retry --channel {channel} --owner {name} --status failed`");
             print_stderr(match released.map_err(query_failure("releasing"))? {
                 true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
@@ -244,7 +250,9 @@ pub(super) async fn run_in_session<F: ReceiverFlags>(
             return plan_removal::<F>(connection, &action.id).await;
         }
         ReceiverCommand::Remove { act: ActionArguments { id, by }, dry_run: false } => {
-            let (receiver, by, mut cancelled) = (find_receiver::<F>(connection, id).await?, by.operator_or_uid()?, 0);
+            let receiver = find_receiver::<F>(connection, id).await?;
+            let by = by.operator_or_uid()?;
+            let mut cancelled = 0;
             let last = connection
                 .run_with_retry(async |connection| {
                     receivers::prepare_removal(connection, &receiver, &mut cancelled).await?;
@@ -297,8 +305,9 @@ async fn change_receiver<F: ReceiverFlags>(
         let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND_NAME);
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
     }
-    let (receiver, policy, by) =
-        (find_receiver::<F>(connection, id).await?, networks.policy(), arguments.by.operator_or_uid()?);
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let policy = networks.policy();
+    let by = arguments.by.operator_or_uid()?;
     let Changed { redirected, .. } = connection
         .run_with_retry(async |connection| {
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await

@@ -99,7 +99,8 @@ impl LogoutDemo {
             receivers.push((client, self.start_client(demo, client).await?));
         }
         let alone = sign_in(demo, "ada", &[KILLED_SENDER_CLIENT]).await?;
-        let (kept, ended) = (sign_in(demo, "bob", &CLIENTS).await?, sign_in(demo, "carol", &CLIENTS).await?);
+        let kept = sign_in(demo, "bob", &CLIENTS).await?;
+        let ended = sign_in(demo, "carol", &CLIENTS).await?;
 
         sign_out(demo, "ada", alone, true).await?;
         wait_for(|| receivers.iter().find(|(_, receiver)| !receiver.requests().is_empty())).await;
@@ -109,7 +110,9 @@ impl LogoutDemo {
         sign_out(demo, "bob", kept, false).await?;
         sign_out(demo, "carol", ended, true).await?;
 
-        let (mut results, jwks, mut sessions) = (ResultsTable::default(), self.keys.jwks(), Vec::new());
+        let mut results = ResultsTable::default();
+        let jwks = self.keys.jwks();
+        let mut sessions = Vec::new();
         for (client, receiver) in &receivers {
             let id = demo.unique_name(client.name);
             let found = wait_until_settled(&mut demo.connection, &id, client.expected.result).await?;
@@ -132,8 +135,11 @@ impl LogoutDemo {
 
     /// Starts the client's receiver and registers it.
     async fn start_client(&self, demo: &mut DemoContext, client: DemoClient) -> Result<Receiver> {
-        let (id, name, narrator) = (demo.unique_name(client.name), client.name, demo.narrator);
-        let (audience, jwks) = (id.clone(), self.keys.jwks());
+        let id = demo.unique_name(client.name);
+        let name = client.name;
+        let narrator = demo.narrator;
+        let audience = id.clone();
+        let jwks = self.keys.jwks();
         let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, before| {
             let reaction = match verify_logout_token(&request.body, &jwks, &audience) {
                 Some(_) => client.script.get(before).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
@@ -192,7 +198,8 @@ async fn sign_in(demo: &mut DemoContext, person: &str, clients: &[DemoClient]) -
     let account = create_account(&mut demo.connection, &handle).await?;
     let session = create_session(&mut demo.connection, account).await?;
     for client in clients {
-        let (id, code) = (demo.unique_name(client.name), Uuid::new_v4().simple().to_string());
+        let id = demo.unique_name(client.name);
+        let code = Uuid::new_v4().simple().to_string();
         issue_code(&mut demo.connection, code.as_bytes(), &id, session).await?;
         redeem_code(&mut demo.connection, code.as_bytes()).await?;
     }

@@ -117,7 +117,8 @@ impl MailDemo {
 
     /// Creates an account with an address and requests its link, in one transaction. Returns the account's id.
     async fn sign_up(&self, demo: &mut DemoContext, name: &str, address: &str) -> Result<String> {
-        let (handle, recorder) = (demo.unique_name(name), demo.post.recorder());
+        let handle = demo.unique_name(name);
+        let recorder = demo.post.recorder();
         let mut transaction = demo.connection.begin().await?;
         let account = create_account(&mut transaction, &handle).await?;
         let added = add_address(&mut transaction, &recorder, account, address).await?;

@@ -32,7 +32,8 @@ impl WebhookDemo {
 
     pub(super) async fn run(&self, demo: &mut DemoContext) -> Result<bool> {
         print("\n3. Webhooks: an endpoint wants its events in order, and fails at first.\n");
-        let (narrator, customer) = (demo.narrator, demo.unique_name("acme"));
+        let narrator = demo.narrator;
+        let customer = demo.unique_name("acme");
         let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, before| {
             let status =
                 if before < FAILING_REQUEST_COUNT { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
@@ -60,7 +61,8 @@ impl WebhookDemo {
         transaction.commit().await?;
 
         let found = wait_until_settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
-        let (requests, mut results) = (receiver.requests(), ResultsTable::default());
+        let requests = receiver.requests();
+        let mut results = ResultsTable::default();
         for (index, (event, delivery)) in EVENT_TYPES.into_iter().zip(found.chunks(1)).enumerate() {
             let expected = ExpectedResult::succeeds(if index == 0 { FAILING_REQUEST_COUNT + 1 } else { 1 });
             let arrivals =

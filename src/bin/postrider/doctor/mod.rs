@@ -68,7 +68,8 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &DoctorArguments) -
         checks.extend(checked.await.unwrap_or_else(|failure| Some(CheckResult::from_failure("algorithms", &failure))));
     }
     let count = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
-    let (warned, failed) = (count(CheckVerdict::Warn), count(CheckVerdict::Fail));
+    let warned = count(CheckVerdict::Warn);
+    let failed = count(CheckVerdict::Fail);
     let text = if arguments.json {
         to_json(&DoctorJson { version: env!("CARGO_PKG_VERSION"), checks: &checks })?
     } else {

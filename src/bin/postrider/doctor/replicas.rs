@@ -19,7 +19,9 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
     let status = read_status(&mut *connection, None, None).await?;
     for problem in status.problems() {
         let Some(step) = next_step(&problem) else { continue };
-        let (channel, cause, count) = (&problem.channel, &problem.cause, problem.count());
+        let channel = &problem.channel;
+        let cause = &problem.cause;
+        let count = problem.count();
         // Waiting deliveries only warn, because `doctor` is also run before the first start.
         checks.push(match problem.state {
             ProblemState::Disagreeing => CheckResult::fail(CHECK_NAME, format!("{channel}: {cause}"), step),

@@ -161,7 +161,8 @@ fn is_misspelling_of(name: &str, known: &str) -> bool {
 /// Takes off a comment: all from a `#` after the closing quote, or from one with white space on both sides.
 fn strip_comment(text: &str) -> &str {
     let starts_comment = |at: &usize| {
-        let (before, after) = (&text[..*at], &text[at + 1..]);
+        let before = &text[..*at];
+        let after = &text[at + 1..];
         match before.trim() {
             quoted if quoted.starts_with(['"', '\'']) => unquote(quoted) != quoted,
             _ => before.ends_with(char::is_whitespace) && after.chars().next().is_none_or(char::is_whitespace),

@@ -162,7 +162,8 @@ fn render_actor(branch: &str, actor: &ActorJson) -> ScreenLine {
         notes.push(format!("no progress for {}", format_duration(actor.since_progress_seconds)));
     }
     if actor.restarts > 0 {
-        let (why, ago) = (actor.last_restart.as_deref(), actor.since_restart_seconds.map(format_duration));
+        let why = actor.last_restart.as_deref();
+        let ago = actor.since_restart_seconds.map(format_duration);
         let last = [why.map(str::to_owned), ago.map(|ago| format!("{ago} ago"))];
         let last: Vec<String> = last.into_iter().flatten().collect();
         notes.push(format!("restarts: {} ({})", actor.restarts, last.join(" ")));

@@ -65,7 +65,9 @@ async fn run_live(
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticker.reset();
     let address = client.address().to_string();
-    let (mut before, mut snapshot, mut silent) = (None, first, false);
+    let mut before = None;
+    let mut snapshot = first;
+    let mut silent = false;
     loop {
         let mut lines = draw(&address, &snapshot, before.as_ref(), size());
         if silent && let Some(first) = lines.first_mut() {

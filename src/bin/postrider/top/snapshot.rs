@@ -121,7 +121,9 @@ fn parse_problems(metrics: &str) -> Vec<ChannelProblem> {
     let ages: BTreeMap<&str, f64> = parse_samples(metrics, "postrider_deliveries_in_trouble_age_seconds").collect();
     let problem = |(labels, deliveries): (&str, f64)| {
         let word = |name| label_value(labels, name).map(str::to_owned);
-        let (channel, state, error) = (word("channel")?, word("state")?, word("error")?);
+        let channel = word("channel")?;
+        let state = word("state")?;
+        let error = word("error")?;
         let age_seconds = ages.get(labels).copied().unwrap_or_default();
         // A hold shows before any delivery waits for it.
         (deliveries > 0.0 || (state == "held" && age_seconds > 0.0)).then_some(ChannelProblem {

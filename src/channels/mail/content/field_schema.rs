@@ -65,7 +65,8 @@ impl FieldSchema {
             (_, b'n') => Some(Value::Null),
             (Some(FieldKind::Object), b'{') => self.extract_used_members(json),
             (Some(FieldKind::List), b'[') => {
-                let (mut list, unused) = (PackedList::default(), Self::default());
+                let mut list = PackedList::default();
+                let unused = Self::default();
                 let item_schema = self.within.get(LIST_ITEM_SEGMENT).unwrap_or(&unused);
                 for_each_child(json, |_, item| item_schema.extract_used_fields(item).map(|item| list.push(&item)))?;
                 Some(list.finish())
@@ -77,7 +78,8 @@ impl FieldSchema {
     }
 
     fn extract_used_members(&self, object: &RawValue) -> Option<Value> {
-        let (mut given, mut members) = (BTreeMap::new(), Map::new());
+        let mut given = BTreeMap::new();
+        let mut members = Map::new();
         for_each_child(object, |name, value| {
             given.extend(self.within.contains_key(&name).then_some((name, value)));
             Some(())

@@ -42,7 +42,8 @@ impl TryFrom<Box<RawValue>> for FieldValues {
         if !json.get().starts_with('{') {
             return Err("the fields are not a JSON object: pass names and their values");
         }
-        let (mut text, mut depth) = (String::new(), 0);
+        let mut text = String::new();
+        let mut depth = 0;
         for token in tokens(json.get()) {
             match token.as_bytes() {
                 [b'{' | b'['] if depth == 128 => {
@@ -87,7 +88,8 @@ impl FieldValues {
 
     /// Only the shape: without texts, numbers and truth values.
     pub(in crate::channels::mail) fn redact_values(self) -> Self {
-        let (mut text, mut tokens) = (String::new(), self.tokens().peekable());
+        let mut text = String::new();
+        let mut tokens = self.tokens().peekable();
         while let Some(token) = tokens.next() {
             text.push_str(match token.as_bytes() {
                 [b'"', ..] if tokens.peek() != Some(&":") => "\"\"",

@@ -44,7 +44,8 @@ pub(crate) fn tokens(json: &str) -> impl Iterator<Item = &str> {
     let mut rest = json;
     std::iter::from_fn(move || {
         rest = rest.trim_ascii_start();
-        let (bytes, mut end) = (rest.as_bytes(), 1);
+        let bytes = rest.as_bytes();
+        let mut end = 1;
         match bytes.first()? {
             b'{' | b'}' | b'[' | b']' | b',' | b':' => {}
             b'"' => {

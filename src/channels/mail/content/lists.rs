@@ -45,8 +45,8 @@ impl HelperDef for EachHelper {
         let Some(lines) = helper.param(0).and_then(|list| list.value()[0].as_str()) else {
             return helper.inverse().map_or(Ok(()), |otherwise| otherwise.render(registry, context, state, out));
         };
-        let (mut out, mut lines) =
-            (LimitedOutput { out, remaining_bytes: MAX_RENDERED_BYTES }, lines.lines().enumerate().peekable());
+        let mut out = LimitedOutput { out, remaining_bytes: MAX_RENDERED_BYTES };
+        let mut lines = lines.lines().enumerate().peekable();
         while let Some((index, line)) = lines.next() {
             let mut item = BlockContext::new();
             item.set_base_value(serde_json::from_str(line).map_err(RenderErrorReason::SerdeError)?);

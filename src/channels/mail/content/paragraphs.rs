@@ -12,7 +12,8 @@ pub(super) fn split_paragraphs(text: &str) -> Value {
 
 fn split_at_links(line: &str) -> Value {
     let mut runs = Vec::new();
-    let (mut plain, mut rest) = (String::new(), line);
+    let mut plain = String::new();
+    let mut rest = line;
     while let Some((before, after)) = rest.split_once("https://") {
         let candidate = &rest[before.len()..];
         let end = candidate.find(|c: char| !is_link_char(c)).unwrap_or(candidate.len());

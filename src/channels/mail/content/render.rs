@@ -192,8 +192,10 @@ impl Renderer {
         content: &Content,
         language: &str,
     ) -> Result<Rendered, RenderError> {
-        let (variables, name) = (content.variables(), content.name());
-        let (mut text, mut html) = (variables.values(TemplateFormat::Text)?, variables.values(TemplateFormat::Html)?);
+        let variables = content.variables();
+        let name = content.name();
+        let mut text = variables.values(TemplateFormat::Text)?;
+        let mut html = variables.values(TemplateFormat::Html)?;
         let language = self.folder.find_templates(name, language);
         if language.is_some_and(|language| language.mails.get(name) == Some(&true)) {
             text.extend(variables.language_neutral.clone());

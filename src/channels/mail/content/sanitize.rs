@@ -40,7 +40,8 @@ fn clean_each_line(text: &str, kept: impl Fn(&str) -> Vec<char>) -> String {
 /// The characters of an administrator's line that are kept. An isolate without a partner in its line is removed: it would
 /// change the direction of the text after it.
 fn filter_admin_chars(line: &str) -> Vec<char> {
-    let (mut open, mut kept) = (Vec::new(), Vec::new());
+    let mut open = Vec::new();
+    let mut kept = Vec::new();
     for c in line.chars().filter(|c| !is_invisible(*c) || is_direction_mark(*c) || is_bidi_isolate(*c)) {
         let is_end = c == END_OF_ISOLATE;
         if is_end && open.pop().is_none() {

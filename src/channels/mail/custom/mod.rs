@@ -74,7 +74,8 @@ struct MessageContext<'a> {
 /// Reads the body of a delivery's mail if it has one, and makes the message.
 pub(super) async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let MailTransport { mailer, reads, file_reads, .. } = transport;
-    let (delivery, delay) = (lease.delivery.id, date_header_delay(reads, lease));
+    let delivery = lease.delivery.id;
+    let delay = date_header_delay(reads, lease);
     let Some(stored) = StoredMail::from_payload(&lease.delivery.payload) else {
         return Ok(PreparedMail::Message(Err(BuildMessageError::UnreadablePayload)));
     };
@@ -183,7 +184,8 @@ impl MessageContext<'_> {
         let MailParts { subject, text, html, headers, template, fields, language, attachments, .. } = parts;
         let Rendered { subject, text, html } = match template {
             Some(name) => {
-                let (fields, language) = (fields.unwrap_or_default(), language.unwrap_or_default());
+                let fields = fields.unwrap_or_default();
+                let language = language.unwrap_or_default();
                 self.mailer
                     .renderer
                     .render_fields(&name, &fields, &language, self.recorded_at)
@@ -219,7 +221,8 @@ impl MessageContext<'_> {
         let author = raw.header_address("From")?;
         let author_mailbox = author.clone().map(|address| Mailbox { name: None, address });
         let sender = self.sender.as_ref().or(author_mailbox.as_ref()).unwrap_or(&self.mailer.from);
-        let (author, agent) = (author.as_ref().unwrap_or(&sender.address), raw.header_address("Sender")?);
+        let author = author.as_ref().unwrap_or(&sender.address);
+        let agent = raw.header_address("Sender")?;
         for address in [author, &sender.address].into_iter().chain(&agent) {
             self.mailer.check_sender_domain(address)?;
         }

@@ -47,7 +47,8 @@ impl MailParts {
     /// Like [`check`](Self::check), with the reason that is stored with a delivery.
     pub(super) fn check_with_reason(&self) -> Result<(), (Reason, &'static str)> {
         let has_body = non_empty(&self.text).or(non_empty(&self.html)).is_some();
-        let (subject, reply_to) = (self.subject.as_deref().unwrap_or_default(), non_empty(&self.reply_to));
+        let subject = self.subject.as_deref().unwrap_or_default();
+        let reply_to = non_empty(&self.reply_to);
         if self.subject.is_some() != has_body || has_body == self.template.is_some() {
             let rule = "a mail needs a subject with text or HTML, or else a template";
             return Err((Reason::declared(&INVALID_CONTENT), rule));

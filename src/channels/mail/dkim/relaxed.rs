@@ -12,7 +12,8 @@ pub(super) fn canonicalize_header(field: &HeaderField<'_>) -> Vec<u8> {
 
 /// Passes the body to `write` line by line: with single spaces, no spaces at line ends and no empty lines at its end.
 pub(super) fn canonicalize_body(body: &[u8], mut write: impl FnMut(&[u8])) {
-    let (mut canonical, mut empty_lines) = (Vec::new(), 0);
+    let mut canonical = Vec::new();
+    let mut empty_lines = 0;
     for line in body.split(|byte| *byte == b'\n') {
         canonical.clear();
         push_single_spaced(line.strip_suffix(b"\r").unwrap_or(line), &mut canonical);

@@ -139,7 +139,8 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
                     });
                 return prepared.await;
             };
-            let (to, expires_at) = (found.to, found.expires_at);
+            let to = found.to;
+            let expires_at = found.expires_at;
             let token = links.keys.recovery_token_for(recovery, &to.token_digest);
             let Some(token) = token else { return Ok(PreparedMail::Failed(Reason::LinkKey)) };
             let link = links.pages.recovery(&token);

@@ -10,7 +10,9 @@ use crate::identity::directory::{Notice, NotificationMail};
 
 pub(super) fn build_content(mail: &NotificationMail, notification: NotificationId, pages: &Pages) -> Content {
     let NotificationMail { handle, at, notice, .. } = mail;
-    let (handle, at, page) = (handle.clone(), *at, pages.notification(notification));
+    let handle = handle.clone();
+    let at = *at;
+    let page = pages.notification(notification);
     match notice.clone() {
         Notice::AccountSecured { done } => AccountSecured { handle, at, done, page }.into(),
         Notice::AccountRecovered { undoable } => {

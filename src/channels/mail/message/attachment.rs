@@ -33,7 +33,8 @@ pub struct Attachment {
 impl Attachment {
     /// A file with a media type such as `application/pdf`.
     pub fn new(filename: impl Into<String>, content_type: impl Into<String>, content: impl AsRef<[u8]>) -> Self {
-        let (filename, content) = (filename.into(), BASE64_STANDARD.encode(content));
+        let filename = filename.into();
+        let content = BASE64_STANDARD.encode(content);
         Self { filename, content, content_type: Some(content_type.into()), content_id: None }
     }
 
@@ -148,7 +149,8 @@ fn is_token(text: &str) -> bool {
 fn is_base64(text: &str) -> bool {
     let padded = text.trim_end_matches([' ', '\t', '\r', '\n']);
     let digits = padded.trim_end_matches('=');
-    let (padding, mut count) = (padded.len() - digits.len(), 0);
+    let padding = padded.len() - digits.len();
+    let mut count = 0;
     for byte in digits.as_bytes() {
         match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'+' | b'/' => count += 1,
@@ -156,7 +158,7 @@ fn is_base64(text: &str) -> bool {
             _ => return false,
         }
     }
-    padding <= 2 && (count + padding) % 4 == 0
+    padding <= 2 && (count + padding).is_multiple_of(4)
 }
 
 impl fmt::Debug for Attachment {

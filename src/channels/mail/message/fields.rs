@@ -44,7 +44,8 @@ impl<'a> HeaderField<'a> {
 
 /// Splits at the first empty line. Lines must end in CRLF.
 pub(in crate::channels::mail) fn split_message(bytes: &[u8]) -> (Vec<HeaderField<'_>>, &[u8]) {
-    let (mut fields, mut rest) = (Vec::new(), bytes);
+    let mut fields = Vec::new();
+    let mut rest = bytes;
     while !rest.is_empty() && !rest.starts_with(b"\r\n") {
         let (raw, after) = rest.split_at(end_of_field(rest));
         let colon = raw.iter().position(|byte| *byte == b':').unwrap_or(raw.len());

@@ -86,7 +86,8 @@ impl<'a> RawMessage<'a> {
         if split_lines(bytes).any(|line| line.contains(&0) || line.contains(&b'\r')) {
             return Err(ParseMimeError::InvalidLine);
         }
-        let (mut fields, mut body) = (Vec::<RawHeader<'a>>::new(), bytes);
+        let mut fields = Vec::<RawHeader<'a>>::new();
+        let mut body = bytes;
         for whole in bytes.split_inclusive(|byte| *byte == b'\n') {
             body = &body[whole.len()..];
             match (without_line_end(whole), fields.last_mut()) {

@@ -154,7 +154,8 @@ impl AttemptInfo {
     pub(crate) fn min_retry_delay(&self, pace: RetryPace, max_backoff: Duration) -> Duration {
         let is_long =
             pace == RetryPace::Late || (pace == RetryPace::Unanswered && (self.is_bulk || self.was_unanswered));
-        let (age, left) = (self.age.unwrap_or_default(), self.time_to_expiry());
+        let age = self.age.unwrap_or_default();
+        let left = self.time_to_expiry();
         match max_backoff.max(age) {
             _ if !is_long => Duration::ZERO,
             long if self.is_near_expiry() => long,

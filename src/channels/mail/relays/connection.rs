@@ -107,8 +107,8 @@ impl RelayConnector {
         let credentials = if token.is_some() { token } else { read_credentials(relay)? };
         let Some(credentials) = credentials else { return Ok(connection) };
         let Err(reason) = self.log_in(&mut connection, &credentials, deadline).await else { return Ok(connection) };
-        let (error, offered) =
-            (connection.client.stream.report_failure(SmtpStep::Login, reason), connection.extensions.auth_mechanisms);
+        let error = connection.client.stream.report_failure(SmtpStep::Login, reason);
+        let offered = connection.extensions.auth_mechanisms;
         let is_token = matches!(credentials, Credentials::XOauth2 { .. });
         let is_offered = offered & if is_token { AUTH_XOAUTH2 } else { AUTH_PLAIN | AUTH_LOGIN } != 0;
         let cause = match if is_offered { error.cause } else { Some(ErrorCause::AuthNotOffered) } {

@@ -58,8 +58,8 @@ impl Session {
         if let Err(reason) = self.0.log_in(&mut connection, &login, deadline).await {
             return Outcome::retry(reason);
         }
-        let (reply, attempt_deadline) =
-            (self.0.stage_timeouts.reply, AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10)));
+        let reply = self.0.stage_timeouts.reply;
+        let attempt_deadline = AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10));
         match connection
             .send_message(message, EnvelopeTimeouts { first_reply: reply, reply, deadline }, &attempt_deadline, |_| {
                 None

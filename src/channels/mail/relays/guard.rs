@@ -77,7 +77,9 @@ pub(super) struct GuardedStream<S> {
 impl<S> GuardedStream<S> {
     /// A new connection, on which the relay speaks first.
     pub(super) fn awaiting_greeting(stream: S) -> Self {
-        let (reader, input, output) = (ReplyReader::default(), Vec::new(), Vec::new());
+        let reader = ReplyReader::default();
+        let input = Vec::new();
+        let output = Vec::new();
         Self {
             stream,
             next_speaker: NextSpeaker::Relay,

@@ -168,7 +168,9 @@ impl EnhancedStatus {
     pub(super) fn parse(code: u16, text: &[u8]) -> Option<Self> {
         let word = text.split(|byte| *byte == b' ').next()?;
         let mut parts = std::str::from_utf8(word).ok()?.split('.').map(parse_status_number);
-        let (class, subject, detail) = (parts.next()??, parts.next()??, parts.next()??);
+        let class = parts.next()??;
+        let subject = parts.next()??;
+        let detail = parts.next()??;
         (parts.next().is_none() && class == code / 100).then_some(Self { subject, detail })
     }
 

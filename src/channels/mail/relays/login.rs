@@ -40,7 +40,8 @@ impl RelayLogin {
         match (url.username(), url.password(), file) {
             ("", None, None) => Ok(None),
             (user, Some(password), None) => {
-                let (username, secret) = (decode_url_part(user)?, decode_url_part(password)?);
+                let username = decode_url_part(user)?;
+                let secret = decode_url_part(password)?;
                 let fits = username.len() + secret.len() <= MAX_CREDENTIAL_BYTES;
                 let login = Self::Password(Credentials::Plain { username, secret });
                 if fits { Ok(Some(login)) } else { Err(RelayError::Credentials) }
@@ -69,7 +70,8 @@ impl RelayLogin {
         match self {
             Self::Password(credentials) => Ok(credentials.clone()),
             Self::PasswordFile(user, file) => {
-                let (username, secret) = (user.clone(), read_line(file)?);
+                let username = user.clone();
+                let secret = read_line(file)?;
                 let fits = username.len() + secret.len() <= MAX_CREDENTIAL_BYTES;
                 if fits { Ok(Credentials::Plain { username, secret }) } else { Err(SecretError::Unfit) }
             }

@@ -48,7 +48,8 @@ struct ScriptedRelay<'a, 'b> {
 #[allow(unreachable_pub)] // only a build for fuzzing exports it
 pub async fn check_matching(choices: &[u8]) {
     let mut choices = choices.iter();
-    let (current, expected_outcome) = (Cell::new(0), Cell::new(ExpectedOutcome::default()));
+    let current = Cell::new(0);
+    let expected_outcome = Cell::new(ExpectedOutcome::default());
     while current.get() < MESSAGES_PER_RUN {
         let is_pipelined = choices.next().is_none_or(|choice| choice % 4 > 0);
         let (ours, theirs) = duplex(8192);
@@ -56,8 +57,8 @@ pub async fn check_matching(choices: &[u8]) {
             let mut connection = connection_from_stream(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
             loop {
                 expected_outcome.take();
-                let (reply, deadline) =
-                    (Duration::from_secs(4), AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(60)));
+                let reply = Duration::from_secs(4);
+                let deadline = AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(60));
                 let timeouts = EnvelopeTimeouts { first_reply: reply, reply, deadline: deadline.latest_send_start() };
                 let result = connection
                     .send_message(&numbered_message(current.get()), timeouts, &deadline, |_| None)
@@ -114,7 +115,8 @@ impl ScriptedRelay<'_, '_> {
     /// Returns when either side has ended the connection.
     async fn serve(mut self) -> Option<()> {
         loop {
-            let (line, number) = (self.read_line().await?, self.current.get());
+            let line = self.read_line().await?;
+            let number = self.current.get();
             assert!(self.is_pipelined || self.stream.buffer().is_empty(), "a group, although none is allowed");
             match line.as_str() {
                 "RSET\r\n" => {
@@ -161,7 +163,8 @@ impl ScriptedRelay<'_, '_> {
 
     /// Answers one command, usually with `accepting` if that `is_possible`. Returns whether it did.
     async fn reply(&mut self, accepting: u16, is_possible: bool) -> Option<bool> {
-        let (choice, form) = (self.next_choice() % 32, self.next_choice());
+        let choice = self.next_choice() % 32;
+        let form = self.next_choice();
         self.refusals = (self.refusals + 1) % 20;
         let code = match choice {
             0..20 if is_possible => accepting,
@@ -179,7 +182,7 @@ impl ScriptedRelay<'_, '_> {
         }
         let more_lines = format!("{code}-250 354\r\n").repeat(usize::from(form % 3));
         self.buffered_replies.extend(format!("{more_lines}{code} 550\r\n").bytes());
-        if self.stream.buffer().is_empty() || form % 2 == 0 {
+        if self.stream.buffer().is_empty() || form.is_multiple_of(2) {
             self.flush(usize::from(form / 2) + 1).await?;
         }
         Some(code == accepting)

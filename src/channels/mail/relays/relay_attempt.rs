@@ -142,7 +142,8 @@ enum OfferOutcome {
 impl RelayAttempt<'_> {
     /// Tries the relay, unless bulk mail has reached its limit for a day there.
     pub(super) async fn run(&self) -> RelayOutcome {
-        let (shared, context) = (&self.budget.shared, self.deadline.context);
+        let shared = &self.budget.shared;
+        let context = self.deadline.context;
         let mut counted = None;
         if let (true, Some(max_per_day), Some(reads)) =
             (context.info().is_bulk, self.smtp.bulk_per_day, context.database())
@@ -381,7 +382,8 @@ impl RelayAttempt<'_> {
     }
 
     async fn acquire_connection(&self, uses_pool: bool) -> Result<Pooled, RelaySendError> {
-        let (Smtp { coordinator, connector, relays, .. }, relay) = (self.smtp, self.relay);
+        let Smtp { coordinator, connector, relays, .. } = self.smtp;
+        let relay = self.relay;
         for expired in coordinator.pool.evict(relay, 0) {
             expired.quit().await;
         }
@@ -418,7 +420,8 @@ impl RelayAttempt<'_> {
         let refuses_all = blame != Blame::Mail && (verdict == RefusalVerdict::TryNextRelay || self.relay > 0);
         let passes_soon = error.limit().is_some_and(|limit| limit != RelayLimit::Quota);
         if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.mark_failed(self.relay) {
-            let (reason, cause) = (error.reported_reason(), error.reported_cause().map(ErrorCause::message));
+            let reason = error.reported_reason();
+            let cause = error.reported_cause().map(ErrorCause::message);
             tracing::warn!(
                 relay = self.relay,
                 %reason,

@@ -92,7 +92,8 @@ impl ReplyReader {
         if !is_last {
             return Ok(None);
         }
-        let (code, wire) = (ReplyCode::new(code).ok_or(MalformedReplyError)?, std::mem::take(&mut self.wire));
+        let code = ReplyCode::new(code).ok_or(MalformedReplyError)?;
+        let wire = std::mem::take(&mut self.wire);
         let by_status = self.status.and_then(EnhancedStatus::hint);
         let hint = self
             .text_hint

@@ -188,7 +188,8 @@ impl Smtp {
     }
 
     async fn try_each_relay(&self, message: &Message, deadline: &AttemptDeadline<'_>) -> RelayOutcome {
-        let (info, order) = (deadline.context.info(), self.relay_order.order());
+        let info = deadline.context.info();
+        let order = self.relay_order.order();
         let recipient = message.to().to_string();
         let domain = recipient.rsplit('@').next().map(str::to_ascii_lowercase);
         let mail =
@@ -197,7 +198,8 @@ impl Smtp {
             !self.relay_order.has_failed(**relay)
                 && !self.coordinator.budgets[**relay].admission().is_paused(&mail, Instant::now())
         };
-        let (mut results, mut refusing_spare) = (Vec::new(), usize::MAX);
+        let mut results = Vec::new();
+        let mut refusing_spare = usize::MAX;
         for (nth, &relay) in order.iter().enumerate() {
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
             let comes_back_soon = results
@@ -213,7 +215,8 @@ impl Smtp {
                 true => (self.total_timeout, ready + 1),
                 false => (deadline.latest_send_start() - Instant::now(), order.len() - nth),
             };
-            let (time_budget, has_fallback) = (time / u32::try_from(parts).unwrap_or(u32::MAX), ready > 0);
+            let time_budget = time / u32::try_from(parts).unwrap_or(u32::MAX);
+            let has_fallback = ready > 0;
             let is_standing_in = results
                 .iter()
                 .filter(|result| matches!(result, RelayOutcome::Refused(_, RefusalVerdict::UnsupportedMessage)))

@@ -66,7 +66,8 @@ impl ReplicaCoordinator {
 
     /// Returns whether there is a reason to poll again.
     async fn poll_requests(&self, relay: usize, reads: &Reads) -> bool {
-        let (budget, pool) = (&self.budgets[relay], &self.pool);
+        let budget = &self.budgets[relay];
+        let pool = &self.pool;
         let own = budget.admission().requests.own_requests(Instant::now());
         if !budget.admission().is_in_use() && pool.idle_count(relay) == 0 && own == Default::default() {
             return false;

@@ -38,7 +38,8 @@ pub(super) struct AttributeComparer {
 impl AttributeComparer {
     /// Notes how `remote` differs from `content`. Returns whether it is the same.
     pub(super) fn check(&mut self, content: &DesiredResource, remote: &Resource) -> bool {
-        let (kind, mut indices) = (content.subject.kind(), Vec::new());
+        let kind = content.subject.kind();
+        let mut indices = Vec::new();
         for (attribute, value) in content.attributes() {
             for absent in self.compare_attribute(content.subject, attribute, value, remote) {
                 let mismatch = AttributeMismatch { kind, attribute: attribute.clone(), absent };
@@ -110,7 +111,8 @@ impl AttributeComparer {
         paths.dedup();
         let mut mismatches = Vec::new();
         for path in paths {
-            let (mut ours, mut theirs) = (wanted.values_at(path), remote.attributes.values_at(path));
+            let mut ours = wanted.values_at(path);
+            let mut theirs = remote.attributes.values_at(path);
             // An absent `primary` is false (RFC 7643 2.4).
             if path.ends_with(".primary") {
                 [&mut ours, &mut theirs].into_iter().for_each(|marks| marks.retain(|mark| *mark == "true"));
@@ -181,7 +183,8 @@ mod tests {
 
     #[test]
     fn an_attribute_differs_if_its_value_does_or_if_only_others_show_it() {
-        let (first, second) = (json!({ "value": "A@a.example" }), json!({ "value": "b@a.example" }));
+        let first = json!({ "value": "A@a.example" });
+        let second = json!({ "value": "b@a.example" });
         for (changes, differing) in [
             (json!({ "userName": "ADA", "active": "True", "nickName": "A", "emails": [second, first] }), ""),
             (json!({ "name": { "GIVENNAME": "ada", "familyName": "ada", "middleName": "King" } }), ""),

@@ -39,14 +39,16 @@ impl Scim {
         comparison: &Comparison,
         progress: &mut (dyn FnMut(Repaired) + Send),
     ) -> Result<Repaired, CompareError> {
-        let (id, mut taken_over) = (comparison.destination, 0);
+        let id = comparison.destination;
+        let mut taken_over = 0;
         withdraw_links(connection, comparison).await?;
         for batch in comparison.differences.chunks(BATCH_SIZE) {
             taken_over += correct_links(connection, comparison, batch).await?;
             progress(Repaired { taken_over, ..Repaired::default() });
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
-        let (equal, progress) = (comparison.equal_accounts.clone(), &mut |done| progress(repaired(done)));
+        let equal = comparison.equal_accounts.clone();
+        let progress = &mut |done| progress(repaired(done));
         let needless = comparison.needless_deletions.clone();
         let done = synchronise_except(connection, recorder, &*self.directory, id, equal, needless, progress).await?;
         // Nothing is recorded for a destination that has been removed.
@@ -84,7 +86,8 @@ async fn correct_links(
     comparison: &Comparison,
     differences: &[Difference],
 ) -> Result<u64, CompareError> {
-    let (id, mut taken_over) = (comparison.destination, Vec::<Uuid>::new());
+    let id = comparison.destination;
+    let mut taken_over = Vec::<Uuid>::new();
     let mut transaction = connection.begin().await?;
     let name = lock_destination(&mut transaction, id).await?;
     for difference in differences {

@@ -30,8 +30,9 @@ pub(super) struct StreamEditor<'a> {
 
 impl StreamEditor<'_> {
     pub(super) async fn create(&mut self, body: &RequestFields) -> Result<Value, StreamRequestError> {
-        let (delivery, requested, description) =
-            (body.delivery()?, body.events_requested()?, body.optional_text("description")?);
+        let delivery = body.delivery()?;
+        let requested = body.events_requested()?;
+        let description = body.optional_text("description")?;
         let existing = rows::list_streams(self.connection, self.client).await?;
         existing.iter().try_for_each(ensure_not_stopped)?;
         let max_streams = self.management.streams_per_receiver.get();
@@ -52,7 +53,8 @@ impl StreamEditor<'_> {
             subject_format: Some(SubjectFormat::IssSub),
             ..StreamSettings::default()
         };
-        let (policy, by) = (&self.management.policy, &self.client.author);
+        let policy = &self.management.policy;
+        let by = &self.client.author;
         let id = receivers::add(&Streams, self.connection, url.as_deref(), &settings, policy, by).await?;
         self.store_receiver_settings(&id, requested, description, header).await
     }
@@ -85,7 +87,8 @@ impl StreamEditor<'_> {
             Some(DeliveryMethod::Poll) => change.settings.poll = true,
             None => {}
         }
-        let (receiver, policy) = (self.read_receiver(&stream).await?, &self.management.policy);
+        let receiver = self.read_receiver(&stream).await?;
+        let policy = &self.management.policy;
         receivers::change(&Streams, self.connection, &receiver, &change, policy, &self.client.author).await?;
         self.store_receiver_settings(&receiver.id, requested, description, header).await
     }
@@ -218,7 +221,8 @@ impl StreamEditor<'_> {
 
 /// The id of the stream, its status and the reason.
 fn parse_status_request(body: &RequestFields) -> Result<(String, StreamStatus, Option<String>), StreamRequestError> {
-    let (id, reason) = (body.required_text("stream_id")?, body.optional_text("reason")?);
+    let id = body.required_text("stream_id")?;
+    let reason = body.optional_text("reason")?;
     let status = body.required_text("status")?.parse();
     Ok((id, status.map_err(|_| StreamRequestError::invalid("status must be enabled, paused or disabled"))?, reason))
 }

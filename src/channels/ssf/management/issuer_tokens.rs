@@ -61,7 +61,8 @@ struct Claims {
 impl IssuerTokens {
     /// Tokens must have `issuer` as their `iss`, and `audience` in their `aud`. `client` fetches the keys.
     pub fn new(client: HttpsClient, issuer: impl Into<String>, audience: impl Into<String>) -> Self {
-        let (issuer, audience) = (issuer.into(), audience.into());
+        let issuer = issuer.into();
+        let audience = audience.into();
         Self { client, issuer, audience, jwks_uri: None, cache: Mutex::default(), last_fetch: Default::default() }
     }
 

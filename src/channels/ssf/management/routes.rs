@@ -61,7 +61,8 @@ async fn add_no_store_header(mut response: Response) -> Response {
 
 /// The issuer's path follows the well-known name. It is compared here, because a route cannot hold every path.
 async fn get_metadata(State(management): ManagementState, uri: Uri) -> Response {
-    let (issuer, url) = (management.issuer(), &management.url);
+    let issuer = management.issuer();
+    let url = &management.url;
     if uri.path().strip_prefix(METADATA_PATH) != Some(split_issuer(issuer).1) {
         return StatusCode::NOT_FOUND.into_response();
     }
@@ -122,7 +123,8 @@ async fn handle_change(
         let guard = management.client_locks.lock(&client.id).await;
         // A statement keeps its connection if the receiver hangs up. In a task of its own, the request keeps its lock as long.
         let changing = tokio::spawn(StreamRequestError::with_timeout(async move {
-            let (_guard, mut retries) = (guard, LockRetries::default());
+            let _guard = guard;
+            let mut retries = LockRetries::default();
             loop {
                 match try_change(&management, &client, &method, &uri, &body).await {
                     Err(StreamRequestError::LockTimeout) if retries.wait().await => {}

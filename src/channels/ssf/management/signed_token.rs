@@ -187,9 +187,11 @@ mod tests {
             .flat_map(|family| family.algorithms())
         {
             let signer = Signer::new(*algorithm);
-            let (good, other) = (signer.sign("", &VALID_CLAIMS), signer.sign("", &[]));
+            let good = signer.sign("", &VALID_CLAIMS);
+            let other = signer.sign("", &[]);
             assert_eq!(signer.verdict(&good), None);
-            let (message, foreign) = (good.rsplit_once('.').unwrap().0, other.rsplit_once('.').unwrap().1);
+            let message = good.rsplit_once('.').unwrap().0;
+            let foreign = other.rsplit_once('.').unwrap().1;
             assert_eq!(signer.verdict(&format!("{message}.{foreign}")), Some(JwtError::Signature));
             for broken in [message.to_owned(), format!("{message}."), format!("{good}="), format!("{good}.")] {
                 assert!(signer.verdict(&broken).is_some());
@@ -199,7 +201,8 @@ mod tests {
 
     #[test]
     fn odd_missing_and_repeated_members_get_the_verdict_of_jsonwebtoken() {
-        let (signer, now) = (Signer::new(Algorithm::EdDSA), jsonwebtoken::get_current_timestamp());
+        let signer = Signer::new(Algorithm::EdDSA);
+        let now = jsonwebtoken::get_current_timestamp();
         let odd = r#"null true false 0 -1 -0.0 1.5 1e10 1e30 18446744073709551615 "" "us" "\u0075s" "US" "9999999999"
                      [] ["us"] ["x","us"] ["x"] ["us",1] {}"#;
         let near = [now - 70, now - 5, now + 50, now + 600].map(|time| time.to_string());

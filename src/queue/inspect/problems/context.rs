@@ -41,7 +41,8 @@ impl DiagnosisContext {
         )
         .fetch_one(&mut *connection)
         .await?;
-        let (replicas, reports) = (replicas(connection).await?, replica_reports(connection).await?);
+        let replicas = replicas(connection).await?;
+        let reports = replica_reports(connection).await?;
         let mut channels = channels_with_rows(connection).await?;
         let registered = reports.iter().flat_map(|replica| replica.channels.keys());
         channels.extend(

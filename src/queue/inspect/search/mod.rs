@@ -98,7 +98,8 @@ impl DeliverySearch {
     ) -> Result<SearchPage, sqlx::Error> {
         // One more shows whether the list goes on.
         let ScanResult { mut found, stopped_at } = self.scan(connection, after, limit.saturating_add(1)).await?;
-        let (has_more, is_short) = (found.len() > limit as usize, found.len() < limit as usize);
+        let has_more = found.len() > limit as usize;
+        let is_short = found.len() < limit as usize;
         found.truncate(limit as usize);
         let next = if has_more { found.last().copied() } else { stopped_at };
         let mut rows = get_by_ids(connection, &found).await?;
@@ -127,7 +128,8 @@ impl DeliverySearch {
 
     /// Whether the first step finds a match. That is exact for a single term with an index.
     pub(crate) async fn has_match_in_first_step(&self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-        let (query, (strategy, budget)) = (self.build_query(connection).await?, self.plan_steps()[0]);
+        let query = self.build_query(connection).await?;
+        let (strategy, budget) = self.plan_steps()[0];
         Ok(strategy
             .run_step(connection, &query, self.id_range(), budget, 1)
             .await?
@@ -189,7 +191,8 @@ impl DeliverySearch {
         after: Option<Uuid>,
         limit: u32,
     ) -> Result<ScanResult, sqlx::Error> {
-        let (began, steps) = (Instant::now(), self.plan_steps());
+        let began = Instant::now();
+        let steps = self.plan_steps();
         let query = self.build_query(connection).await?;
         let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
         let further =

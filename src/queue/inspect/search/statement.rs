@@ -113,7 +113,8 @@ impl<'a> SearchQuery<'a> {
                       order by d.status_since, d.id limit $11) m"
         );
         let (since, id) = after.unzip();
-        let (id, pair) = ([id.unwrap_or_default().to_string()], [channel.to_owned(), status.to_string()]);
+        let id = [id.unwrap_or_default().to_string()];
+        let pair = [channel.to_owned(), status.to_string()];
         let mut rows = self
             .fetch_rows(connection, &statement, self.search.id_range(), limit, (&id, &pair, &[since, Some(until)]))
             .await?;

@@ -62,7 +62,8 @@ pub(super) async fn serve(
     limits: HttpServerLimits,
     shutdown: CancellationToken,
 ) {
-    let (connections, idle) = (TaskTracker::new(), Arc::new(IdleHttpConnections::new(limits.max_idle_connections)));
+    let connections = TaskTracker::new();
+    let idle = Arc::new(IdleHttpConnections::new(limits.max_idle_connections));
     while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, _)) => {
@@ -102,7 +103,8 @@ async fn serve_connection(
     let stream = track_request_start(stream, Arc::clone(&phase), limits.head_timeout);
     let service = service_fn(|request| handle_request(router.clone(), request, limits, Arc::clone(&phase)));
     let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
-    let (mut serving, mut is_closing) = (pin!(serving), false);
+    let mut serving = pin!(serving);
+    let mut is_closing = false;
     loop {
         let phase = *phases.borrow_and_update();
         let (until, _idle_guard) = match phase {

@@ -57,7 +57,8 @@ impl EditableReceiver for Endpoints {
     }
 
     fn parse_settings(submitted: &SubmittedForm<'_>, admin: &Admin) -> Result<EndpointSettings, ValidationError> {
-        let (customer, event_types) = (submitted.changed_text("customer"), submitted.changed_list("event_types"));
+        let customer = submitted.changed_text("customer");
+        let event_types = submitted.changed_list("event_types");
         if customer.is_some() && submitted.changed_text("url").is_some() && submitted.form.get("redirect").is_some() {
             let why =
                 "the earlier customer's messages would go to the new URL; clear this box, or save the customer first";

@@ -122,7 +122,8 @@ pub(super) fn form_view(
             .map(|input| input.to_view(submitted, error))
             .collect()
     };
-    let (mut plain, folded) = (part(false), part(true));
+    let mut plain = part(false);
+    let folded = part(true);
     if let Some(first) = plain.first_mut().filter(|_| error.is_none()) {
         first["first"] = true.into();
     }

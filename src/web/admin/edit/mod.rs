@@ -225,7 +225,9 @@ async fn save_receiver<K: EditableReceiver>(
     form: &ReceiverForm,
     submitted: &SubmittedForm<'_>,
 ) -> Result<(Receiver, Option<Changed>), SaveError> {
-    let (kind, admin, by) = (K::default(), &request.context.admin, request.operator());
+    let kind = K::default();
+    let admin = &request.context.admin;
+    let by = request.operator();
     submitted.check_required(&form.inputs)?;
     let url = submitted.changed_text("url").filter(|url| !url.is_empty());
     let url = url.map(|url| Destination::parse_with(&url, &admin.0.policy)).transpose();
@@ -263,8 +265,8 @@ async fn redirect_backlog<K: EditableReceiver>(request: ActionRequest) -> Respon
         let mut transaction = connection.begin_with(BEGIN_SQL).await?;
         let receiver =
             find_receiver::<K>(&mut transaction, &request.form).await?.ok_or(PageError::NoReceiver(K::NOUN))?;
-        let (change, policy) =
-            (Change { redirect_waiting: true, ..Change::default() }, &request.context.admin.0.policy);
+        let change = Change { redirect_waiting: true, ..Change::default() };
+        let policy = &request.context.admin.0.policy;
         receivers::change(&K::default(), &mut transaction, &receiver, &change, policy, request.operator()).await?;
         transaction.commit().await?;
         Ok(page_path(&receiver, &[("done", "redirected")]))

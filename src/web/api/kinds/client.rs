@@ -56,7 +56,8 @@ impl ReceiverResource for Clients {
 
     fn parse_settings(_: &ApiContext, body: Given) -> Result<(Option<String>, ClientSettings), ApiError> {
         let Given { id, name, url, remove_url, algorithm, jti_per_attempt, omit_typ, retry_400 } = body;
-        let (algorithm, remove_url) = (parse_field("algorithm", algorithm)?, remove_url.unwrap_or_default());
+        let algorithm = parse_field("algorithm", algorithm)?;
+        let remove_url = remove_url.unwrap_or_default();
         Ok((url, ClientSettings { id, name, algorithm, remove_url, jti_per_attempt, omit_typ, retry_400 }))
     }
 

@@ -225,9 +225,11 @@ async fn execute_plan(
     by: &Operator,
     signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
-    let (done, total) = (plan.action.done(), plan.ids.len());
+    let done = plan.action.done();
+    let total = plan.ids.len();
     let mut progress = ProgressBar::new("", done, total as u64);
-    let (mut result, mut stop) = (PlanResult::default(), false);
+    let mut result = PlanResult::default();
+    let mut stop = false;
     let so_far = |result: PlanResult| format!("{done} {} of {}", result.done, format_delivery_count(total, false));
     while result.seen < total {
         if stop {

@@ -21,7 +21,8 @@ pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Re
         read_explanation(&mut *connection, id, &built_in()).await.map_err(query_failure("explaining the delivery"))?;
     let Explanation { mut diagnosis, lines, .. } =
         explained.ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
-    let (mut text, mut about) = (String::new(), id);
+    let mut text = String::new();
+    let mut about = id;
     for line in &lines {
         text += &format!("{}{}\n", if line.is_about_other { "  " } else { "" }, escape_controls(&line.text));
         about = line.other.unwrap_or(about);

@@ -88,7 +88,8 @@ async fn warn_if_ambiguous(connection: &mut PgConnection, channel: &ChannelName,
     let named =
         receivers_named(connection, Some(channel), name).await.map_err(query_failure("looking for the owner"))?;
     if named.len() > 1 {
-        let (count, name) = (named.len(), shell_quote(name));
+        let count = named.len();
+        let name = shell_quote(name);
         print_stderr(format!(
             "{name} means all of these {count}; to choose one, pass its id as --owner:\n{}",
             render_choices(&named)
@@ -336,7 +337,8 @@ pub(super) async fn list_held(
     let names = OwnerNames::read(connection, &listed).await.map_err(query_failure("reading the owners' names"))?;
     let mut table = Table::new(COLUMNS);
     for hold in owners {
-        let (description, held) = (hold.words(), hold.held);
+        let description = hold.words();
+        let held = hold.held;
         let why = held
             .held_since
             .map_or(description.clone(), |since| format!("{description}, {}", messages::ago(since, now)));

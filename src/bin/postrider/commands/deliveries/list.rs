@@ -97,7 +97,8 @@ pub(super) async fn warn_if_search_is_partial(
 }
 
 async fn render_for_terminal(connection: &mut PgConnection, rows: &[DeliveryView], now: DateTime<Utc>) -> String {
-    let (mut table, mut names) = (Table::new(TERMINAL_COLUMNS), HashMap::new());
+    let mut table = Table::new(TERMINAL_COLUMNS);
+    let mut names = HashMap::new();
     for listed @ DeliveryView { row, reason, .. } in rows {
         let key = (row.channel.as_str(), row.owner.as_str());
         if let Some(name) = listed.receiver.as_ref().filter(|_| !names.contains_key(&key)) {

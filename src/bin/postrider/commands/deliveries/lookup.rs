@@ -114,7 +114,8 @@ pub(super) async fn resolve_single_owner(
     if owners.len() <= 1 {
         return Ok(owners.pop());
     }
-    let (count, typed) = (owners.len(), shell_quote(name));
+    let count = owners.len();
+    let typed = shell_quote(name);
     if is_mail(channel) {
         return Err(Failure::new(Exit::Usage, format!("--owner {typed}: {count} owners have mail of this person"))
             .advise(format!("pass one of their ids: {}", owners.join(", "))));

@@ -183,7 +183,8 @@ pub(crate) async fn run(
             retry_or_cancel(global, BulkAction::Cancel, arguments, &RetryKindArguments::default(), signals).await
         }
         DeliveriesCommand::MakeDue { channel, owner, error, cause, by } => {
-            let (by, owner) = (by.operator()?, owner.as_deref());
+            let by = by.operator()?;
+            let owner = owner.as_deref();
             let work = async |connection: &mut ReconnectingSession<'_>| {
                 hold::report_held_channels(connection, Some(channel.as_str())).await?;
                 owners::make_due(connection, channel, owner, *error, cause.as_deref(), &by).await

@@ -41,7 +41,8 @@ impl OwnerNames {
         // A role that may only use the queue cannot read the receivers.
         let registered = receiver_names(connection, owners).await.unwrap_or_default();
         let addresses = addresses.into_iter().map(|(channel, owner, address)| ((channel, owner), address));
-        let (names, mut owner_counts): (HashMap<_, _>, _) = (addresses.chain(registered).collect(), HashMap::new());
+        let names: HashMap<_, _> = addresses.chain(registered).collect();
+        let mut owner_counts = HashMap::new();
         for ((channel, _), name) in &names {
             *owner_counts.entry((channel.clone(), name.clone())).or_insert(0) += 1;
         }

@@ -147,7 +147,8 @@ fn access_of_problem<'a>(problem: &Problem, warnings: &'a [AccessWarning]) -> Ve
 
 /// Scripts expect a command for every problem, also if none helps.
 fn suggest_command_for_json(problem: &Problem, all: &[Problem]) -> String {
-    let (channel, owner) = (&problem.channel, problem.owner.as_deref());
+    let channel = &problem.channel;
+    let owner = problem.owner.as_deref();
     match remedy_of(problem) {
         Some(remedy) => {
             format_command(remedy, channel, owner, problem.error.as_deref(), cause_filter(problem, all).as_deref())
@@ -167,7 +168,8 @@ fn render_replica(sentence: Option<&str>, replica: &ReplicaTrouble) -> String {
 }
 
 async fn render_incident(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
-    let (now, recent) = (status.now, status.recent.to_rfc3339_opts(SecondsFormat::Secs, true));
+    let now = status.now;
+    let recent = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
     let has_old =
         status.incidents.iter().chain(&status.old).flat_map(|other| &other.reasons).any(IncidentReason::is_old);
     let Incident { channel, owner, affected: whom, role, .. } = incident;
@@ -184,7 +186,8 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
     };
     let mut text = format!("{channel}: {whom}{urgency}\n");
     for reason in &incident.reasons {
-        let (diagnosis, (event, when)) = (&reason.diagnosis, reason.labelled_time());
+        let diagnosis = &reason.diagnosis;
+        let (event, when) = reason.labelled_time();
         let next = reason.problem.next_attempt.filter(|next| *next > now);
         let next = next.map(|next| format!(" The next attempt is {}.", ago(next, now))).unwrap_or_default();
         text += &wrap_indented("", &escape_controls(&diagnosis.sentence));

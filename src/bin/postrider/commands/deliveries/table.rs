@@ -68,7 +68,8 @@ impl<const N: usize> Table<N> {
     /// Spreads the columns over the lines of a row. If they cannot shrink enough for one line, that line takes those that
     /// fit whole, and the others go to the next.
     fn lay_out(&self, mut rest: LineLayout, width: usize) -> Vec<LineLayout> {
-        let (mut lines, mut max_width) = (Vec::new(), width);
+        let mut lines = Vec::new();
+        let mut max_width = width;
         while !rest.is_empty() {
             let line = self.shrink_to_fit(rest.clone(), max_width).unwrap_or_else(|| {
                 let count = (1..=rest.len()).take_while(|&count| line_width(&rest[..count]) <= max_width).count();

@@ -46,7 +46,8 @@ impl DeliveryView {
             let text = texts.remove(&row.id).filter(|text| serde_json::from_str::<Value>(text).is_ok());
             let metadata = text.map(RawValue::from_string).or_else(|| row.metadata.as_ref().map(to_raw_value));
             let topic = topics.remove(&row.id).unwrap_or_default();
-            let (event_type, address) = (topic.event_type, topic.address);
+            let event_type = topic.event_type;
+            let address = topic.address;
             let name = names.get(&(row.channel.clone(), row.owner.clone())).cloned();
             // The subject of a webhook is its customer, also after the endpoint's removal.
             let name = name.or_else(|| row.subject.clone().filter(|_| is_webhook(&row)));

@@ -128,7 +128,8 @@ async fn record_differences(
 ) -> Result<String, Failure> {
     let mut text = String::new();
     for ScimDestination { id, name, .. } in destinations {
-        let (name, mut last_printed) = (escape_controls(name), Instant::now());
+        let name = escape_controls(name);
+        let mut last_printed = Instant::now();
         let mut progress = |Synchronised { compared, recorded, .. }| {
             print_throttled(&mut last_printed, || format!("{name}: compared {compared}, found {recorded} differences"));
         };
@@ -162,7 +163,8 @@ async fn read_and_repair_all(
     arguments: &SyncArguments,
 ) -> Result<CommandOutput, Failure> {
     let scim = arguments.reading.build_channel(connection).await?;
-    let (mut reports, mut exit) = (Vec::new(), None);
+    let mut reports = Vec::new();
+    let mut exit = None;
     for destination in destinations {
         match read_and_repair(connection, recorder, &scim, destination, arguments).await {
             Ok(report) => reports.push(report),
@@ -186,7 +188,8 @@ async fn read_and_repair(
     arguments: &SyncArguments,
 ) -> Result<SyncReport, Failure> {
     let takeover_by = arguments.take_over.then(|| arguments.by.operator_or_uid()).transpose()?;
-    let (name, mut last_printed) = (escape_controls(&destination.name), Instant::now());
+    let name = escape_controls(&destination.name);
+    let mut last_printed = Instant::now();
     let mut progress = |ComparisonProgress { read, compared, .. }| {
         print_throttled(&mut last_printed, || format!("{name}: read {read} users and groups, compared {compared}"));
     };

@@ -163,14 +163,16 @@ pub(crate) async fn run(global: &GlobalArguments, command: &WebhooksCommand) -> 
             .await
         }
         WebhooksCommand::Rotate { of, by } => {
-            let (key, by) = (of.keys.read_required()?, by.operator_or_uid()?);
+            let key = of.keys.read_required()?;
+            let by = by.operator_or_uid()?;
             with_connection(global, TIMEOUT_HINT, async |connection| {
                 show_or_rotate_secret(connection, of, &key, Some(&by)).await
             })
             .await
         }
         WebhooksCommand::Reseal { keys, by } => {
-            let (key, by) = (keys.read_required()?, by.operator_or_uid()?);
+            let key = keys.read_required()?;
+            let by = by.operator_or_uid()?;
             with_connection_within(BULK_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
                 let count = reseal(connection, &key, &by).await?;
                 print_stderr(format!(

@@ -120,7 +120,9 @@ impl DevInboxEntry {
         error: Reason,
         description: String,
     ) -> Self {
-        let (error, text, delivery) = (Some(error.to_string()), Some(description), Some(delivery));
+        let error = Some(error.to_string());
+        let text = Some(description);
+        let delivery = Some(delivery);
         Self { error, text, delivery, ..Self::new(kind, to, what) }
     }
 
@@ -136,9 +138,10 @@ impl DevInboxEntry {
 
     /// A line for the terminal. It has no subject of an e-mail and no query, because they may contain a code.
     pub(super) fn format_line(&self) -> String {
-        let (to, what) = (escape_controls(&self.summary.to), escape_controls(&self.summary.subject));
-        let (error, description) =
-            (self.error.as_deref().unwrap_or_default(), self.text.as_deref().unwrap_or_default());
+        let to = escape_controls(&self.summary.to);
+        let what = escape_controls(&self.summary.subject);
+        let error = self.error.as_deref().unwrap_or_default();
+        let description = self.text.as_deref().unwrap_or_default();
         let failure = |state| format!("{what} to {to} {state} ({error}): {description}");
         match self.summary.kind {
             EntryKind::Mail => format!("caught an e-mail to {to}"),

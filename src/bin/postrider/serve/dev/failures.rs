@@ -74,7 +74,8 @@ impl Observer for FailureObserver {
 impl FailureObserver {
     /// `None` if the database fails. The failure is then shown by its channel and owner.
     async fn read_topic(&self, transition: &Transition) -> Option<Topic> {
-        let (mut connection, id) = (self.pool.get()?.acquire().await.ok()?, transition.delivery.as_uuid());
+        let mut connection = self.pool.get()?.acquire().await.ok()?;
+        let id = transition.delivery.as_uuid();
         topics(&mut connection, &[id]).await.ok()?.remove(&id)
     }
 }

@@ -110,7 +110,8 @@ impl DevFolder {
     /// Writes the variables of the application, and returns the text of the folder's seal key.
     pub(super) fn write_env_file(&self, database_url: &str) -> Result<String, Failure> {
         let key = LinkKey::from_file(&self.path(SEAL_KEY_FILE)).or_exit(Exit::Failed)?;
-        let (url, key) = (shell_quote(database_url), key.to_text().trim().to_owned());
+        let url = shell_quote(database_url);
+        let key = key.to_text().trim().to_owned();
         self.write(
             ENV_FILE,
             &format!("{GENERATED_FILE_HEADER}export DATABASE_URL={url}\nexport POSTRIDER_SEAL_KEY={key}\n"),

@@ -48,7 +48,8 @@ impl HtmlScanner {
 
     /// Reads the next piece of the page, and returns the text between its tags.
     pub(super) fn read(&mut self, raw: &str) -> String {
-        let (raw, mut text) = (raw.to_ascii_lowercase(), String::new());
+        let raw = raw.to_ascii_lowercase();
+        let mut text = String::new();
         for (at, next) in raw.char_indices() {
             self.state = self.next_state(next, &raw[at + next.len_utf8()..]);
             text.push(if self.state == TokenizerState::Text && next != '>' { next } else { ' ' });

@@ -31,7 +31,8 @@ pub(super) fn check_embedded_templates(sources: &TemplateSources<'_>) -> Result<
     if let Some(source) = sources.contents.iter().find(|source| !Content::NAMES.contains(&source.name)) {
         return Err(TemplateError::Unclaimed { template: source.name.to_owned() });
     }
-    let (text, html) = (parse_partials(sources, TemplateFormat::Text)?, parse_partials(sources, TemplateFormat::Html)?);
+    let text = parse_partials(sources, TemplateFormat::Text)?;
+    let html = parse_partials(sources, TemplateFormat::Html)?;
     let mut included = BTreeSet::new();
     for (name, variables) in variables_by_content() {
         let missing = |format| TemplateError::Missing { template: file_name(name, format) };

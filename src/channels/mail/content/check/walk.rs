@@ -191,7 +191,8 @@ impl<'a> TemplateWalker<'a> {
         }
         let path = parameter_name(parameter, at)?;
         let is_local = at.in_list && matches!(path, "@first" | "@last");
-        let (template, inverse) = (helper.template.as_ref(), helper.inverse.as_ref());
+        let template = helper.template.as_ref();
+        let inverse = helper.inverse.as_ref();
         match name {
             "if" | "unless" if is_local => self.walk_branches([(template, at), (inverse, at)], None),
             "if" | "unless" => {
@@ -232,8 +233,8 @@ impl<'a> TemplateWalker<'a> {
         let walked = present.map_or(Ok(()), |present| self.walk_elements(present, inside));
         self.guards.truncate(self.guards.len() - usize::from(variable.is_some()));
         walked?;
-        let (used, scanner) =
-            (std::mem::replace(&mut self.used, before.0), std::mem::replace(&mut self.scanner, before.1));
+        let used = std::mem::replace(&mut self.used, before.0);
+        let scanner = std::mem::replace(&mut self.scanner, before.1);
         absent.map_or(Ok(()), |absent| self.walk_elements(absent, at))?;
         self.used = UsedVariables::merge_branches(&used, &self.used, variable);
         if self.scanner != scanner {

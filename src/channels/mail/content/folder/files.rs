@@ -39,7 +39,9 @@ pub(super) fn file_error(path: &Path, problem: impl ToString) -> TemplateError {
 pub(super) fn read_layers(folder: &Path) -> Result<BTreeMap<String, TemplateLayer>, TemplateError> {
     let mut layers = BTreeMap::from([(String::new(), read_layer(folder)?)]);
     for (name, path) in list_visible_entries(folder)?.into_iter().filter(|(_, path)| path.is_dir()) {
-        let (language, layer, inside) = (normalise_tag(&name), read_layer(&path)?, list_visible_entries(&path)?);
+        let language = normalise_tag(&name);
+        let layer = read_layer(&path)?;
+        let inside = list_visible_entries(&path)?;
         for deeper in inside.values().filter(|deeper| deeper.is_dir() && has_templates(deeper, MAX_SEARCH_DEPTH)) {
             warn_ignored(deeper, "put templates directly into the folder, or into one folder in it for each language");
         }

@@ -63,7 +63,8 @@ impl TemplateFolder {
         }
         let folders: Vec<&str> = layers.keys().map(String::as_str).collect();
         for language in layers.keys() {
-            let (mut templates, mut mails) = (built_in.clone(), BTreeMap::new());
+            let mut templates = built_in.clone();
+            let mut mails = BTreeMap::new();
             if language.is_empty() {
                 let all = Content::NAMES.iter().copied().chain(read.added_mails.keys().map(String::as_str));
                 mails.extend(all.map(|name| (name.to_owned(), false)));
@@ -135,18 +136,21 @@ impl TemplateFolder {
         let parsed = |file: &Option<TemplateFile>| {
             file.as_ref().map(|file| parse(file.path.clone(), &file.source, 0)).transpose()
         };
-        let (mut text_partials, mut html_partials, mut registries) =
-            (Partials::new(), Partials::new(), TemplateRegistries::new());
+        let mut text_partials = Partials::new();
+        let mut html_partials = Partials::new();
+        let mut registries = TemplateRegistries::new();
         for (name, pair) in templates.iter().filter(|(name, _)| is_partial(name)) {
             text_partials.extend(parsed(&pair.text)?.map(|partial| (name.clone(), partial)));
             html_partials.extend(parsed(&pair.html)?.map(|partial| (name.clone(), partial)));
         }
-        let (variables, mut translatable) = (check::variables_by_content(), BTreeSet::new());
+        let variables = check::variables_by_content();
+        let mut translatable = BTreeSet::new();
         for name in mails.keys() {
             let missing =
                 || TemplateError::Missing { template: folder.join(format!("{name}.txt.hbs")).display().to_string() };
             let Some(TemplatePair { text: Some(text), html }) = templates.get(name) else { return Err(missing()) };
-            let (text, html) = (parse_text(text.path.clone(), &text.source)?, parsed(html)?);
+            let text = parse_text(text.path.clone(), &text.source)?;
+            let html = parsed(html)?;
             let mut fields = match variables.get(name.as_str()) {
                 Some(variables) => AvailableFields::BuiltIn(variables),
                 None => {
@@ -188,8 +192,8 @@ impl TemplateFolder {
         let folders: Vec<&str> =
             self.languages.iter().filter(|(_, templates)| counts(templates)).map(|(tag, _)| &**tag).collect();
         let is_built_in = self.languages.get("").is_some_and(|default| default.mails.get(mail) == Some(&false));
-        let (list, default) =
-            (language::normalise_tag(language), self.default_language().or(is_built_in.then_some("en")));
+        let list = language::normalise_tag(language);
+        let default = self.default_language().or(is_built_in.then_some("en"));
         let closest = language::closest_folders(language::preferred_tag(&list, &folders, default), &folders);
         closest.into_iter().filter_map(|tag| self.languages.get(tag)).find(|language| language.mails.contains_key(mail))
     }

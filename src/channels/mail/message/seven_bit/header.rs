@@ -32,8 +32,8 @@ fn encode_field(field: &HeaderField<'_>) -> Option<String> {
     if field.raw.is_ascii() {
         return None;
     }
-    let (name, line) =
-        (str::from_utf8(field.name).ok()?, String::from_utf8(field.unfolded_value()).ok()?.replace('\t', " "));
+    let name = str::from_utf8(field.name).ok()?;
+    let line = String::from_utf8(field.unfolded_value()).ok()?.replace('\t', " ");
     let lower = name.trim_end().to_ascii_lowercase();
     let value = match lower.as_str() {
         known if UNSTRUCTURED_HEADERS.contains(&known) || known.starts_with("x-") => {
@@ -68,13 +68,15 @@ fn encode_address_list(field: &HeaderField<'_>, name: &str) -> Option<String> {
 fn encode_with_parameters(given: &ContentType<'_>) -> String {
     let mut value = given.subtype().map_or_else(|| given.ctype().to_owned(), |sub| format!("{}/{sub}", given.ctype()));
     for parameter in given.attributes().unwrap_or_default() {
-        let (name, text) = (&parameter.name, &parameter.value);
+        let name = &parameter.name;
+        let text = &parameter.value;
         if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             value += &format!(";\r\n {name}=\"{}\"", header_text::escape_quoted(text));
             continue;
         }
         for (number, section) in text.chars().collect::<Vec<_>>().chunks(PARAMETER_SECTION_CHARS).enumerate() {
-            let (charset, section) = (if number == 0 { "utf-8''" } else { "" }, String::from_iter(section));
+            let charset = if number == 0 { "utf-8''" } else { "" };
+            let section = String::from_iter(section);
             value +=
                 &format!(";\r\n {name}*{number}*={charset}{}", percent_encode(section.as_bytes(), NON_ALPHANUMERIC));
         }

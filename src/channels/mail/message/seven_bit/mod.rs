@@ -135,7 +135,8 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
             output.extend_from_slice(text);
         }
     };
-    let (mut part_start, mut end) = (None, 0);
+    let mut part_start = None;
+    let mut end = 0;
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let start = end;
         end += line.len();

@@ -109,7 +109,8 @@ impl TicketGuard<'_> {
     pub(super) async fn wait_for_admission(&mut self, until: Instant, idle: impl Fn() -> usize) -> AdmissionDecision {
         let Self { budget, ticket } = self;
         loop {
-            let (changed, now) = (budget.changed.notified(), Instant::now());
+            let changed = budget.changed.notified();
+            let now = Instant::now();
             let decision = budget.admission().try_admit(ticket, idle(), now);
             let moves_on = ticket.has_fallback && budget.admission().is_paused(&ticket.mail, now);
             if decision != AdmissionDecision::Wait || moves_on || now >= until {
