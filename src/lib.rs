@@ -42,9 +42,9 @@
 //! | only record, and let another process send | [`Outbox`](send::Outbox) |
 //! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
 //!
-//! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`. `docs/auth-service.md` adds your own tables
-//! and a channel. **`docs/rust-tasks.md` links to a whole example for each everyday task,** including security events,
-//! SCIM and erasure.
+//! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`. `docs/auth-service.md` adds your own
+//! tables and a channel. **`docs/rust-tasks.md` links to a whole example for each everyday task,** including security
+//! events, SCIM and erasure.
 //!
 //! # Features
 //!
@@ -60,8 +60,8 @@
 //! # Further
 //!
 //! A [`Recorder`] records an [`Event`], and each [`Channel`] derives its deliveries, if need be from your
-//! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in [`queue`].
-//! [`actors`] is the supervised engine, without SQL and HTTP.
+//! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in
+//! [`queue`]. [`actors`] is the supervised engine, without SQL and HTTP.
 
 // With fewer features, items of `internal` are unreachable too.
 #![cfg_attr(feature = "cli", warn(unreachable_pub))]

@@ -94,8 +94,8 @@ impl<E: Send + Sync + 'static> QueueCalls<E> {
             Some(InFlightCall { result: receiver, batch, claimer, stuck_at, _task: task });
     }
 
-    /// Takes the result of a call that has ended, so that the next one of its kind can start. Gives up a stuck call of an
-    /// earlier claimer. The supervisor watches those of the present one.
+    /// Takes the result of a call that has ended, so that the next one of its kind can start. Gives up a stuck call of
+    /// an earlier claimer. The supervisor watches those of the present one.
     pub(crate) fn take_result(
         &self,
         call: QueueCallKind,

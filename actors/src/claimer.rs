@@ -33,12 +33,13 @@ use crate::store::OutageBackoff;
 /// A claim covers at most one sender's slots, or this many if that is more, so that
 /// one half of the slots can be claimed while the other half is written.
 const MIN_BATCH_LIMIT: usize = 50;
-/// A success may wait this long for others, because a statement costs ten times as much as a further row in it. If the process
-/// dies meanwhile, the delivery is sent again.
+/// A success may wait this long for others, because a statement costs ten times as much as a further row in it. If the
+/// process dies meanwhile, the delivery is sent again.
 const OUTCOME_BATCH_DELAY: Duration = Duration::from_millis(100);
 /// Full searches take at most one part in this many of the time.
 const FULL_SEARCH_INTERVAL_FACTOR: u32 = 20;
-/// A search can also be slow because the machine stalled or no connection was free. That must not hide late commits for long.
+/// A search can also be slow because the machine stalled or no connection was free. That must not hide late commits for
+/// long.
 const MAX_FULL_SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Claimer<Q: Queue> {

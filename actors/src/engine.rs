@@ -216,8 +216,8 @@ impl Engine {
         if *child == ChildId::Supervisor { self.root.kill() } else { self.crash(child) }
     }
 
-    /// Like [`Engine::kill`], but the supervisor is restarted too, as after a panic. Does nothing to an actor that waits
-    /// for its restart.
+    /// Like [`Engine::kill`], but the supervisor is restarted too, as after a panic. Does nothing to an actor that
+    /// waits for its restart.
     pub fn crash(&self, child: &ChildId) {
         self.registry.send_to_supervisor(SupervisorMsg::Kill(child.clone()));
     }
@@ -229,7 +229,8 @@ impl std::fmt::Debug for Engine {
     }
 }
 
-/// Begins a shutdown that lets each attempt take the time of its lease. A later [`Engine::shut_down`] sets the deadline.
+/// Begins a shutdown that lets each attempt take the time of its lease. A later [`Engine::shut_down`] sets the
+/// deadline.
 pub fn begin_drain(engine: &Engine) {
     engine.root.begin_drain();
 }

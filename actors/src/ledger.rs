@@ -1,5 +1,5 @@
-//! Keeps a channel's leases from the end of their attempts until the queue has ended them. It belongs to no actor, so it
-//! outlives each of them.
+//! Keeps a channel's leases from the end of their attempts until the queue has ended them. It belongs to no actor, so
+//! it outlives each of them.
 //!
 //! A lease or an outcome is a value with one owner, and dropping it enters it here. So it does not matter where an
 //! actor had it when it died: in its state, in its mailbox or in a task. No lease here has an attempt that still runs.
@@ -151,8 +151,9 @@ impl<E> LeaseLedger<E> {
         SweepResult { newly_aborted: std::mem::take(&mut entries.newly_aborted), lapsed, again_in }
     }
 
-    /// Gives each new outcome the `wait` until its write, and frees the slots of those that wait. Returns the time until the
-    /// next write is due. From `batch_size` outcomes on, none waits and all keep their slots, so a slow queue slows the claims.
+    /// Gives each new outcome the `wait` until its write, and frees the slots of those that wait. Returns the time
+    /// until the next write is due. From `batch_size` outcomes on, none waits and all keep their slots, so a slow queue
+    /// slows the claims.
     pub(crate) fn schedule_writes(&self, batch_size: usize, mut wait: impl FnMut(&Ended<E>) -> Duration) -> Duration {
         let now = Instant::now();
         let mut entries = self.lock_entries();

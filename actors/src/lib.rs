@@ -25,7 +25,8 @@
 //!
 //! - A claimer never claims more deliveries than its senders have free slots for.
 //! - An outcome is kept until it is settled, whichever actors die.
-//! - An attempt is aborted when its sender ends. The delivery's lease is then ended early, and the delivery is sent again.
+//! - An attempt is aborted when its sender ends. The delivery's lease is then ended early, and the delivery is sent
+//!   again.
 //! - A supervisor that dies is restarted with its whole tree, unless the host ended it or supervises it.
 //! - A database that does not answer is a state and ends no actor.
 //! - Shutdown takes a bounded time.

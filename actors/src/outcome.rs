@@ -15,8 +15,8 @@ pub enum Outcome {
     Retry {
         /// Why this attempt did not succeed.
         reason: Reason,
-        /// The receiver's Retry-After. It can only lengthen the backoff. If it would outlast the delivery, PostgreSQL's queue cuts it
-        /// to half of the time that is left.
+        /// The receiver's Retry-After. It can only lengthen the backoff. If it would outlast the delivery, PostgreSQL's
+        /// queue cuts it to half of the time that is left.
         not_before: Option<Duration>,
     },
     /// The delivery waits and is tried again after `wait`. This does not count as an attempt, but the maximum age still

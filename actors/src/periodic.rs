@@ -168,7 +168,8 @@ impl<Q: Queue> GaugeActor<Q> {
     }
 }
 
-/// Calls the queue with a deadline. Each call is a step of its own, so several slow ones do not make the actor look stuck.
+/// Calls the queue with a deadline. Each call is a step of its own, so several slow ones do not make the actor look
+/// stuck.
 async fn call_with_timeout<T>(
     during: &'static str,
     deadline: std::time::Duration,

@@ -238,8 +238,8 @@ pub trait Queue: Send + Sync + 'static {
         false
     }
 
-    /// Whether an outcome may wait a moment to be recorded together with later ones. If so, its slot is free at once, and the
-    /// queue has freed whatever else it counts for the attempt.
+    /// Whether an outcome may wait a moment to be recorded together with later ones. If so, its slot is free at once,
+    /// and the queue has freed whatever else it counts for the attempt.
     #[doc(hidden)]
     fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Self::Effect>) -> bool {
         let _ = (channel, ended);
@@ -288,8 +288,8 @@ pub trait Transport<E>: Send + Sync + 'static {
     /// Attempts the delivery once. It must not retry, and must leave nothing running after it returns or is dropped.
     async fn attempt(&self, lease: &Lease) -> Attempted<E>;
 
-    /// Like [`attempt`](Self::attempt), for a transport that may need more time than the send timeout, or that knows how
-    /// late a retry should come. The engine calls only this method.
+    /// Like [`attempt`](Self::attempt), for a transport that may need more time than the send timeout, or that knows
+    /// how late a retry should come. The engine calls only this method.
     async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
         let _ = running;
         self.attempt(lease).await

@@ -1,5 +1,5 @@
-//! Errors of attempts, as they are stored: reply codes, the kinds that every channel knows, and the kinds that a channel
-//! declares. None of them can hold text from a peer.
+//! Errors of attempts, as they are stored: reply codes, the kinds that every channel knows, and the kinds that a
+//! channel declares. None of them can hold text from a peer.
 
 use std::fmt;
 use std::str::FromStr;
@@ -56,8 +56,8 @@ impl ErrorKind {
         true
     }
 
-    /// The kind that a process without the channel's code reads from a row. Each name is kept until the process ends, so
-    /// there is a limit to how many are read.
+    /// The kind that a process without the channel's code reads from a row. Each name is kept until the process ends,
+    /// so there is a limit to how many are read.
     fn intern(name: &str) -> Option<&'static Self> {
         const MAX_INTERNED_KINDS: usize = 1_000;
         static INTERNED_KINDS: Mutex<Vec<&'static ErrorKind>> = Mutex::new(Vec::new());
@@ -118,8 +118,8 @@ impl ReplyCode {
 /// Why an attempt did not succeed: a reply code, a kind from this list or a kind that the channel declares, never text
 /// from a peer.
 ///
-/// `Display` gives the text that is stored as `last_error` and shown to operators. [`FromStr`] reads reply codes and the
-/// kinds of this list back.
+/// `Display` gives the text that is stored as `last_error` and shown to operators. [`FromStr`] reads reply codes and
+/// the kinds of this list back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Reason {
     /// The peer answered with this code, or the channel declared this kind: see [`Reason::declared`].

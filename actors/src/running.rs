@@ -11,7 +11,8 @@ use crate::backoff::Backoff;
 use crate::config::EngineConfig;
 use crate::mutex::lock;
 
-/// An attempt that is in flight, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to clone.
+/// An attempt that is in flight, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to
+/// clone.
 #[derive(Debug, Clone)]
 pub struct RunningAttempt(Arc<AttemptState>);
 
@@ -235,8 +236,8 @@ pub fn attempt_deadline(running: &RunningAttempt) -> Instant {
 /// The end of a delivery's life that is too short for a wait, a poll and an attempt.
 pub const MIN_TIME_LEFT_FOR_RETRY: Duration = Duration::from_secs(2);
 
-/// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails with
-/// its own error.
+/// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails
+/// with its own error.
 pub fn cap_wait_before_expiry(wait: Duration, left: Duration) -> Duration {
     if left > MIN_TIME_LEFT_FOR_RETRY { wait.min(left / 2) } else { wait }
 }

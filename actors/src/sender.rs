@@ -138,8 +138,8 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
     /// Begins `leases` in `free` slots, and asks for leases for the rest. A lease that is not begun is released.
     fn fill_slots(&self, mut free: usize, leases: Vec<LeaseGuard<E>>, state: &mut SenderState<E>) {
         for granted in leases {
-            // A successor finds no slot if the attempt before it gave its own away. The lease is checked a last time, by
-            // elapsed time, because a process that stood still must not send after its lease.
+            // A successor finds no slot if the attempt before it gave its own away. The lease is checked a last time,
+            // by elapsed time, because a process that stood still must not send after its lease.
             if free > 0 && granted.claimed_at.elapsed() <= self.config.max_lease_age_at_start() {
                 free -= 1;
                 self.spawn_attempt(granted, state);
@@ -239,8 +239,8 @@ impl<E: Send + Sync + 'static> AttemptGuard<E> {
         let verdict = Verdict::Retry { reason: Reason::SENDER_DIED, wait, owner_waits: None };
         let outcome = self.build_outcome(verdict, None);
         match delivery.ordering_key {
-            // The receiver may still work on the request. Only the lease keeps the key waiting for that: a cancel, a newer
-            // delivery or an operator's "send now" would skip the wait before a retry.
+            // The receiver may still work on the request. Only the lease keeps the key waiting for that: a cancel, a
+            // newer delivery or an operator's "send now" would skip the wait before a retry.
             Some(_) => self.ledger.push_aborted(outcome, self.running.deadline()),
             None => self.ledger.push_outcome(outcome),
         }

@@ -39,7 +39,8 @@ impl OutageBackoff {
         self.failures > 0
     }
 
-    /// Notes the result of a call. If `other_calls_fail` in this actor, a success does not clear the fault that health reports.
+    /// Notes the result of a call. If `other_calls_fail` in this actor, a success does not clear the fault that health
+    /// reports.
     pub(crate) fn observe<T>(
         &mut self,
         result: Result<T, QueueError>,

@@ -100,7 +100,8 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             self.board.mark_started(&child, &self.new_stats(&child));
         }
         let me = ActorHandle::new(me, Arc::clone(&self.stats));
-        // This comes before the claimers clear their flags, or a hint to the last supervisor would block all later ones.
+        // This comes before the claimers clear their flags, or a hint to the last supervisor would block all later
+        // ones.
         self.registry.set_supervisor(me.clone());
         let watch = me.send_after(STUCK_CHECK_INTERVAL, SupervisorMsg::CheckStuck);
         Ok(SupervisorState {

@@ -1,7 +1,7 @@
 //! Restarts a task that works beside the actors, such as the heartbeat.
 //!
-//! A task has no mailbox, and some tasks outlive a tree, so they are no children of the supervisor. They are restarted by the
-//! same rule, and health shows them in the same states.
+//! A task has no mailbox, and some tasks outlive a tree, so they are no children of the supervisor. They are restarted
+//! by the same rule, and health shows them in the same states.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -74,8 +74,8 @@ impl SupervisedTask {
         lock(&self.0)
     }
 
-    /// Runs `work` until it returns, and starts it again after a panic or a kill. After `end`, it is started once more at most,
-    /// without a wait, so that it can do its last step.
+    /// Runs `work` until it returns, and starts it again after a panic or a kill. After `end`, it is started once more
+    /// at most, without a wait, so that it can do its last step.
     pub async fn keep_running<'a>(&self, mut end: TaskFuture<'_>, work: &(dyn Fn() -> TaskFuture<'a> + Sync)) {
         let mut unless_done = MarkStoppedOnDrop(Some(self));
         let mut is_last = false;

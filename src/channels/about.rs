@@ -18,8 +18,8 @@ const ENVELOPE_FIELDS: [&str; 8] =
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Topic {
-    /// The type of the event or the kind of mail, such as `invoice.paid` or `verification_link`. In a host's channel, it
-    /// is the payload's member `type`.
+    /// The type of the event or the kind of mail, such as `invoice.paid` or `verification_link`. In a host's channel,
+    /// it is the payload's member `type`.
     pub event_type: Option<String>,
     /// The recipient of an e-mail, if the delivery holds the address.
     pub address: Option<String>,
@@ -99,8 +99,8 @@ pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashM
     Ok(rows.into_iter().map(|(id, event_type, address)| (id, Topic { event_type, address })).collect())
 }
 
-/// Reads the topic and the payload of a delivery; `None` if there is no such delivery. The content of an e-mail or a simple
-/// message is always left out.
+/// Reads the topic and the payload of a delivery; `None` if there is no such delivery. The content of an e-mail or a
+/// simple message is always left out.
 ///
 /// # Errors
 /// The database failed.

@@ -188,7 +188,8 @@ impl Person {
     }
 
     async fn execute_erase(&self, transaction: &mut PgConnection) -> Result<Erasure, sqlx::Error> {
-        // The call locks her account and her ordering keys first. A login that needs those must not wait for a third session.
+        // The call locks her account and her ordering keys first. A login that needs those must not wait for a third
+        // session.
         sqlx::query("set local lock_timeout = '250ms'").execute(&mut *transaction).await?;
 
         let mut erasure = Erasure::default();
@@ -202,7 +203,8 @@ impl Person {
             erasure.remaining = erasure.remaining.max(part.remaining);
         }
 
-        // The numbers leave out her account and the history. A transaction gets its id when it first changes or locks a row.
+        // The numbers leave out her account and the history. A transaction gets its id when it first changes or locks a
+        // row.
         let has_changed = sqlx::query_scalar("select pg_catalog.pg_current_xact_id_if_assigned() is not null");
         Ok(Erasure { found: has_changed.fetch_one(transaction).await? || erasure.remaining > 0, ..erasure })
     }
@@ -238,7 +240,8 @@ impl Person {
     }
 }
 
-/// The host's id or the address from which the owner id of a mail was derived. Her other deliveries have only that name.
+/// The host's id or the address from which the owner id of a mail was derived. Her other deliveries have only that
+/// name.
 async fn resolve_mail_owner_id(connection: &mut PgConnection, name: &str) -> Result<Option<String>, sqlx::Error> {
     let Ok(owner) = uuid::Uuid::try_parse(name) else { return Ok(None) };
     let read = sqlx::query_scalar(

@@ -28,7 +28,8 @@ pub async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Resu
     queue::hold_channels(connection, mail.collect(), by).await
 }
 
-/// Releases every channel that carries mail, in one transaction. Returns those that were held. Holds of single recipients stay.
+/// Releases every channel that carries mail, in one transaction. Returns those that were held. Holds of single
+/// recipients stay.
 ///
 /// # Errors
 /// The database failed, and nothing was released.

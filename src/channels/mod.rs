@@ -70,8 +70,8 @@ fn shared_signing_settings(issuer: &str, keys: &SigningKeys) -> [SharedSetting; 
     [SharedSetting::must_match("--issuer", issuer), SharedSetting::should_match("--signing-key", kids)]
 }
 
-/// Defers a delivery for which this process lacks a setting. The wait is short at first, because another replica may have the
-/// setting and a code is wanted now.
+/// Defers a delivery for which this process lacks a setting. The wait is short at first, because another replica may
+/// have the setting and a code is wanted now.
 fn defer_for_missing_setting(missing: &'static ErrorKind, age: Duration) -> Outcome {
     let wait = (age / 4).clamp(Duration::from_secs(1), Duration::from_secs(60));
     Outcome::Deferred { reason: Reason::declared(missing), wait }

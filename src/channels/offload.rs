@@ -1,7 +1,7 @@
 //! Runs long computations on tokio's blocking threads.
 //!
-//! The actors share their runtime with the host's routes. An RSA signature takes about a millisecond, and a mass logout begins
-//! hundreds of attempts at once. On the runtime's own threads, a login would wait for all of them.
+//! The actors share their runtime with the host's routes. An RSA signature takes about a millisecond, and a mass logout
+//! begins hundreds of attempts at once. On the runtime's own threads, a login would wait for all of them.
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
@@ -18,11 +18,12 @@ use tokio::time::Instant;
 use crate::keys::signing::SigningAlgorithm;
 use crate::model::mutex::IgnorePoison;
 
-/// From this many bytes on, encoding a mail takes about a millisecond. A login's mail is smaller, so recording it needs no thread.
+/// From this many bytes on, encoding a mail takes about a millisecond. A login's mail is smaller, so recording it needs
+/// no thread.
 pub(crate) const MIN_OFFLOAD_BYTES: usize = 256 * 1024;
 
-/// While more signatures wait, a thread goes on for this long before it hands over its results. If attempts went on one by one, each
-/// would need a claim and a recording of its own, and a mass logout would lose a third of its throughput.
+/// While more signatures wait, a thread goes on for this long before it hands over its results. If attempts went on one
+/// by one, each would need a claim and a recording of its own, and a mass logout would lose a third of its throughput.
 const SIGNING_BATCH_TIME_BUDGET: Duration = Duration::from_millis(50);
 
 /// Runs `work` beside the runtime's threads. A panic in it continues in the caller.
@@ -42,8 +43,8 @@ pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 /// Makes a signature, and returns the function that hands it to its caller.
 type SigningJob = Box<dyn FnOnce() -> Box<dyn FnOnce()> + Send>;
 
-/// Signs on as many threads as the runtime has workers, and on at most one for each core. With more, the signed tokens and their TLS
-/// handshakes would pile up on the runtime, in front of the host's routes.
+/// Signs on as many threads as the runtime has workers, and on at most one for each core. With more, the signed tokens
+/// and their TLS handshakes would pile up on the runtime, in front of the host's routes.
 ///
 /// Each channel has its own threads, so a reset does not queue behind a mass logout.
 #[derive(Clone, Default)]
@@ -59,7 +60,8 @@ impl std::fmt::Debug for SigningThreads {
 }
 
 impl SigningThreads {
-    /// Counts the threads at the first signature, because a host may make its channels outside the runtime that runs them.
+    /// Counts the threads at the first signature, because a host may make its channels outside the runtime that runs
+    /// them.
     fn free_threads(&self) -> &Arc<Semaphore> {
         self.free_threads.get_or_init(|| {
             let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
@@ -164,7 +166,8 @@ mod tests {
         threads
     }
 
-    /// Signs while the only thread is busy for so many seconds. Returns the signing thread, and the time left for the receiver.
+    /// Signs while the only thread is busy for so many seconds. Returns the signing thread, and the time left for the
+    /// receiver.
     async fn sign_after(busy_for: u64) -> (Result<ThreadId, LocalWaitError>, Duration) {
         let threads = busy_threads();
         let freed = threads.clone();

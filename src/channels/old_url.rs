@@ -7,8 +7,8 @@ use super::receivers_of;
 use crate::model::names;
 use crate::{queue, receivers};
 
-/// A sentence for an unsent delivery whose receiver has another URL now. After a retry, there is one only if the delivery
-/// could not follow.
+/// A sentence for an unsent delivery whose receiver has another URL now. After a retry, there is one only if the
+/// delivery could not follow.
 ///
 /// # Errors
 /// The database failed.

@@ -1,17 +1,19 @@
 //! Keeps a process from ending a delivery after a lookup in the wrong tables.
 //!
-//! A host with its own directory and `postrider serve` can share a queue. To each of them, the other's accounts look deleted. So a
-//! delivery that is recorded with a host's directory has a mark, and only a host's directory can say that its subject is gone.
+//! A host with its own directory and `postrider serve` can share a queue. To each of them, the other's accounts look
+//! deleted. So a delivery that is recorded with a host's directory has a mark, and only a host's directory can say that
+//! its subject is gone.
 //!
-//! The mark is in the metadata, because earlier releases refuse a payload with an unknown member. A delivery without it may be
-//! from an earlier release of the host, so it counts as one of the reference tables only if these have its subject.
+//! The mark is in the metadata, because earlier releases refuse a payload with an unknown member. A delivery without it
+//! may be from an earlier release of the host, so it counts as one of the reference tables only if these have its
+//! subject.
 //!
-//! A host's directory may wrap the reference one. So the deliveries of the reference domain's own functions get another mark, with
-//! which any process can end them, except in SCIM. A directory that has itself looked into the reference tables can end a
-//! delivery, too.
+//! A host's directory may wrap the reference one. So the deliveries of the reference domain's own functions get another
+//! mark, with which any process can end them, except in SCIM. A directory that has itself looked into the reference
+//! tables can end a delivery, too.
 //!
-//! A delivery waits only for a kind of process that has ever sent in its channel. If a site has one kind, that kind decides: the
-//! host may be a wrapper that only records, or one that runs without `serve`.
+//! A delivery waits only for a kind of process that has ever sent in its channel. If a site has one kind, that kind
+//! decides: the host may be a wrapper that only records, or one that runs without `serve`.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -45,7 +47,8 @@ fn both_directories_mark() -> Value {
     json!({ "directory": "both" })
 }
 
-/// The tables that can decide about the account or group of `event`, which is recorded with a directory of the tables `own`.
+/// The tables that can decide about the account or group of `event`, which is recorded with a directory of the tables
+/// `own`.
 pub(super) fn tables_for_event(event: &Occurred<'_>, own: DirectoryTables) -> DirectoryTables {
     if own == DirectoryTables::Host && event.is_from_reference_domain { DirectoryTables::Both } else { own }
 }
@@ -107,8 +110,8 @@ async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> 
         .await
 }
 
-/// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for the
-/// subject in the reference tables. Call this within the same [`reference_lookups::track`] as the directory.
+/// Whether a delivery needs other tables than this process's `own`, which lack its subject. `in_reference` looks for
+/// the subject in the reference tables. Call this within the same [`reference_lookups::track`] as the directory.
 pub(super) async fn needs_other_directory<T>(
     connection: &mut PgConnection,
     lease: &Lease,

@@ -42,8 +42,8 @@ pub async fn receivers_named(
     Ok(found)
 }
 
-/// The owners that an operator means by `owner`: the receivers with that name, or else `owner` itself. In a mail channel,
-/// an address, a handle or the host's id of an account stands for all owners of that person's mail.
+/// The owners that an operator means by `owner`: the receivers with that name, or else `owner` itself. In a mail
+/// channel, an address, a handle or the host's id of an account stands for all owners of that person's mail.
 ///
 /// For webhooks, a customer stands for the endpoints that it has now. To hold its later endpoints too, pass its name
 /// straight to [`queue::hold`].

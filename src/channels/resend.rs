@@ -11,20 +11,21 @@ use crate::receivers::ReceiverError;
 
 /// Whether [`send_again`] copies this delivery: it is a webhook without an ordering key, and it has succeeded.
 ///
-/// Other copies could do harm. An ordered one would arrive after newer messages, a logout could end a later session, and
-/// a security event or an e-mail would alarm its reader a second time.
+/// Other copies could do harm. An ordered one would arrive after newer messages, a logout could end a later session,
+/// and a security event or an e-mail would alarm its reader a second time.
 pub fn can_send_again(row: &DeliveryRow) -> bool {
     row.channel == names::WEBHOOK && row.status == Status::Succeeded.as_str() && row.ordering_key.is_none()
 }
 
-/// Records a copy of a delivery and returns its id. The id is new, so that the receiver does not ignore the copy. It goes
-/// to the endpoint's current URL, and its metadata names the original in `copy_of`. Records a `delivery_sent_again` event
-/// with the operator's name.
+/// Records a copy of a delivery and returns its id. The id is new, so that the receiver does not ignore the copy. It
+/// goes to the endpoint's current URL, and its metadata names the original in `copy_of`. Records a
+/// `delivery_sent_again` event with the operator's name.
 ///
 /// This copies anybody's delivery. For a customer's request, use [`Customer::resend`](crate::Customer::resend).
 ///
 /// # Errors
-/// [`can_send_again`] says no, the delivery or its endpoint is gone, the endpoint has another customer, or the database failed.
+/// [`can_send_again`] says no, the delivery or its endpoint is gone, the endpoint has another customer, or the database
+/// failed.
 pub async fn send_again(
     connection: &mut PgConnection,
     id: DeliveryId,

@@ -78,8 +78,8 @@ pub(super) async fn check_can_add_endpoint(caller: &Caller, transaction: &mut Pg
     Ok(())
 }
 
-/// Notes that the customer chose the endpoint's URL. The host name may resolve to a private network at any later time, so
-/// each attempt must know. A customer who saves the `earlier` URL again has chosen nothing.
+/// Notes that the customer chose the endpoint's URL. The host name may resolve to a private network at any later time,
+/// so each attempt must know. A customer who saves the `earlier` URL again has chosen nothing.
 pub(super) async fn mark_url_as_customer_chosen(
     caller: &Caller,
     transaction: &mut PgConnection,

@@ -24,7 +24,8 @@ pub(crate) struct SecretAccess<'a> {
 }
 
 impl<'a> SecretAccess<'a> {
-    /// Refuses unless this process has the key that messages are signed with. A secret from another key would verify nothing.
+    /// Refuses unless this process has the key that messages are signed with. A secret from another key would verify
+    /// nothing.
     pub(crate) async fn check(
         caller: &'a Caller,
         connection: &mut PgConnection,
@@ -62,13 +63,15 @@ pub(crate) struct AllowedReplay<'a> {
 impl<'a> AllowedReplay<'a> {
     pub(crate) fn check(caller: &'a Caller, endpoint: &VisibleReceiver, replay: Replay) -> Result<Self, ActionError> {
         if replay.accepted || replay.cancelled {
-            // The first reads every customer's messages while it blocks hosts, and the second would undo an operator's cancel.
+            // The first reads every customer's messages while it blocks hosts, and the second would undo an operator's
+            // cancel.
             caller.deny_customer("replay accepted or cancelled messages")?;
         }
         Ok(Self { caller, id: endpoint_id(endpoint), replay })
     }
 
-    /// Returns how many messages are sent again. A customer's replay leaves out those of the endpoint's former customers.
+    /// Returns how many messages are sent again. A customer's replay leaves out those of the endpoint's former
+    /// customers.
     pub(crate) async fn send(self, transaction: &mut PgConnection) -> Result<usize, ActionError> {
         Ok(self.replay.send_for_customer(transaction, self.id, self.caller.customer(), self.caller.author()).await?)
     }

@@ -25,8 +25,8 @@ pub(crate) trait ManagedKind: ReceiverKind<Settings: Send> + Default + 'static {
     /// Whether customers may use this kind.
     const HAS_CUSTOMERS: bool = false;
 
-    /// Applies the caller's rights to the settings of the receiver `id`, or of a new one. Returns the rate that a customer
-    /// wants, which the settings then lack.
+    /// Applies the caller's rights to the settings of the receiver `id`, or of a new one. Returns the rate that a
+    /// customer wants, which the settings then lack.
     async fn apply_rights(
         _: &Caller,
         _: &mut PgConnection,

@@ -1,11 +1,11 @@
 //! The rights of a webhook customer, for the HTTP API and for Rust.
 //!
-//! A [`Caller`] is a customer, or an operator whom every rule lets pass. An action that names a receiver or a delivery takes it
-//! as a [`VisibleReceiver`](receivers::VisibleReceiver) or a [`VisibleDelivery`](deliveries::VisibleDelivery). Only a check of
-//! ownership makes those, so an interface cannot forget the check.
+//! A [`Caller`] is a customer, or an operator whom every rule lets pass. An action that names a receiver or a delivery
+//! takes it as a [`VisibleReceiver`](receivers::VisibleReceiver) or a [`VisibleDelivery`](deliveries::VisibleDelivery).
+//! Only a check of ownership makes those, so an interface cannot forget the check.
 //!
-//! The interface begins and commits the transaction. It must roll back after an error, because some rules refuse after a write.
-//! It also limits the rate of requests.
+//! The interface begins and commits the transaction. It must roll back after an error, because some rules refuse after
+//! a write. It also limits the rate of requests.
 
 mod caller;
 mod checks;

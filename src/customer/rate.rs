@@ -1,7 +1,7 @@
 //! Lets a customer lower the rate of its endpoints, but never lift an operator's.
 //!
-//! A rate would mean nothing if the customer could start over with another endpoint. So an endpoint that it adds inherits the
-//! lowest rate that an operator gave its other endpoints, including those that it has just removed.
+//! A rate would mean nothing if the customer could start over with another endpoint. So an endpoint that it adds
+//! inherits the lowest rate that an operator gave its other endpoints, including those that it has just removed.
 
 use sqlx::PgConnection;
 
@@ -35,7 +35,8 @@ pub(super) async fn set(
     .bind(i32::try_from(wanted).unwrap_or(i32::MAX))
     .fetch_one(transaction)
     .await?;
-    // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not get.
+    // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not
+    // get.
     let of_channel = caller.config.owner_per_second.filter(|_| only_lowers).map(u32::from);
     match ceiling.map(i32::unsigned_abs).into_iter().chain(of_channel).min() {
         Some(max) if wanted > max => Err(ActionError::forbidden(format!(

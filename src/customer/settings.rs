@@ -9,8 +9,8 @@ const MAX_DESCRIPTION_CHARS: usize = 1000;
 const MAX_ENDPOINT_URL_CHARS: usize = 2048;
 const MAX_EVENT_TYPE_CHARS: usize = 255;
 
-/// Checks the settings for the endpoint `current`, or for a new one, and takes out those that only operators write. Returns
-/// the rate that the customer wants, if it is another.
+/// Checks the settings for the endpoint `current`, or for a new one, and takes out those that only operators write.
+/// Returns the rate that the customer wants, if it is another.
 pub(super) fn apply_restrictions(
     current: Option<&Endpoint>,
     url: Option<&str>,

@@ -46,8 +46,8 @@ pub(crate) async fn record<K: ManagedKind>(
 }
 
 impl RecordedTest {
-    /// Waits for the first attempt, and cancels a message that was not accepted. Call it after the commit. An error always comes with
-    /// its meaning.
+    /// Waits for the first attempt, and cancels a message that was not accepted. Call it after the commit. An error
+    /// always comes with its meaning.
     pub(crate) async fn result(&self, caller: &Caller) -> Result<Tested, ActionError> {
         if !self.expects_attempt {
             return Ok(Tested::NotSent);

@@ -1,4 +1,5 @@
-//! Warns a host that it records an event for a channel that is switched off. The call succeeds, so nothing else would show it.
+//! Warns a host that it records an event for a channel that is switched off. The call succeeds, so nothing else would
+//! show it.
 
 use std::sync::Once;
 

@@ -46,7 +46,8 @@ pub async fn create_account(connection: &mut PgConnection, handle: &str) -> Resu
 ///
 /// An account that is not active receives no links and no announcements. This function does not end the account's
 /// sessions and records no messages. Call [`disable_account`](super::disable_account) or
-/// [`enable_account`](super::enable_account) to do both, or [`revoke_sessions`](super::revoke_sessions) for the sessions.
+/// [`enable_account`](super::enable_account) to do both, or [`revoke_sessions`](super::revoke_sessions) for the
+/// sessions.
 ///
 /// # Errors
 /// The account does not exist, or the database failed.

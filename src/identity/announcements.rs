@@ -29,8 +29,8 @@ pub struct AnnouncementDraft<'a> {
 }
 
 impl AnnouncementDraft<'_> {
-    /// Returns the first character of the subject that no subject may contain: a control character, or U+202D or U+202E,
-    /// which can make the text after it read backwards.
+    /// Returns the first character of the subject that no subject may contain: a control character, or U+202D or
+    /// U+202E, which can make the text after it read backwards.
     pub fn refused_in_subject(&self) -> Option<char> {
         self.subject.chars().find(|c| c.is_control() || matches!(c, '\u{202d}' | '\u{202e}'))
     }
@@ -114,8 +114,8 @@ pub async fn preview_announcement(
 /// The function writes the announcement to the inbox of each active account and records [`AnnouncementSent`]. It calls
 /// `progress` with the number of e-mail deliveries written so far. The history of actions names the draft's author.
 ///
-/// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other changes
-/// go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
+/// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other
+/// changes go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
 ///
 /// # Errors
 /// The announcement does not exist or was already sent, or the database failed.
@@ -151,8 +151,8 @@ pub async fn send_announcement(
     Ok(Acted::new(reach, vec![recorded]))
 }
 
-/// Writes the announcement to all inboxes in one statement. The SQL builds UUIDs of version 7 itself, which saves a call of
-/// `postrider_identity.uuid_v7` for each account.
+/// Writes the announcement to all inboxes in one statement. The SQL builds UUIDs of version 7 itself, which saves a
+/// call of `postrider_identity.uuid_v7` for each account.
 async fn write_to_inboxes(connection: &mut PgConnection, announcement: AnnouncementId) -> Result<(), sqlx::Error> {
     statement::query(
         "with recipients as materialized (

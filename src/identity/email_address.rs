@@ -21,9 +21,9 @@ const MAX_PATH_BYTES: usize = 256;
 ///
 /// The local part may be a quoted string. Some phone companies gave
 /// out addresses with dots that only a quoted string may have, such as `ada..l@phone.example`. Such a local part is
-/// quoted, so it can be sent. The domain is an address literal (RFC 5321 4.1.3) or a name in lower case and in A-labels (RFC 5890 2.3.2.1), so it needs no SMTP extension.
-/// No part holds a control character, a line break of any script, `<` or `>`, not even inside quotes. So the address
-/// can be written into a command or a header as it is.
+/// quoted, so it can be sent. The domain is an address literal (RFC 5321 4.1.3) or a name in lower case and in A-labels
+/// (RFC 5890 2.3.2.1), so it needs no SMTP extension. No part holds a control character, a line break of any script,
+/// `<` or `>`, not even inside quotes. So the address can be written into a command or a header as it is.
 ///
 /// `Debug` shows no part of the address.
 ///
@@ -93,7 +93,8 @@ impl EmailAddress {
         Ok(Self { local_part, domain })
     }
 
-    /// Parses an address as people type it: perhaps with white space around it, or as `Name <address>`. Returns the name too.
+    /// Parses an address as people type it: perhaps with white space around it, or as `Name <address>`. Returns the
+    /// name too.
     ///
     /// # Errors
     /// Those of [`EmailAddress::parse`]. A list of addresses is an error.
@@ -200,8 +201,8 @@ fn is_atom_text(character: char) -> bool {
         || !character.is_ascii() && !character.is_whitespace()
 }
 
-/// At least one `QcontentSMTP` (RFC 5321 4.1.2), extended in the same way. [`split_local_and_domain`] has checked that the closing `"`
-/// has no backslash before it.
+/// At least one `QcontentSMTP` (RFC 5321 4.1.2), extended in the same way. [`split_local_and_domain`] has checked that
+/// the closing `"` has no backslash before it.
 fn is_quoted_content(content: &str) -> bool {
     let mut escaped = false;
     for character in content.chars() {

@@ -5,8 +5,8 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use super::spellings::address_spellings;
 use crate::receivers::can_read_tables;
 
-/// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and no
-/// stored e-mail went to the address.
+/// The owner of the e-mails to an address, or to the account with this handle. `None` if there is no such account, and
+/// no stored e-mail went to the address.
 ///
 /// # Errors
 /// The database failed.
@@ -47,7 +47,8 @@ async fn owner_of_spelling(connection: &mut PgConnection, name: &str) -> Result<
     sqlx::query_scalar(AssertSqlSafe(of_mail)).bind(name).fetch_optional(connection).await
 }
 
-/// Joins the stored mail `d` whose address in lower case is `n.address`. It is written for the index `deliveries_period_address`.
+/// Joins the stored mail `d` whose address in lower case is `n.address`. It is written for the index
+/// `deliveries_period_address`.
 pub(crate) const MAIL_BY_ADDRESS_JOIN_SQL: &str = "postrider.periods() as p (id)
       cross join lateral (
             select d.channel, d.owner, d.subject
@@ -75,7 +76,8 @@ pub(crate) struct RecipientIdentifiers {
 }
 
 impl RecipientIdentifiers {
-    /// `name` is an address, or the handle or id of an account. The letter case of addresses and handles does not count.
+    /// `name` is an address, or the handle or id of an account. The letter case of addresses and handles does not
+    /// count.
     pub(crate) async fn resolve(connection: &mut PgConnection, name: &str) -> Result<Self, sqlx::Error> {
         let account = sqlx::query_scalar("select postrider.account_id($1)::text").bind(name);
         let account: String = account.fetch_one(&mut *connection).await?;

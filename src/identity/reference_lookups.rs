@@ -26,8 +26,8 @@ pub(crate) fn has_lookup() -> bool {
     HAS_LOOKED.try_with(Cell::get).unwrap_or(false)
 }
 
-/// Whether the reference tables have `account`. Asks the catalog first, because a missing table or privilege would abort the
-/// host's transaction.
+/// Whether the reference tables have `account`. Asks the catalog first, because a missing table or privilege would
+/// abort the host's transaction.
 pub(crate) async fn has_account(connection: &mut PgConnection, account: AccountId) -> Result<bool, sqlx::Error> {
     let can_read: bool = statement::query_scalar(
         "select exists (select from pg_catalog.pg_class c

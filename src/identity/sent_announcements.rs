@@ -89,12 +89,13 @@ impl AnnouncementProgress {
     }
 }
 
-/// A status with three counts: the deliveries that were read, those of the announcement, and those of the announcement that have a
-/// reason for not sending.
+/// A status with three counts: the deliveries that were read, those of the announcement, and those of the announcement
+/// that have a reason for not sending.
 type StatusCountsRow = (String, i64, i64, i64);
 
-/// Counts an announcement's e-mails. The counts are exact for up to [`MAX_COUNTED_MAILS`] e-mails. Of a larger announcement, it reads that
-/// many deliveries in each status, so the few that have gone out or still wait are exact too.
+/// Counts an announcement's e-mails. The counts are exact for up to [`MAX_COUNTED_MAILS`] e-mails. Of a larger
+/// announcement, it reads that many deliveries in each status, so the few that have gone out or still wait are exact
+/// too.
 pub(crate) async fn read_progress(
     connection: &mut PgConnection,
     id: Uuid,

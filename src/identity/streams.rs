@@ -147,8 +147,8 @@ pub async fn add_stream_with(
     Ok(id)
 }
 
-/// Sets where the tokens of a stream name the account that an event is about. It applies to events that are recorded from
-/// now on.
+/// Sets where the tokens of a stream name the account that an event is about. It applies to events that are recorded
+/// from now on.
 ///
 /// # Errors
 /// The stream does not exist, or the database failed.

@@ -1,4 +1,5 @@
-//! Seals the content of a mail or a simple message before it reaches the database, and opens it for the send. docs/mail.md has the format.
+//! Seals the content of a mail or a simple message before it reaches the database, and opens it for the send.
+//! docs/mail.md has the format.
 
 use std::fmt;
 use std::path::Path;
@@ -45,7 +46,8 @@ impl SealKey {
         Ok(Self { id, key })
     }
 
-    /// Derives the key from the secret in a file, such as `postrider keys generate-secret` writes. Blocks while it reads.
+    /// Derives the key from the secret in a file, such as `postrider keys generate-secret` writes. Blocks while it
+    /// reads.
     ///
     /// # Errors
     /// Those of [`LinkKey::from_file`].

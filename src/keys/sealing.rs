@@ -5,8 +5,8 @@ use aws_lc_rs::hkdf::Prk;
 
 use super::link_key::hkdf_expand;
 
-/// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the operating
-/// system provides no randomness.
+/// Returns nonce, ciphertext and tag. The result opens only with the same `purpose` and `binding`. `None` if the
+/// operating system provides no randomness.
 pub(crate) fn seal(key: &Prk, purpose: &[u8], binding: &[u8], mut content: Vec<u8>) -> Option<Vec<u8>> {
     let nonce = derive_cipher(key, purpose)?.seal_in_place_append_tag(Aad::from(binding), &mut content).ok()?;
     Some([nonce.as_ref().as_slice(), content.as_slice()].concat())

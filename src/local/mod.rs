@@ -1,5 +1,5 @@
-//! Servers on this machine, for the demo, `postrider dev` and tests. They listen on 127.0.0.1 at a port that the system chooses, and
-//! end when they are dropped. The [`mailbox`] needs no feature, and the others need `cli`.
+//! Servers on this machine, for the demo, `postrider dev` and tests. They listen on 127.0.0.1 at a port that the system
+//! chooses, and end when they are dropped. The [`mailbox`] needs no feature, and the others need `cli`.
 
 #[cfg(feature = "cli")]
 pub mod ca;

@@ -1,5 +1,5 @@
-//! The causes of errors that have several. They stand beside the error in the history of attempts, so `last_error` and metrics
-//! keep its code.
+//! The causes of errors that have several. They stand beside the error in the history of attempts, so `last_error` and
+//! metrics keep its code.
 
 use postrider_actors::Reason;
 
@@ -223,8 +223,8 @@ impl ErrorCause {
         CODES_AND_MESSAGES[self as usize].2
     }
 
-    /// Like [`message`](Self::message), if the receiver is a mail relay. A relay on the same machine usually has a certificate that its
-    /// package has made.
+    /// Like [`message`](Self::message), if the receiver is a mail relay. A relay on the same machine usually has a
+    /// certificate that its package has made.
     pub(crate) fn message_for_mail(self) -> String {
         match self {
             Self::CertificateUntrusted | Self::CertificateNameMismatch => {

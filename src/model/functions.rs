@@ -12,8 +12,8 @@ macro_rules! sql_functions {
     };
 }
 
-/// The functions that need only the schema `postrider`: the queue's own, and those of the channels. The `expressions` come last,
-/// because PostgreSQL resolves their names when it creates them.
+/// The functions that need only the schema `postrider`: the queue's own, and those of the channels. The `expressions`
+/// come last, because PostgreSQL resolves their names when it creates them.
 pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
     "queue": [
         "cancel_deliveries",
@@ -131,8 +131,8 @@ pub(crate) const IDENTITY_FUNCTIONS: &[SqlFunction] = sql_functions! {
 const DELIVERY_TABLES: &[&str] = &["postrider.deliveries"];
 const DELIVERY_AND_ACCOUNT_TABLES: &[&str] = &["postrider.deliveries", "postrider_identity.accounts"];
 
-/// Functions for hosts that do more than record to registered receivers. `migrate` grants each only to roles that have this
-/// privilege on these tables. Only the command `postrider erase` calls one of them.
+/// Functions for hosts that do more than record to registered receivers. `migrate` grants each only to roles that have
+/// this privilege on these tables. Only the command `postrider erase` calls one of them.
 pub(crate) const REQUIRED_PRIVILEGES: &[(&str, &str, &[&str])] = &[
     ("erase", "delete", DELIVERY_AND_ACCOUNT_TABLES),
     ("log_out_client", "insert", DELIVERY_TABLES),

@@ -29,8 +29,9 @@ pub struct Limits {
     /// The most attempts of the whole channel that begin in a second.
     pub channel_per_second: Option<NonZeroU32>,
     /// Holds an owner automatically after this many attempts in a row that ended with a retry. Faults of this
-    /// process, such as a missing key, do not count. One delivery at a time then tests whether the receiver is well again, first after a minute, later
-    /// at most an hour apart. A success releases the owner. The held deliveries go on ageing.
+    /// process, such as a missing key, do not count. One delivery at a time then tests whether the receiver is well
+    /// again, first after a minute, later at most an hour apart. A success releases the owner. The held deliveries go
+    /// on ageing.
     pub hold_after: Option<NonZeroU32>,
 }
 

@@ -1,11 +1,12 @@
 //! Notices the end of a receiver's outage. It reads no clock: all times are the database's.
 //!
-//! Backoffs grow during an outage, so its retries would trickle in for up to an hour after the receiver is back. Instead, the first
-//! success brings them forward. `bring_retries_forward` in `queue/operate/make_due.rs` does that for each retry scheduled since the
-//! success before the outage and has more than [`MIN_WAIT_TO_BRING_FORWARD`] of its wait left, once in the life of a delivery.
+//! Backoffs grow during an outage, so its retries would trickle in for up to an hour after the receiver is back.
+//! Instead, the first success brings them forward. `bring_retries_forward` in `queue/operate/make_due.rs` does that for
+//! each retry scheduled since the success before the outage and has more than [`MIN_WAIT_TO_BRING_FORWARD`] of its wait
+//! left, once in the life of a delivery.
 //!
-//! If the failures were about the messages and not the receiver, the wrong guess costs each of them one try. The same holds if the
-//! receiver cannot take them all at once, because `outcome.sql` keeps the time of the regular retry.
+//! If the failures were about the messages and not the receiver, the wrong guess costs each of them one try. The same
+//! holds if the receiver cannot take them all at once, because `outcome.sql` keeps the time of the regular retry.
 //!
 //! This does not decide whether a channel counts as down. `diagnosis/health.rs` does.
 
@@ -45,7 +46,8 @@ pub(crate) struct OutageDetector {
     /// The failures since then.
     failures: u32,
     last_outage: Option<OutagePeriod>,
-    /// The first success of this process, until it has seen the end of an outage. That success may have ended one unnoticed.
+    /// The first success of this process, until it has seen the end of an outage. That success may have ended one
+    /// unnoticed.
     first_accepted_at: Option<DateTime<Utc>>,
 }
 
@@ -73,7 +75,8 @@ impl OutageDetector {
         Some(since)
     }
 
-    /// Notes a failure that is retried. A timeout can come after the end of its outage, and then this returns the same as that end.
+    /// Notes a failure that is retried. A timeout can come after the end of its outage, and then this returns the same
+    /// as that end.
     pub(crate) fn on_failure(&mut self, attempt: EndedAttempt) -> Option<DateTime<Utc>> {
         if let Some(last) = self.last_outage.filter(|last| attempt.claimed_at < last.until) {
             return Some(last.since);

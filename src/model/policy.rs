@@ -104,15 +104,15 @@ impl ChannelPolicy {
         self
     }
 
-    /// Makes this process send nothing in the channel: its deliveries wait. For a copy of production that must not reach
-    /// real people.
+    /// Makes this process send nothing in the channel: its deliveries wait. For a copy of production that must not
+    /// reach real people.
     pub fn without_sending(mut self) -> Self {
         self.service.is_off = true;
         self
     }
 
-    /// Names the thing without which this process cannot send. Once a process that can has run on the database, this one
-    /// claims nothing, unless it `drops` the deliveries.
+    /// Names the thing without which this process cannot send. Once a process that can has run on the database, this
+    /// one claims nothing, unless it `drops` the deliveries.
     pub(crate) fn with_missing_setting(mut self, what: &str, drops: bool) -> Self {
         (self.service.lacks, self.service.drops) = (Some(what.to_owned()), drops);
         self
@@ -137,7 +137,8 @@ impl ChannelPolicy {
         self
     }
 
-    /// Marks a mail channel, whose owners are people. Each gets their deliveries in order, and passes a backlog of others.
+    /// Marks a mail channel, whose owners are people. Each gets their deliveries in order, and passes a backlog of
+    /// others.
     pub(crate) fn for_mail(self) -> Self {
         Self { is_mail: true, ..self.with_one_provider() }
     }
@@ -171,7 +172,8 @@ impl ChannelPolicy {
 
     /// Declares the channel's own error kinds, so that operators read their meanings in `postrider deliveries explain`
     /// and on the admin page. An attempt reports one with [`Reason::declared`](postrider_actors::Reason::declared).
-    /// A deferral counts as a problem only if its kind begins with `missing_`, as for a setting that an operator must add.
+    /// A deferral counts as a problem only if its kind begins with `missing_`, as for a setting that an operator must
+    /// add.
     pub fn with_errors(self, errors: &'static [ErrorKind]) -> Self {
         Self { errors, ..self }
     }
@@ -184,8 +186,8 @@ impl ChannelPolicy {
     }
 
     /// Gives each of the channel's two senders this many slots if
-    /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get fewer
-    /// if the process may not open enough files. In a mail channel, this call and
+    /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) is left at 1. They get
+    /// fewer if the process may not open enough files. In a mail channel, this call and
     /// [`Self::with_least_slots_per_sender`] make the slots a fixed limit, which its own default is not.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
         Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
@@ -201,11 +203,11 @@ impl ChannelPolicy {
         self.can_exceed_slots
     }
 
-    /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each process,
-    /// gets up to 64 while it answers well, and falls back when it is overloaded. While its latency stays flat and half
-    /// of the slots are free, the processes share up to 384. [`Limits::owner_in_flight`] replaces both numbers, and so
-    /// do all slots if the engine's number is set. Owners take turns, and those that fail share at most half of the
-    /// slots. A receiver that fails every attempt gets one a second.
+    /// Sets whether each owner is a receiver whose attempts at once follow its answers. It starts with 4 in each
+    /// process, gets up to 64 while it answers well, and falls back when it is overloaded. While its latency stays flat
+    /// and half of the slots are free, the processes share up to 384. [`Limits::owner_in_flight`] replaces both
+    /// numbers, and so do all slots if the engine's number is set. Owners take turns, and those that fail share at most
+    /// half of the slots. A receiver that fails every attempt gets one a second.
     pub fn with_adaptive_limits(self, adapts: bool) -> Self {
         Self { has_adaptive_limits: adapts, ..self }
     }

@@ -1,5 +1,5 @@
-//! Judges what the end of an attempt says about its receiver. The window, the pause, `--hold-after` and the hold of a dead
-//! endpoint all read this one judgement.
+//! Judges what the end of an attempt says about its receiver. The window, the pause, `--hold-after` and the hold of a
+//! dead endpoint all read this one judgement.
 
 use postrider_actors::{Outcome, Reason, Verdict};
 
@@ -12,7 +12,8 @@ pub(crate) enum ReceiverSignal {
     Refused,
     /// The receiver works and said no, perhaps only to this message.
     Declined,
-    /// The receiver got the request and did not finish it. It may be overloaded, or only this message takes it too long.
+    /// The receiver got the request and did not finish it. It may be overloaded, or only this message takes it too
+    /// long.
     Strained,
     /// The receiver could not be reached, or asked for less. Any other message would have met the same.
     Unavailable,

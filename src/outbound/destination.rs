@@ -14,8 +14,8 @@ use url::{Host, Url};
 use super::address::AddressPolicy;
 use super::spelling::{self, MAX_URL_BYTES};
 
-/// A URL to send requests to, in normal form (WHATWG URL). Store this form: it is the one that is dialled. The scheme is
-/// https, unless the policy is [confined to this machine](AddressPolicy::confined_to_this_machine).
+/// A URL to send requests to, in normal form (WHATWG URL). Store this form: it is the one that is dialled. The scheme
+/// is https, unless the policy is [confined to this machine](AddressPolicy::confined_to_this_machine).
 ///
 /// One trailing dot of the host is removed, so that name server, SNI, certificate and Host header agree. A name that
 /// passes here may still resolve to a refused address; each attempt checks that.
@@ -198,8 +198,8 @@ impl fmt::Debug for Destination {
     }
 }
 
-/// The scheme, host and port of a URL (RFC 6454), or `None` if it has none. A login is sent only within the origin that it
-/// was registered with (RFC 9110 11.5).
+/// The scheme, host and port of a URL (RFC 6454), or `None` if it has none. A login is sent only within the origin that
+/// it was registered with (RFC 9110 11.5).
 pub(crate) fn origin_of(url: &str) -> Option<String> {
     let url = Url::parse(url).ok()?;
     let host = url.host_str()?;

@@ -41,9 +41,9 @@ pub struct HttpsConfig {
     pub connect_timeout: Duration,
     /// The limit for everything, from the start of the call to the body's last byte. 10 s by default.
     pub total_timeout: Duration,
-    /// How long a connection is kept for the next request to the same URL after a complete response. Zero keeps none. 4 s
-    /// by default, because common receivers keep theirs longer. The time is shorter for a receiver that announces less
-    /// in `Keep-Alive`, closes its connections sooner, or has failed on a kept one.
+    /// How long a connection is kept for the next request to the same URL after a complete response. Zero keeps none.
+    /// 4 s by default, because common receivers keep theirs longer. The time is shorter for a receiver that announces
+    /// less in `Keep-Alive`, closes its connections sooner, or has failed on a kept one.
     pub keep_for: Duration,
 }
 
@@ -175,8 +175,8 @@ impl HttpsClient {
         &self.policy
     }
 
-    /// Looks `host` up as for a request, and says whether it has any address. To check at start that this machine can resolve
-    /// names.
+    /// Looks `host` up as for a request, and says whether it has any address. To check at start that this machine can
+    /// resolve names.
     ///
     /// # Errors
     /// No name server gave an answer; the error says why.
@@ -188,8 +188,8 @@ impl HttpsClient {
         }
     }
 
-    /// Asks every name server for `host`, and returns those that give no answer, each with the reason. Look-ups still work
-    /// while another server answers, but take longer.
+    /// Asks every name server for `host`, and returns those that give no answer, each with the reason. Look-ups still
+    /// work while another server answers, but take longer.
     pub async fn failing_name_servers(&self, host: &str) -> Vec<(SocketAddr, String)> {
         let failing = self.resolver.failing_servers(host).await;
         failing.into_iter().map(|(server, error)| (server, error.to_string())).collect()

@@ -1,8 +1,8 @@
-//! Remembers the code of the last response in an attempt, or the cause of its TLS error, for the delivery's history. Also remembers
-//! whether the last request went out, and the receipt of a mail.
+//! Remembers the code of the last response in an attempt, or the cause of its TLS error, for the delivery's history.
+//! Also remembers whether the last request went out, and the receipt of a mail.
 //!
-//! The outcome of a success has no place for a code. The HTTPS and SMTP clients note it here, so every channel that uses
-//! them keeps its codes without any code of its own.
+//! The outcome of a success has no place for a code. The HTTPS and SMTP clients note it here, so every channel that
+//! uses them keeps its codes without any code of its own.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! A reader that limits the bytes read of one response, whatever the peer sends and however it is framed. It also counts the lines of
-//! the head, because hyper does not say whether it has skipped one.
+//! A reader that limits the bytes read of one response, whatever the peer sends and however it is framed. It also
+//! counts the lines of the head, because hyper does not say whether it has skipped one.
 
 use std::io;
 use std::pin::Pin;

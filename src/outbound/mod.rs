@@ -11,8 +11,9 @@
 //! - There is no proxy, no redirect and no hidden second send, and no connection that has served another URL is used.
 //! - Once the call's future and its [`Reply`] are dropped, nothing runs on except the task that closes kept
 //!   connections. In an attempt of a running channel, the rest of the body is still read, until the same deadline.
-//! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is logged at DEBUG,
-//!   under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by dependencies.
+//! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is
+//!   logged at DEBUG, under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by
+//!   dependencies.
 
 mod address;
 pub(crate) mod connect;

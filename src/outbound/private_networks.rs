@@ -13,8 +13,8 @@ const PRIVATE_BLOCKS: [IpNet; 5] = [
     v6([0xfc00, 0], 7),
 ];
 
-/// Where cloud platforms serve credentials to any process that asks, as far as it is inside those blocks. The well-known
-/// 169.254.169.254 is link-local and so in none of them.
+/// Where cloud platforms serve credentials to any process that asks, as far as it is inside those blocks. The
+/// well-known 169.254.169.254 is link-local and so in none of them.
 const CLOUD_METADATA_NETWORKS: [IpNet; 4] = [
     v4([100, 100, 100, 200], 32), // Alibaba Cloud
     v6([0xfd00, 0xec2], 32),      // AWS

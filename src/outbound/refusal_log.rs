@@ -1,7 +1,8 @@
 //! Logs the text with which a relay or a receiver refuses a request.
 //!
-//! A code alone often hides the cause, but a peer's text can repeat an address or a secret. So the text is never stored, and is
-//! logged only at DEBUG, under a target that an operator can turn on alone. A direct test message prints it instead.
+//! A code alone often hides the cause, but a peer's text can repeat an address or a secret. So the text is never
+//! stored, and is logged only at DEBUG, under a target that an operator can turn on alone. A direct test message prints
+//! it instead.
 
 use std::cell::RefCell;
 

@@ -135,8 +135,8 @@ impl Reply {
         }
     }
 
-    /// The status, the headers that explain a refusal, and the start of the body. Reading stops once there are `enough` bytes.
-    /// The caller can still read the whole body.
+    /// The status, the headers that explain a refusal, and the start of the body. Reading stops once there are `enough`
+    /// bytes. The caller can still read the whole body.
     pub(super) async fn preview(&mut self, enough: usize) -> Vec<u8> {
         let mut text = format!("{} ", self.status.get()).into_bytes();
         for name in [LOCATION, WWW_AUTHENTICATE] {

@@ -21,7 +21,8 @@ pub(super) async fn resolve(
     destination: &Destination,
     policy: &AddressPolicy,
 ) -> Result<Vec<PublicAddr>, Reason> {
-    // The destination may have been parsed under another policy. Under a confined one, a look-up would leave the machine.
+    // The destination may have been parsed under another policy. Under a confined one, a look-up would leave the
+    // machine.
     let is_refused =
         if policy.is_confined() { !is_loopback_host(destination.host()) } else { destination.is_plain_http() };
     if is_refused {

@@ -31,7 +31,8 @@ const READ_ONLY_SETTINGS_SQL: &str = "select s::pg_catalog.text from pg_catalog.
 pub(crate) struct PrimaryTracker {
     pub(super) url: Arc<DatabaseUrl>,
     choice: watch::Sender<PrimaryChoice>,
-    /// A host's pool, whose current options replace those of the URL. Only they are read, so a panic leaves nothing half done.
+    /// A host's pool, whose current options replace those of the URL. Only they are read, so a panic leaves nothing
+    /// half done.
     source_pool: Option<Arc<AssertUnwindSafe<PgPool>>>,
 }
 

@@ -102,8 +102,8 @@ impl Primary {
         Ok(Self { tracker, follower: Some(follower), pool_owner: Arc::default() })
     }
 
-    /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes no
-    /// connection from the pool.
+    /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes
+    /// no connection from the pool.
     pub(crate) fn from_pool(pool: &PgPool) -> Self {
         Self { tracker: PrimaryTracker::from_pool(pool), follower: Some(Arc::default()), pool_owner: Arc::default() }
     }
@@ -118,7 +118,8 @@ impl Primary {
         }
     }
 
-    /// Lets the pools of a handle from [`Primary::with_separate_pools`] keep no idle connection, now or later. They stay usable.
+    /// Lets the pools of a handle from [`Primary::with_separate_pools`] keep no idle connection, now or later. They
+    /// stay usable.
     #[cfg(feature = "embed")]
     pub(crate) fn stop_keeping_idle_connections(&self) {
         self.pool_owner.closes_on_release.store(true, std::sync::atomic::Ordering::Relaxed);

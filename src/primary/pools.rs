@@ -2,8 +2,8 @@
 //!
 //! sqlx tests a connection when it is acquired and when it is released, without a deadline and without TCP keepalive. A
 //! server that has vanished sends nothing, so each of its connections would cost a whole call, or its slot in the pool
-//! for ever. The test on return cannot be turned off, so one with a deadline precedes it. A server that vanishes between
-//! the two still costs a slot.
+//! for ever. The test on return cannot be turned off, so one with a deadline precedes it. A server that vanishes
+//! between the two still costs a slot.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -32,10 +32,11 @@ pub(crate) async fn responds_to_ping(connection: &mut PgConnection) -> bool {
     matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))
 }
 
-/// Tests a connection that comes back to a pool of Postrider's. If a call is dropped during its `begin`, sqlx 0.9.0 leaves the
-/// transaction open. Later calls would then commit nothing, and keep their locks.
+/// Tests a connection that comes back to a pool of Postrider's. If a call is dropped during its `begin`, sqlx 0.9.0
+/// leaves the transaction open. Later calls would then commit nothing, and keep their locks.
 pub(crate) async fn is_outside_a_transaction(connection: &mut PgConnection) -> bool {
-    // After any statement, sqlx reads the server's own status. An empty one would pass in a transaction that has failed.
+    // After any statement, sqlx reads the server's own status. An empty one would pass in a transaction that has
+    // failed.
     matches!(connection.begin_with("select").await, Err(sqlx::Error::BeginFailed))
 }
 
@@ -46,8 +47,8 @@ pub(crate) fn close_idle_connections(pool: &PgPool) {
     }
 }
 
-/// Closes the idle connections of a pool that keeps no more. sqlx tests a connection once more after the pool has agreed to keep it,
-/// so one may still arrive.
+/// Closes the idle connections of a pool that keeps no more. sqlx tests a connection once more after the pool has
+/// agreed to keep it, so one may still arrive.
 #[cfg(feature = "embed")]
 pub(super) fn drain_pool(pool: &PgPool) {
     close_idle_connections(pool);
@@ -63,7 +64,8 @@ pub(super) fn drain_pool(pool: &PgPool) {
     }
 }
 
-/// The owner of the pools that a [`Primary`](super::Primary) and its clones create. They follow for as long as it lives.
+/// The owner of the pools that a [`Primary`](super::Primary) and its clones create. They follow for as long as it
+/// lives.
 #[derive(Default)]
 pub(super) struct PoolOwner {
     /// `None` unless the primary has [separate pools](super::Primary::with_separate_pools).

@@ -5,7 +5,8 @@ use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 /// Installs aws-lc as the process's provider if `options` need one and the host has chosen none.
 ///
-/// Only in this mode, sqlx asks rustls for that provider. rustls then installs aws-lc itself, or panics if ring is linked too.
+/// Only in this mode, sqlx asks rustls for that provider. rustls then installs aws-lc itself, or panics if ring is
+/// linked too.
 pub(super) fn ensure_crypto_provider(options: PgConnectOptions) -> PgConnectOptions {
     if matches!(options.get_ssl_mode(), PgSslMode::VerifyCa) && CryptoProvider::get_default().is_none() {
         // Another thread may have been first, and any provider will do.

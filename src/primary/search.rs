@@ -81,8 +81,8 @@ impl std::error::Error for NoPrimary {}
 
 /// Probes all hosts at once and again, until one is a primary, and returns its index. `report` gets each other result.
 ///
-/// The `current` server comes before all others, because an earlier primary may have restarted without a fence. A failed
-/// connection does not end its head start.
+/// The `current` server comes before all others, because an earlier primary may have restarted without a fence. A
+/// failed connection does not end its head start.
 pub(super) async fn find_primary(
     url: &DatabaseUrl,
     current: Option<usize>,

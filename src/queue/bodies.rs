@@ -15,7 +15,8 @@ const CHUNK_BYTES: i32 = 1 << 20;
 const CLEANUP_TIME_BUDGET: Duration = Duration::from_secs(5);
 
 impl Reads {
-    /// Returns the content of a body, or `None` if it was erased. Other transports get the connection between two reads.
+    /// Returns the content of a body, or `None` if it was erased. Other transports get the connection between two
+    /// reads.
     pub(crate) async fn read_body(&self, id: Uuid) -> Result<Option<Vec<u8>>, QueueError> {
         let mut content = Vec::new();
         loop {
@@ -34,7 +35,8 @@ impl Reads {
 
 /// Appends the next part of a body to `content`. Returns whether it is complete, or `None` if the body is gone.
 ///
-/// The server unpacks a compressed value from its start for each `substring`. So one statement reads all parts of such a body.
+/// The server unpacks a compressed value from its start for each `substring`. So one statement reads all parts of such
+/// a body.
 async fn read_next_chunk(
     connection: &mut PgConnection,
     id: Uuid,
@@ -90,8 +92,8 @@ pub(super) async fn delete_unused_in_batches(
 }
 
 /// Scans one batch of bodies `from` this id on, and deletes those that no delivery needs. A crash, an earlier release
-/// or a `delete` by hand leaves such bodies. After the last batch, the walk starts over. Returns whether it should go on
-/// at once.
+/// or a `delete` by hand leaves such bodies. After the last batch, the walk starts over. Returns whether it should go
+/// on at once.
 pub(super) async fn delete_next_orphans(
     connection: &mut PgConnection,
     from: &mut Uuid,

@@ -1,5 +1,5 @@
-//! Stores each channel's maximum age and error kinds in the database. An operator's command may run without the program that
-//! defines a channel, so each process writes these values for its channels when it starts.
+//! Stores each channel's maximum age and error kinds in the database. An operator's command may run without the program
+//! that defines a channel, so each process writes these values for its channels when it starts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

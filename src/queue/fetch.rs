@@ -1,5 +1,5 @@
-//! Lets an owner fetch its deliveries, instead of having Postrider send them. The owner reads the deliveries in order and reports
-//! which ones it has accepted.
+//! Lets an owner fetch its deliveries, instead of having Postrider send them. The owner reads the deliveries in order
+//! and reports which ones it has accepted.
 //!
 //! This works only for deliveries without an ordering key. If a channel of your own uses it, create an index like
 //! `deliveries_to_fetch` of identity migration 4.

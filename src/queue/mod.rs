@@ -2,10 +2,10 @@
 //! [`PgQueue`]. Each folder has one kind of operation, each file one operation with its SQL. `README.md` here names the
 //! concepts. Functions that serve only the admin page and the command line are hidden from this documentation.
 //!
-//! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. A host that
-//! records holds the key's row for as long as its transaction is open. So only [`Recorder::record`](crate::Recorder::record) simply
-//! waits for that row. [`relocate`], cleanup and the repair of keys wait half a second at a time, and all other code locks the row
-//! with SKIP LOCKED.
+//! Locks are taken in one order everywhere: first the delivery's row, then its key's row in `delivery_orderings`. A
+//! host that records holds the key's row for as long as its transaction is open. So only
+//! [`Recorder::record`](crate::Recorder::record) simply waits for that row. [`relocate`], cleanup and the repair of
+//! keys wait half a second at a time, and all other code locks the row with SKIP LOCKED.
 //!
 //! If a host records to a key and then operates on that key's deliveries in the same transaction, it takes the locks in
 //! the opposite order. PostgreSQL may then end that transaction to resolve a deadlock, as with any rows.
@@ -217,7 +217,8 @@ impl PgQueue {
         Self::from_pool(Pool::new(pool, None, usize::MAX, 0))
     }
 
-    /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, and leaves one connection to the listener.
+    /// A queue that follows `primary`, as `pool` must. It keeps to the pool's size, and leaves one connection to the
+    /// listener.
     pub(crate) fn with_failover(pool: PgPool, primary: Primary, channels: usize) -> Self {
         let max_connections = pool.options().get_max_connections() as usize - 1;
         Self::from_pool(Pool::new(pool, Some(primary), max_connections, max_connections.saturating_sub(2 * channels)))
@@ -256,8 +257,8 @@ impl PgQueue {
         Self { channels: Arc::new(ChannelStates::new(policies)), ..self }
     }
 
-    /// Builds each channel's scheduler from its policy, and from the slots of both its senders. If the host has chosen those,
-    /// `are_slots_set`.
+    /// Builds each channel's scheduler from its policy, and from the slots of both its senders. If the host has chosen
+    /// those, `are_slots_set`.
     pub(crate) fn with_policies<'a>(
         self,
         policies: impl Iterator<Item = (&'a crate::model::policy::ChannelPolicy, usize)>,
@@ -486,7 +487,8 @@ impl Queue for PgQueue {
             let mut guard = self.acquire_for_upkeep("counting").await?;
             let connection = guard.get()?;
             let result = async {
-                // The snapshot is bounded and the count is not, so a huge backlog must not cost the critical alert its gauge.
+                // The snapshot is bounded and the count is not, so a huge backlog must not cost the critical alert its
+                // gauge.
                 match self.watch.refresh(connection, channels, no_problems).await {
                     Err(error @ sqlx::Error::Database(_)) => {
                         tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")

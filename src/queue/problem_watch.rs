@@ -1,4 +1,5 @@
-//! Watches for problems twice a minute: publishes them as metrics, and logs when a receiver begins to fail and when it recovers.
+//! Watches for problems twice a minute: publishes them as metrics, and logs when a receiver begins to fail and when it
+//! recovers.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,7 +17,8 @@ use crate::telemetry::metrics::{ProblemGauges, ProblemGaugesGuard};
 
 /// A receiver is logged only if it has failed for this long. By default, its first retry has come by then.
 const LOG_DELAY: TimeDelta = TimeDelta::seconds(10);
-/// A receiver that has recovered within [`FLAKY_WINDOW`] must fail for longer, so that a flaky one does not flood the log.
+/// A receiver that has recovered within [`FLAKY_WINDOW`] must fail for longer, so that a flaky one does not flood the
+/// log.
 const FLAKY_LOG_DELAY: TimeDelta = TimeDelta::seconds(60);
 const FLAKY_WINDOW: TimeDelta = TimeDelta::minutes(15);
 

@@ -1,8 +1,8 @@
-//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql`, `find.sql` and
-//! `go_on.sql` contain copies of the rules, and a test compares the copies with these pieces.
+//! Rules that several statements share, as pieces of SQL. The arguments are SQL expressions. `claim.sql`, `find.sql`
+//! and `go_on.sql` contain copies of the rules, and a test compares the copies with these pieces.
 //!
-//! Each piece is a whole expression or subquery. It gets any parameter as an argument, so that a statement shows all of its own.
-//! [`plans`](super::connection::plans) explains the planner hints.
+//! Each piece is a whole expression or subquery. It gets any parameter as an argument, so that a statement shows all of
+//! its own. [`plans`](super::connection::plans) explains the planner hints.
 
 /// The condition of the index `deliveries_ready` for a delivery `d`: it is pending and waits behind no other. With an
 /// owner, it selects that owner's part of the index, which is in the order of `ready_at`.
@@ -55,7 +55,8 @@ macro_rules! count_in_flight {
 }
 pub(super) use count_in_flight;
 
-/// Estimates the same for any channel. Claims take the longest ready first, so it reads only the owner's first deliveries.
+/// Estimates the same for any channel. Claims take the longest ready first, so it reads only the owner's first
+/// deliveries.
 macro_rules! estimate_in_flight {
     ($channel:literal, $owner:literal, $most:literal) => {
         concat! {
@@ -100,9 +101,9 @@ macro_rules! count_unfinished {
 }
 pub(super) use count_unfinished;
 
-/// The position of each field in an entry of a delivery's `history`. `postrider.with_attempt` writes the fields with spaces between
-/// them, as in `2 1800000000000 12 retried ab12cd34 503`. The `detail` is the cause of the error if one is known, or else the code
-/// of the answer. After a cause, that code is an eighth word, which no statement reads.
+/// The position of each field in an entry of a delivery's `history`. `postrider.with_attempt` writes the fields with
+/// spaces between them, as in `2 1800000000000 12 retried ab12cd34 503`. The `detail` is the cause of the error if one
+/// is known, or else the code of the answer. After a cause, that code is an eighth word, which no statement reads.
 macro_rules! attempt_position {
     (number) => {
         1
@@ -166,8 +167,8 @@ macro_rules! has_one_of_causes {
 }
 pub(crate) use has_one_of_causes;
 
-/// Whether Postrider itself has cancelled the delivery `d`, for the reason in its `last_error`. After an operator's cancel,
-/// that column has the error of the last attempt. An attempt that cancels writes both times in one statement.
+/// Whether Postrider itself has cancelled the delivery `d`, for the reason in its `last_error`. After an operator's
+/// cancel, that column has the error of the last attempt. An attempt that cancels writes both times in one statement.
 macro_rules! was_cancelled_by_postrider {
     () => {
         concat! {

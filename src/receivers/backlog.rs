@@ -1,6 +1,7 @@
 //! Shortens a receiver's backlog before an action that cancels all of it in one transaction.
 //!
-//! A cancel locks the ordering keys of its deliveries until the commit, and a host that records to such a key waits as long.
+//! A cancel locks the ordering keys of its deliveries until the commit, and a host that records to such a key waits as
+//! long.
 
 use postrider_actors::Reason;
 use sqlx::{Connection, PgConnection};
@@ -14,10 +15,11 @@ use crate::queue::{self, InFlightPolicy};
 /// The deliveries that one transaction cancels.
 const BATCH_SIZE: usize = 500;
 
-/// Cancels unfinished deliveries in short transactions, until at most two batches are left. Call it outside a transaction.
+/// Cancels unfinished deliveries in short transactions, until at most two batches are left. Call it outside a
+/// transaction.
 ///
-/// The newest go first, so that no ordered delivery is sent after a gap. If it is interrupted, the receiver still exists, and
-/// the same request goes on from there.
+/// The newest go first, so that no ordered delivery is sent after a gap. If it is interrupted, the receiver still
+/// exists, and the same request goes on from there.
 pub(crate) async fn cancel_excess_backlog(
     connection: &mut PgConnection,
     receiver: &Receiver,
@@ -26,8 +28,8 @@ pub(crate) async fn cancel_excess_backlog(
     cancel_in_batches(connection, receiver, reason, &mut 0).await
 }
 
-/// Shortens the backlog before a removal, for a caller that does not repeat a transaction that met a lock. Adds the deliveries
-/// that it cancels to `cancelled`, also if it fails later.
+/// Shortens the backlog before a removal, for a caller that does not repeat a transaction that met a lock. Adds the
+/// deliveries that it cancels to `cancelled`, also if it fails later.
 ///
 /// # Errors
 /// The database failed, or a lock lasted for several seconds.

@@ -1,5 +1,5 @@
-//! Compares a receiver's settings before and after an action, for the history. The history lasts for years and every viewer reads it,
-//! so it gets no secret.
+//! Compares a receiver's settings before and after an action, for the history. The history lasts for years and every
+//! viewer reads it, so it gets no secret.
 
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;
@@ -26,7 +26,8 @@ impl SettingsSnapshot {
         Ok(found.map(|(settings, secrets)| Self { settings, secrets }).unwrap_or_default())
     }
 
-    /// The settings that differ in `after`, each with `from` and `to`. A secret has neither, and a new receiver only `to`.
+    /// The settings that differ in `after`, each with `from` and `to`. A secret has neither, and a new receiver only
+    /// `to`.
     pub(crate) fn diff(&self, after: &Self) -> Map<String, Value> {
         let mut changes = Map::new();
         for (name, from, to) in differences(&self.settings, &after.settings) {

@@ -70,8 +70,8 @@ pub async fn names(
     Ok(find(receivers, connection, ids, None).await?.into_iter().map(|found| (found.id, found.name)).collect())
 }
 
-/// Lists up to `limit` receivers of several kinds, sorted by name and beginning behind `after`. `text` is an id, or a part
-/// of a name or of a URL before the query, in any case. Kinds that the role may not read are left out.
+/// Lists up to `limit` receivers of several kinds, sorted by name and beginning behind `after`. `text` is an id, or a
+/// part of a name or of a URL before the query, in any case. Kinds that the role may not read are left out.
 ///
 /// # Errors
 /// The database failed.
@@ -121,7 +121,8 @@ pub(crate) async fn find_by_id_name_or_url(
     decode_rows(rows.bind("").bind(texts).persistent(false).fetch_all(connection).await?)
 }
 
-/// A query for all receivers of those `kinds` that the role may read. It has the parameters of [`Receivers::select`], but ignores them.
+/// A query for all receivers of those `kinds` that the role may read. It has the parameters of [`Receivers::select`],
+/// but ignores them.
 async fn build_select_all_sql(
     kinds: &[&dyn Receivers],
     connection: &mut PgConnection,
@@ -164,8 +165,8 @@ async fn can_read_receivers(
     can_read_tables(connection, schema, &[table]).await
 }
 
-/// Whether the role may read all these tables, or `None` if one does not exist. Asks the catalog, because a statement that
-/// fails would abort the caller's transaction.
+/// Whether the role may read all these tables, or `None` if one does not exist. Asks the catalog, because a statement
+/// that fails would abort the caller's transaction.
 pub(crate) async fn can_read_tables(
     connection: &mut PgConnection,
     schema: &str,

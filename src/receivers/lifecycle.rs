@@ -124,8 +124,8 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
     Ok((changed, PendingAuditEntry { kind: "receiver_changed", before }))
 }
 
-/// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000. They stay there until an
-/// operator retries or redirects them.
+/// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000. They stay there
+/// until an operator retries or redirects them.
 ///
 /// # Errors
 /// The database failed.
@@ -147,7 +147,8 @@ pub async fn hold(connection: &mut PgConnection, receiver: &Receiver, by: &Opera
 
 /// Ends a hold of any kind, as [`queue::release`] describes. Returns false if the receiver was not held.
 ///
-/// This also ends an operator's hold. For a webhook customer's request, use [`Customer::release`](crate::Customer::release).
+/// This also ends an operator's hold. For a webhook customer's request, use
+/// [`Customer::release`](crate::Customer::release).
 ///
 /// # Errors
 /// The database failed.

@@ -4,8 +4,8 @@
 //! [`Receivers`]. If operators register them, it also implements [`ReceiverKind`], which only reads and writes the
 //! channel's table. The rules for waiting deliveries, holds and the record of actions are here.
 //!
-//! **These functions have an operator's rights.** They check neither whose receiver it is, nor a customer's limits. For the requests of a
-//! webhook customer, use [`Postrider::customer`](crate::Postrider::customer).
+//! **These functions have an operator's rights.** They check neither whose receiver it is, nor a customer's limits. For
+//! the requests of a webhook customer, use [`Postrider::customer`](crate::Postrider::customer).
 //!
 //! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
 
@@ -92,8 +92,8 @@ pub trait ReceiverKind: Receivers {
     const REMOVAL: &'static str = "It gets no more messages.";
     /// Whether an attempt uses the receiver's current URL, so that waiting deliveries cannot keep an old one.
     const READS_URL_AT_SEND: bool = false;
-    /// A statement that locks the receiver `$1` and selects two JSON objects for the history: its settings, and values that
-    /// change with its secrets. The history gets only the names of the second.
+    /// A statement that locks the receiver `$1` and selects two JSON objects for the history: its settings, and values
+    /// that change with its secrets. The history gets only the names of the second.
     #[doc(hidden)]
     const RECORDED: Option<&'static str> = None;
 
@@ -102,8 +102,9 @@ pub trait ReceiverKind: Receivers {
     /// One receiver with all its settings. It serializes to an object.
     type Details: Serialize + Send;
 
-    /// Finds out whether a new receiver would repeat an existing one. Returns the setting that shows it, and the consequence.
-    /// The admin page then refuses it, because a browser may send a form twice. Scripts may mean it, so they get a warning.
+    /// Finds out whether a new receiver would repeat an existing one. Returns the setting that shows it, and the
+    /// consequence. The admin page then refuses it, because a browser may send a form twice. Scripts may mean it, so
+    /// they get a warning.
     #[doc(hidden)]
     async fn duplicate(
         &self,

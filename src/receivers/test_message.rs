@@ -12,13 +12,15 @@ use crate::queue::{self, Attempt, AttemptOutcome, OperateError, Operator, declar
 
 const RECHECK_DELAY: Duration = Duration::from_millis(100);
 
-/// Records a test message for a receiver. If the receiver is held, this message alone gets one attempt, so that an operator
-/// can check a repair before the backlog follows.
+/// Records a test message for a receiver. If the receiver is held, this message alone gets one attempt, so that an
+/// operator can check a repair before the backlog follows.
 ///
-/// This also passes an operator's hold. For a webhook customer's request, use [`Customer::test`](crate::Customer::test).
+/// This also passes an operator's hold. For a webhook customer's request, use
+/// [`Customer::test`](crate::Customer::test).
 ///
 /// # Errors
-/// The channel is held, a held receiver would have to fetch the message, the channel refuses it, or the database failed.
+/// The channel is held, a held receiver would have to fetch the message, the channel refuses it, or the database
+/// failed.
 pub async fn test(
     receivers: &dyn Receivers,
     connection: &mut PgConnection,
@@ -65,7 +67,8 @@ pub enum Tested {
     NotSent,
 }
 
-/// Waits up to `timeout` for the first attempt of a test message. A deferral is the result only if no attempt follows it.
+/// Waits up to `timeout` for the first attempt of a test message. A deferral is the result only if no attempt follows
+/// it.
 ///
 /// # Errors
 /// The database failed.

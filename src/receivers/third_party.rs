@@ -1,7 +1,7 @@
 //! The rules for database work that a third party asks for: a customer's token, or a receiver that manages its streams.
 //!
-//! It uses one connection at a time, so its slow requests leave the pool to others. It waits only briefly for a lock, and then
-//! rolls back and starts over. So it never keeps its own locks while it waits for a host that needs them.
+//! It uses one connection at a time, so its slow requests leave the pool to others. It waits only briefly for a lock,
+//! and then rolls back and starts over. So it never keeps its own locks while it waits for a host that needs them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -14,12 +14,13 @@ use crate::model::mutex::IgnorePoison;
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::was_cut_off;
 
-/// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together they
-/// must take less than a second: PostgreSQL then looks for a deadlock, and could end the host's transaction.
+/// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together
+/// they must take less than a second: PostgreSQL then looks for a deadlock, and could end the host's transaction.
 ///
 /// The commit waits for standbys if the database says so, because a failover must not lose a confirmed change.
 ///
-/// The pool may be the host's, so the transaction brings its own limits, with [`LONGEST_SILENCE`](crate::queue::LONGEST_SILENCE).
+/// The pool may be the host's, so the transaction brings its own limits, with
+/// [`LONGEST_SILENCE`](crate::queue::LONGEST_SILENCE).
 pub(crate) const BEGIN_SQL: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default;
      set local statement_timeout = '5s'; set local idle_in_transaction_session_timeout = '700ms'";
 

@@ -1,7 +1,7 @@
 //! Applies one migration while hosts record.
 //!
-//! One transaction makes all changes and lists the migration. Indexes on large tables are built afterwards, and until they
-//! are valid the migration's row has `success = false`. So a later run finds what an interrupted one left to do.
+//! One transaction makes all changes and lists the migration. Indexes on large tables are built afterwards, and until
+//! they are valid the migration's row has `success = false`. So a later run finds what an interrupted one left to do.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::keys::hex;
 /// How long a migration tries to lock its tables.
 pub(super) const TABLE_LOCK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// A table of this many bytes is indexed in milliseconds. A concurrent build would wait for every older transaction of the
-/// database instead, also in a new installation.
+/// A table of this many bytes is indexed in milliseconds. A concurrent build would wait for every older transaction of
+/// the database instead, also in a new installation.
 const MAX_SMALL_TABLE_BYTES: i64 = 256 * 1024;
 
 /// Applies a migration that the database does not list yet.

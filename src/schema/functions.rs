@@ -1,8 +1,9 @@
-//! Installs the SQL functions, and keeps roles without a grant from calling those that run with their owner's privileges.
+//! Installs the SQL functions, and keeps roles without a grant from calling those that run with their owner's
+//! privileges.
 //!
-//! Functions are replaced and never dropped, so grants and the host's objects that depend on them stay. For the same reason
-//! a released function keeps its arguments and its language.
-//! The rules stand in `functions.sql`, because `migrate --print-sql` needs them too.
+//! Functions are replaced and never dropped, so grants and the host's objects that depend on them stay. For the same
+//! reason a released function keeps its arguments and its language. The rules stand in `functions.sql`, because
+//! `migrate --print-sql` needs them too.
 
 use sqlx::{AssertSqlSafe, PgConnection};
 

@@ -37,9 +37,10 @@ struct LockTimeoutError {
 pub(super) struct MigrationLocks(Vec<i64>);
 
 impl MigrationLocks {
-    /// Waits for the other processes of this release. If the installation `is_new`, it also waits a short time for those
-    /// of an older one. An upgrade leaves their lock alone, because it can take minutes and a host's own migrations would
-    /// wait. If an older release migrates at the same time, it does no harm: only one of the two can list a migration.
+    /// Waits for the other processes of this release. If the installation `is_new`, it also waits a short time for
+    /// those of an older one. An upgrade leaves their lock alone, because it can take minutes and a host's own
+    /// migrations would wait. If an older release migrates at the same time, it does no harm: only one of the two can
+    /// list a migration.
     pub(super) async fn acquire(connection: &mut PgConnection, is_new: bool) -> Result<Self, sqlx::Error> {
         if !wait_for_lock(connection, MIGRATION_LOCK_KEY, MIGRATION_LOCK_TIMEOUT).await? {
             let busy = LockTimeoutError {

@@ -1,8 +1,8 @@
 //! Gives all of Postrider's objects to the role that owns the deliveries, whichever role migrates.
 //!
-//! The functions run with their owner's privileges, so a table of another role would fail a host's call. Each transaction
-//! therefore transfers what it has created. `set role` would not do: the owner may lack `create`, and releases up to 0.3.0
-//! have left objects with the administrator who migrated.
+//! The functions run with their owner's privileges, so a table of another role would fail a host's call. Each
+//! transaction therefore transfers what it has created. `set role` would not do: the owner may lack `create`, and
+//! releases up to 0.3.0 have left objects with the administrator who migrated.
 
 use std::sync::LazyLock;
 
@@ -11,7 +11,8 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use super::statements::split_statements;
 use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, functions, table_locks};
 
-/// The statement that selects the objects to transfer. It goes by their names, because a host may keep its own in the schemas.
+/// The statement that selects the objects to transfer. It goes by their names, because a host may keep its own in the
+/// schemas.
 static WRONGLY_OWNED_OBJECTS_SQL: LazyLock<String> = LazyLock::new(|| {
     let migrations = QUEUE_SCHEMA.migrator.iter().chain(IDENTITY_SCHEMA.migrator.iter());
     let created =

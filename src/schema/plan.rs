@@ -1,7 +1,7 @@
 //! Reads from a migration's text which tables it locks, and which indexes can be built after its transaction.
 //!
-//! A released text cannot change, because databases store its checksum. And `migrate --print-sql` has one transaction. So a
-//! migration says plainly `create index`, and this module decides how. `rules.rs` proves that it misses no lock.
+//! A released text cannot change, because databases store its checksum. And `migrate --print-sql` has one transaction.
+//! So a migration says plainly `create index`, and this module decides how. `rules.rs` proves that it misses no lock.
 
 use super::statements::{Statement, split_statements};
 use super::table_locks::lock_tables_sql;

@@ -1,7 +1,7 @@
 //! Drops the indexes that only 0.3.0 uses, once none of its replicas runs.
 //!
-//! A migration cannot do that, because old replicas run beside it. So each call of `migrate` looks again. The rules stand in
-//! `retired.sql`, because `migrate --print-sql` needs them too.
+//! A migration cannot do that, because old replicas run beside it. So each call of `migrate` looks again. The rules
+//! stand in `retired.sql`, because `migrate --print-sql` needs them too.
 
 use std::time::Duration;
 

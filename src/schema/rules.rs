@@ -1,4 +1,5 @@
-//! Refuses a migration that could hold up logins. Each one runs as it would on large tables, and the server says what it did.
+//! Refuses a migration that could hold up logins. Each one runs as it would on large tables, and the server says what
+//! it did.
 #![allow(clippy::unwrap_used)]
 
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -7,8 +8,9 @@ use super::plan::{IndexBuildMode, MigrationPlan};
 use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA};
 use crate::local::postgres::{Binaries, Options, PrivatePostgres};
 
-/// Released migrations that break a rule. The first three are older than any release, so they meet only empty tables. The
-/// others read the registered receivers under their lock, or change a type that no release used yet. This list never grows.
+/// Released migrations that break a rule. The first three are older than any release, so they meet only empty tables.
+/// The others read the registered receivers under their lock, or change a type that no release used yet. This list
+/// never grows.
 const EXEMPT_MIGRATIONS: [&str; 8] =
     ["queue 5", "queue 7", "identity 2", "queue 28", "queue 36", "identity 8", "identity 9", "identity 12"];
 
@@ -21,7 +23,8 @@ const SNAPSHOT_TABLES_SQL: &str = "
       from pg_class c
      where c.relkind in ('r', 'c') and c.relnamespace::regnamespace::text like 'postrider%'";
 
-/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or destinations.
+/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or
+/// destinations.
 const BROKEN_RULES_SQL: &str = "
     with locks as (
         select b.name, b.is_type, b.is_locked, l.mode

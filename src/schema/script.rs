@@ -12,11 +12,11 @@ use super::{
 use crate::keys::hex;
 
 /// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
-/// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It applies only
-/// what the database lacks, and restores the settings that it changes.
+/// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It
+/// applies only what the database lacks, and restores the settings that it changes.
 ///
-/// It first locks the tables that it changes, and gives way to hosts until it has all of them. From then on hosts wait until
-/// the transaction ends, also while indexes are built. So upgrade large tables with `migrate`.
+/// It first locks the tables that it changes, and gives way to hosts until it has all of them. From then on hosts wait
+/// until the transaction ends, also while indexes are built. So upgrade large tables with `migrate`.
 pub fn migration_sql(adds_identity: bool) -> String {
     let mut migrations = Vec::new();
     for (nth, (part, is_added)) in [(&QUEUE_SCHEMA, true), (&IDENTITY_SCHEMA, adds_identity)].into_iter().enumerate() {

@@ -55,7 +55,8 @@ impl Outbox {
         Self::default()
     }
 
-    /// Seals each [`SimpleMessage`], and each mail that has no [key of its own](Mail::sealed). The process that sends needs the same key.
+    /// Seals each [`SimpleMessage`], and each mail that has no [key of its own](Mail::sealed). The process that sends
+    /// needs the same key.
     #[must_use]
     pub fn with_seal_key(self, key: SealKey) -> Self {
         Self { seal_key: Some(key), ..self }
@@ -67,11 +68,11 @@ impl Outbox {
         Self { algorithm: keys.iter().next().map(SigningKey::algorithm), ..self }
     }
 
-    /// Records `message` in your transaction of sqlx 0.9. Returns the id of one delivery for each recipient, endpoint or
-    /// client.
+    /// Records `message` in your transaction of sqlx 0.9. Returns the id of one delivery for each recipient, endpoint
+    /// or client.
     ///
-    /// This is one statement. If you drop the future, the message is recorded whole or not at all. A pool is not accepted,
-    /// because the message would commit there without your change:
+    /// This is one statement. If you drop the future, the message is recorded whole or not at all. A pool is not
+    /// accepted, because the message would commit there without your change:
     ///
     /// ```compile_fail,E0308
     /// async fn send(outbox: postrider::send::Outbox, mut pool: sqlx::PgPool, mail: postrider::Mail<'_>) {

@@ -25,8 +25,9 @@ pub enum Exit {
     Interrupted = 130,
 }
 
-/// The reason why Postrider did not start, reload or go on. The text has the failure, its causes and the next steps, but no
-/// secret. `Debug` shows the same text, so `main` may return it. `source()` leads through the messages of the causes.
+/// The reason why Postrider did not start, reload or go on. The text has the failure, its causes and the next steps,
+/// but no secret. `Debug` shows the same text, so `main` may return it. `source()` leads through the messages of the
+/// causes.
 ///
 /// ```no_run
 /// #[tokio::main]
@@ -43,7 +44,8 @@ pub struct Failure {
     advice: Vec<String>,
 }
 
-/// The message of an underlying error. The error itself is not kept, because its fields may hold a secret, such as a URL's password.
+/// The message of an underlying error. The error itself is not kept, because its fields may hold a secret, such as a
+/// URL's password.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 struct SourceError {
@@ -120,7 +122,8 @@ impl Failure {
         self.exit
     }
 
-    /// Whether the database could not be reached, or refused the credentials. Limit your retries, because a wrong password stays wrong.
+    /// Whether the database could not be reached, or refused the credentials. Limit your retries, because a wrong
+    /// password stays wrong.
     pub fn is_unreachable(&self) -> bool {
         self.exit == Exit::Unreachable
     }
@@ -176,7 +179,8 @@ impl From<ReceiverError> for Failure {
     }
 }
 
-/// sqlx ends an error of the server with a line number of PostgreSQL's source code, which readers take for one of theirs.
+/// sqlx ends an error of the server with a line number of PostgreSQL's source code, which readers take for one of
+/// theirs.
 fn message_without_line_number(error: &dyn Error) -> String {
     let text = error.to_string();
     let before = text.rsplit_once(" at line ").filter(|(_, line)| line.parse::<u32>().is_ok());

@@ -12,8 +12,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! `postrider serve` is a host of this module too. The module installs no signal handler and no logger, and a recorder of
-//! metrics only [on request](Builder::install_metrics).
+//! `postrider serve` is a host of this module too. The module installs no signal handler and no logger, and a recorder
+//! of metrics only [on request](Builder::install_metrics).
 
 mod builder;
 // `internal` exports parts of the hidden modules.

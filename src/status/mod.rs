@@ -1,5 +1,5 @@
-//! Arranges what is wrong now for an operator: a headline, then one incident for each relay, customer or other receiver, the
-//! most urgent first. The admin page and `postrider deliveries summary` both show this.
+//! Arranges what is wrong now for an operator: a headline, then one incident for each relay, customer or other
+//! receiver, the most urgent first. The admin page and `postrider deliveries summary` both show this.
 
 mod access;
 mod headline;
@@ -98,8 +98,8 @@ pub struct IncidentReason {
     pub cause_filter: Option<String>,
 }
 
-/// Reads the status of everything, of one channel, or of one of its owners. The headline is that of everything only in the
-/// first case.
+/// Reads the status of everything, of one channel, or of one of its owners. The headline is that of everything only in
+/// the first case.
 ///
 /// # Errors
 /// The database failed.
@@ -162,7 +162,8 @@ fn urgency_sort_key(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
 fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
     let mut grouped: BTreeMap<_, BTreeMap<_, Vec<Problem>>> = BTreeMap::new();
     for problem in problems {
-        // Failures with one error share a row, whatever their cause. But bounces must not look like a fault of the relay.
+        // Failures with one error share a row, whatever their cause. But bounces must not look like a fault of the
+        // relay.
         let reason = match problem.state {
             ProblemState::Failed => (
                 Some((problem.is_old, problem.diagnosis.party == Party::Person)),

@@ -6,7 +6,8 @@ use super::{Incident, IncidentReason};
 use crate::model::diagnosis::Remedy;
 use crate::queue::inspect::problems::overlap::{cannot_be_told_apart, cause_filter};
 
-/// Gives each row the filter that it needs. If no filter is enough, the row advises no cancel, because that can be final.
+/// Gives each row the filter that it needs. If no filter is enough, the row advises no cancel, because that can be
+/// final.
 pub(super) fn separate_commands<'a>(incidents: impl Iterator<Item = &'a mut Incident>) {
     // There may be thousands of holds, and they have no error.
     let reasons = incidents.flat_map(|incident| &mut incident.reasons);
@@ -25,8 +26,8 @@ pub(super) fn separate_commands<'a>(incidents: impl Iterator<Item = &'a mut Inci
 }
 
 impl IncidentReason {
-    /// The value of the filter `until` that keeps an advised cancel away from deliveries that fail after `now`. Old failures
-    /// need none, because their period ends earlier.
+    /// The value of the filter `until` that keeps an advised cancel away from deliveries that fail after `now`. Old
+    /// failures need none, because their period ends earlier.
     pub fn cancel_until(&self, now: DateTime<Utc>) -> Option<String> {
         if self.diagnosis.remedy != Some(Remedy::Cancel) || self.is_old() {
             return None;

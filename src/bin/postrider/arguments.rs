@@ -77,8 +77,8 @@ pub(super) struct Arguments {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Database and log")]
 pub(super) struct GlobalArguments {
-    /// A file with settings: lines such as POSTRIDER_LISTEN=127.0.0.1:8642, with the names of the environment variables.
-    /// Flags and environment variables override the file. Default: /etc/postrider/environment, if it exists.
+    /// A file with settings: lines such as POSTRIDER_LISTEN=127.0.0.1:8642, with the names of the environment
+    /// variables. Flags and environment variables override the file. Default: /etc/postrider/environment, if it exists.
     #[arg(long, global = true, env = "POSTRIDER_SETTINGS", value_name = "FILE")]
     settings: Option<PathBuf>,
 

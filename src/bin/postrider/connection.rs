@@ -31,8 +31,8 @@ pub(super) struct ReconnectingSession<'a> {
 }
 
 impl ReconnectingSession<'_> {
-    /// Runs `action`, and repeats it on a new connection if the server rolled it back because this process or its network
-    /// stalled. So `action` must be one transaction, or safe to repeat.
+    /// Runs `action`, and repeats it on a new connection if the server rolled it back because this process or its
+    /// network stalled. So `action` must be one transaction, or safe to repeat.
     pub(super) async fn run_with_retry<T, E: Error + 'static>(
         &mut self,
         mut action: impl AsyncFnMut(&mut PgConnection) -> Result<T, E>,
@@ -105,8 +105,8 @@ pub(super) async fn with_connection_within<T>(
     with_session(timeouts, global, hint, async move |session| work(&mut session.connection).await).await
 }
 
-/// Like [`with_connection_within`], for work that locks deliveries or receivers, which a login may need. The server ends its transactions
-/// after [`LONGEST_SILENCE`], so each belongs in [`ReconnectingSession::run_with_retry`].
+/// Like [`with_connection_within`], for work that locks deliveries or receivers, which a login may need. The server
+/// ends its transactions after [`LONGEST_SILENCE`], so each belongs in [`ReconnectingSession::run_with_retry`].
 pub(super) async fn with_locking_session<T>(
     timeout: Duration,
     global: &GlobalArguments,
@@ -151,8 +151,8 @@ async fn with_session<T>(
     done
 }
 
-/// Whether the database's error names a table or function of the identity schema. Names are the same in every language of
-/// the server.
+/// Whether the database's error names a table or function of the identity schema. Names are the same in every language
+/// of the server.
 fn mentions_identity_schema(failure: &Failure) -> bool {
     let (message, _) = failure.told();
     ["postrider_identity", "postrider.log_out", "postrider.send_email", "postrider.tell_streams"]

@@ -1,8 +1,8 @@
 //! Tells a database of `postrider dev` from one that a real service delivers from.
 //!
-//! Every process declares its channels at its start, and `dev` notes the time after it has done so. A later declaration of a
-//! built-in channel is therefore that of a real service, in any release. The host's own channels do not count, because `dev`
-//! leaves them alone. The demo sets the same mark as `dev`.
+//! Every process declares its channels at its start, and `dev` notes the time after it has done so. A later declaration
+//! of a built-in channel is therefore that of a real service, in any release. The host's own channels do not count,
+//! because `dev` leaves them alone. The demo sets the same mark as `dev`.
 
 use postrider::channels::built_in;
 use sqlx::PgConnection;

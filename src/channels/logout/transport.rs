@@ -76,8 +76,8 @@ impl LogoutTransport {
         }
     }
 
-    /// Judges a 400 response. It can mean that the token is not accepted, that the logout failed at the client, or that the
-    /// client has seen this `jti` before.
+    /// Judges a 400 response. It can mean that the token is not accepted, that the logout failed at the client, or that
+    /// the client has seen this `jti` before.
     async fn classify_bad_request(&self, lease: &Lease, payload: &RecordedPayload, code: ReplyCode) -> Outcome {
         let is_repeat = !payload.options.jti_per_attempt && may_have_arrived(&self.reads, lease).await;
         let reason = Reason::Code(if is_repeat { code.with_kind(&PROBABLY_LOGGED_OUT) } else { code });
@@ -93,8 +93,8 @@ pub(super) struct Signer {
 }
 
 impl Signer {
-    /// Signs the token of one attempt. Only `iat` and `exp` differ between the attempts, unless the client needs another
-    /// `jti` for each.
+    /// Signs the token of one attempt. Only `iat` and `exp` differ between the attempts, unless the client needs
+    /// another `jti` for each.
     fn sign_token(&self, delivery: DeliveryId, recorded: &RecordedPayload) -> Result<String, Reason> {
         let RecordedPayload { payload, options } = recorded;
         let subject = LogoutSubject::new(payload.sub.as_deref(), payload.sid.as_deref())

@@ -82,8 +82,8 @@ impl Announcement {
         Self { directory: None, links: None, mailer: Some(Arc::new(mailer)), reads_in_batches: false }
     }
 
-    /// For a process that records announcements and sends none. If it claims a delivery anyway, it defers it for another
-    /// replica.
+    /// For a process that records announcements and sends none. If it claims a delivery anyway, it defers it for
+    /// another replica.
     pub fn recording(directory: Arc<dyn Directory>) -> Self {
         Self { directory: Some(directory), links: None, mailer: None, reads_in_batches: false }
     }

@@ -53,7 +53,8 @@ pub struct Mailer {
 
 /// RFC 5321 4.5.3.2.6.
 const DEFAULT_REPLY_TIMEOUT: Duration = Duration::from_secs(600);
-/// A message with this many bytes of content is built on another thread even without DKIM, because all slots may begin at once.
+/// A message with this many bytes of content is built on another thread even without DKIM, because all slots may begin
+/// at once.
 pub(super) const MIN_THREADED_BUILD_BYTES: usize = 16 * 1024;
 /// Ids of missing keys come from the database, so their number needs a limit.
 const MAX_LOGGED_MISSING_SETTINGS: usize = 100;
@@ -61,8 +62,8 @@ const MAX_LOGGED_MISSING_SETTINGS: usize = 100;
 const ANY_DOMAIN: &str = "*";
 
 impl Mailer {
-    /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has never
-    /// been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
+    /// Sends as `from`. Without `smtp`, the channels leave their deliveries to other processes. If the database has
+    /// never been served with a relay, the deliveries fail with `no_relay` instead, so that none waits for ever.
     pub fn new(from: Mailbox, renderer: Renderer, smtp: Option<Smtp>) -> Self {
         let domains = BTreeMap::from([(from.address.domain().to_owned(), None)]);
         let seal_keys = Vec::new();
@@ -184,7 +185,8 @@ impl Mailer {
         if bytes < MIN_OFFLOAD_BYTES {
             return self.threads.run(build).await.map_err(BuildMessageError::Overloaded)?;
         }
-        // A large mail takes no signing thread, because a reset would wait for it. The slots limit how many are built at once.
+        // A large mail takes no signing thread, because a reset would wait for it. The slots limit how many are built
+        // at once.
         finish_locally(offload(build)).await.map_err(BuildMessageError::Overloaded)?
     }
 
@@ -239,7 +241,8 @@ impl Mailer {
         self.build_message(delivery, Duration::ZERO, letter, "").map_err(released)
     }
 
-    /// Builds the message from the templates of `language`, or of the closest one that has it. An error names the cause.
+    /// Builds the message from the templates of `language`, or of the closest one that has it. An error names the
+    /// cause.
     pub(super) fn build_message(
         &self,
         delivery: DeliveryId,

@@ -1,8 +1,8 @@
 //! Finds the owners of one person's mail.
 //!
-//! The owner of a mail is a UUID: the account's UUID, or a UUID derived from the address if the host named no account. So one
-//! person's mail may have several owners. Neither the person's address nor the host's id of the account is itself an owner, so this
-//! module looks the owners up.
+//! The owner of a mail is a UUID: the account's UUID, or a UUID derived from the address if the host named no account.
+//! So one person's mail may have several owners. Neither the person's address nor the host's id of the account is
+//! itself an owner, so this module looks the owners up.
 
 use postrider_actors::ChannelName;
 use sqlx::{AssertSqlSafe, PgConnection};
@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use crate::identity::{MAIL_BY_ADDRESS_JOIN_SQL, address_spellings, can_read_accounts};
 
-/// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an account.
-/// `accounts` are those that have it as their handle.
+/// The owners that `name` stands for in a mail channel. It is an owner, an address, a handle or the host's id of an
+/// account. `accounts` are those that have it as their handle.
 pub(crate) async fn find_owners_of_person(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -193,8 +193,8 @@ impl AttemptContext for MailAttempt<'_> {
     }
 }
 
-/// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail. But an operator can send it early, and
-/// spam filters distrust a date in the future.
+/// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail. But an operator can send it
+/// early, and spam filters distrust a date in the future.
 pub(super) fn date_header_delay(reads: &Reads, lease: &Lease) -> Duration {
     let (_, row) = reads.expiry_and_facts(lease, None);
     let delay = Duration::from_secs(row.delay_seconds.into());

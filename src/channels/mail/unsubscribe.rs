@@ -67,9 +67,9 @@ impl std::fmt::Debug for Unsubscribe {
     }
 }
 
-/// Returns a router that serves `/{token}`. Mount it at the path that [`Pages`](crate::channels::mail::links::Pages) uses for its
-/// unsubscribe links. The pages need no session and neither read nor set cookies. If the host protects itself against
-/// cross-site requests, exempt this path.
+/// Returns a router that serves `/{token}`. Mount it at the path that [`Pages`](crate::channels::mail::links::Pages)
+/// uses for its unsubscribe links. The pages need no session and neither read nor set cookies. If the host protects
+/// itself against cross-site requests, exempt this path.
 pub fn router(unsubscribe: Unsubscribe) -> Router {
     Router::new()
         .route("/{token}", get(show_form).post(opt_out))

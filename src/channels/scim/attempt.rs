@@ -131,8 +131,8 @@ impl ScimSender {
             is_revocation: false,
             is_sending_revocation: false,
         };
-        // End the attempt before the engine does. The observations so far are then written, so that a slow destination is
-        // brought up to date over several attempts.
+        // End the attempt before the engine does. The observations so far are then written, so that a slow destination
+        // is brought up to date over several attempts.
         let timeout = self.client.total_timeout() * 8 / 10;
         let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, lease, running).await;
         let outcome = match outcome {

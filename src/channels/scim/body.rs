@@ -1,5 +1,5 @@
-//! Reads the body of a response part by part. It keeps the few attributes that matter and skips all others, so a group's
-//! members cost no memory unless the caller asks for them.
+//! Reads the body of a response part by part. It keeps the few attributes that matter and skips all others, so a
+//! group's members cost no memory unless the caller asks for them.
 
 use chrono::{DateTime, Utc};
 use json_event_parser::{JsonEvent, LowLevelJsonParser};

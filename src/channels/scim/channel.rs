@@ -37,8 +37,8 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 
 /// The channel `scim`. Deliveries are in order for each account and group at each destination, and fail after 24 h.
 ///
-/// A change that a destination refuses holds back later changes of the same account or group until an operator retries or
-/// cancels it. It holds back nothing else. A refused change that takes access away holds back nothing at all.
+/// A change that a destination refuses holds back later changes of the same account or group until an operator retries
+/// or cancels it. It holds back nothing else. A refused change that takes access away holds back nothing at all.
 pub struct Scim {
     pub(super) directory: Arc<dyn ProvisioningDirectory>,
     pub(super) sender: Option<Arc<ScimSender>>,
@@ -55,17 +55,18 @@ impl std::fmt::Debug for Scim {
 impl Scim {
     /// Past this age a delivery fails unsent.
     pub const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
-    /// The fewest slots of each of the channel's two senders. A new destination gets all accounts at once, and most take
-    /// some time for each.
+    /// The fewest slots of each of the channel's two senders. A new destination gets all accounts at once, and most
+    /// take some time for each.
     pub const LEAST_SLOTS_PER_SENDER: NonZeroUsize = const { NonZeroUsize::new(16).unwrap() };
 
-    /// Sends with `client`, whose total timeout is the engine's send timeout; `secrets` has what destinations are shown for
-    /// authorization.
+    /// Sends with `client`, whose total timeout is the engine's send timeout; `secrets` has what destinations are shown
+    /// for authorization.
     pub fn new(directory: Arc<dyn ProvisioningDirectory>, client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
         Self { sender: Some(Arc::new(ScimSender::new(client, secrets))), ..Self::recording(directory) }
     }
 
-    /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another replica.
+    /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another
+    /// replica.
     pub fn recording(directory: Arc<dyn ProvisioningDirectory>) -> Self {
         Self { directory, sender: None, linking_by_name: Vec::new(), limits: Limits::default() }
     }

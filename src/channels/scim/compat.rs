@@ -26,8 +26,8 @@ pub async fn pause_destination(
     }
 }
 
-/// [Removes](receivers::remove) a destination in the name of `host`. False if there is no such destination. Accounts and
-/// groups that it has already stay there.
+/// [Removes](receivers::remove) a destination in the name of `host`. False if there is no such destination. Accounts
+/// and groups that it has already stay there.
 ///
 /// # Errors
 /// The database.

@@ -68,8 +68,8 @@ pub(super) enum NameHolder {
 }
 
 impl Provisioner<'_> {
-    /// Finds the cause of a 409 `response` in the name or the addresses, and removes it if it can. Returns a resource to adopt,
-    /// or `None` if the request is worth repeating once. `link` is that of the resource, if it exists.
+    /// Finds the cause of a 409 `response` in the name or the addresses, and removes it if it can. Returns a resource
+    /// to adopt, or `None` if the request is worth repeating once. `link` is that of the resource, if it exists.
     pub(super) async fn resolve_conflict(
         &mut self,
         content: &DesiredResource,
@@ -182,8 +182,8 @@ impl Provisioner<'_> {
         is_created || content.ownership(theirs, &found.emails, shares_name, self.links_by_name) == Ownership::Own
     }
 
-    /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the resource
-    /// still has, the resource takes a temporary one.
+    /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the
+    /// resource still has, the resource takes a temporary one.
     async fn defer_for_holder(
         &mut self,
         unique: UniqueAttribute,
@@ -207,8 +207,8 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Gives a subject a temporary name or address. This breaks a circle: the subject is already on its way to a new one,
-    /// which another subject holds.
+    /// Gives a subject a temporary name or address. This breaks a circle: the subject is already on its way to a new
+    /// one, which another subject holds.
     async fn write_placeholder(&mut self, unique: UniqueAttribute, subject: Subject) -> StepResult<()> {
         let (Some(content), Some(link)) = self.read_state(subject).await? else { return Ok(()) };
         let mut content = unique.with_placeholder(content);

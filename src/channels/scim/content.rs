@@ -119,10 +119,9 @@ impl DesiredResource {
         self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Decides for deliveries and comparisons whether a resource with the subject's `externalId` or name is the subject's.
-    /// `theirs` is its `externalId`.
-    /// A name that several resources have proves nothing. Anyone may take a free handle, so an account needs a verified
-    /// address too, unless the operator links by name.
+    /// Decides for deliveries and comparisons whether a resource with the subject's `externalId` or name is the
+    /// subject's. `theirs` is its `externalId`. A name that several resources have proves nothing. Anyone may take a
+    /// free handle, so an account needs a verified address too, unless the operator links by name.
     pub(super) fn ownership(
         &self,
         theirs: Option<&str>,

@@ -1,4 +1,5 @@
-//! Dirty marks on a link: the parts of a resource that may differ at the destination. The columns are called `doubted_*`.
+//! Dirty marks on a link: the parts of a resource that may differ at the destination. The columns are called
+//! `doubted_*`.
 //!
 //! An attempt writes its whole link when it ends, so it would overwrite a correction that was made meanwhile. Others
 //! therefore only append marks, and an attempt removes as many as it has read. A mark does not say what is right. The

@@ -7,8 +7,8 @@ use super::body::normalize_number;
 /// Ends a path and a value.
 const TERMINATOR: char = '\0';
 
-/// Each single value with its path, such as `name.givenname`. Lists add nothing to a path, so the values of a list share
-/// one. It is one text, because a destination may put all its users on one page.
+/// Each single value with its path, such as `name.givenname`. Lists add nothing to a path, so the values of a list
+/// share one. It is one text, because a destination may put all its users on one page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct FlatAttributes(String);
 
@@ -36,8 +36,8 @@ impl FlatAttributes {
         }
     }
 
-    /// Adds a value, and returns the bytes that it takes. An empty text counts as no value. Names have no case (RFC 7643
-    /// 2.1), and some destinations write booleans as `"True"`.
+    /// Adds a value, and returns the bytes that it takes. An empty text counts as no value. Names have no case (RFC
+    /// 7643 2.1), and some destinations write booleans as `"True"`.
     pub(super) fn add(&mut self, path: &[impl AsRef<str>], text: &str) -> usize {
         let before = self.0.len();
         if !text.is_empty() {

@@ -56,7 +56,8 @@ pub(super) async fn refresh_groups(
         let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
         subjects.extend(subjects_by_remote_id(connection, id, "user", &lost).await?.into_values().flatten());
         mark_all_dirty(connection, id, &subjects).await?;
-        // The user may exist at the destination after all. With this mark, the delivery sends the user's groups in either case.
+        // The user may exist at the destination after all. With this mark, the delivery sends the user's groups in
+        // either case.
         for user in &subjects {
             mark_dirty(connection, id, *user, &[ACTIVE_ATTRIBUTE.to_owned()], &RemoteIds::default()).await?;
         }

@@ -16,8 +16,8 @@ use super::revocation::Progress;
 use super::subject::Subject;
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 
-/// The attributes that identify a resource. These digests outlast an invalidation, because a comparison must still recognize
-/// the resource while a change of them waits for a retry.
+/// The attributes that identify a resource. These digests outlast an invalidation, because a comparison must still
+/// recognize the resource while a change of them waits for a retry.
 const IDENTIFYING_ATTRIBUTES: [&str; 4] = [EXTERNAL_ID_ATTRIBUTE, "userName", "displayName", EMAILS_ATTRIBUTE];
 /// Precedes a digest that is no longer valid. No value has such a digest, so every release sends the attribute again.
 const INVALID_DIGEST_PREFIX: char = '?';
@@ -315,8 +315,8 @@ pub(super) async fn insert_if_absent(
     Ok(inserted.rows_affected() == 1)
 }
 
-/// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now. With a
-/// `lease`, it does so only while that holds its delivery. Returns whether it did.
+/// Deletes the link to a resource that the destination has lost, unless an attempt has linked another one by now. With
+/// a `lease`, it does so only while that holds its delivery. Returns whether it did.
 pub(super) async fn delete_link(
     connection: &mut PgConnection,
     destination: DestinationId,
@@ -358,8 +358,8 @@ pub(super) enum RemoteObservation {
 /// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
 /// disk: the outcome does, and follows in the log. `handled` counts the dirty marks that the observations resolve.
 ///
-/// Only the subjects in `newly_linked` get a new link. The link of another one may have been deleted during the attempt, because its
-/// id is someone else's now, and must not come back.
+/// Only the subjects in `newly_linked` get a new link. The link of another one may have been deleted during the
+/// attempt, because its id is someone else's now, and must not come back.
 pub(super) async fn store_observations(
     connection: &mut PgConnection,
     lease: &Lease,
@@ -368,8 +368,8 @@ pub(super) async fn store_observations(
     newly_linked: &[Subject],
     handled: HandledMarkCounts,
 ) -> Result<(), sqlx::Error> {
-    // Each statement checks that the claim token `$2` still holds the delivery `$1`. `set_config` turns off the wait for the
-    // disk, for that statement alone.
+    // Each statement checks that the claim token `$2` still holds the delivery `$1`. `set_config` turns off the wait
+    // for the disk, for that statement alone.
     let fenced = |statement: &'static str| {
         sqlx::query(statement).bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination)
     };

@@ -99,8 +99,8 @@ impl MemberBatches {
         self.refused.extend(self.in_flight.drain(..).filter(|_| !is_done));
     }
 
-    /// The members that the destination has now, and the users whose membership is uncertain. A request without a response
-    /// may have been carried out.
+    /// The members that the destination has now, and the users whose membership is uncertain. A request without a
+    /// response may have been carried out.
     fn current_state(&self) -> (RemoteIds, RemoteIds) {
         let refused: RemoteIds = self.refused.iter().map(String::as_str).collect();
         let done = self.ids.filter(|id| id <= self.cursor.as_str() && !refused.contains(id));
@@ -121,8 +121,8 @@ impl Provisioner<'_> {
         self.member_sync = Some(MemberBatches::new(update.content.subject, &update.link, change, ids, size));
     }
 
-    /// Sends the next members, in smaller requests if the destination refuses a large one. Returns the first of them and
-    /// the response, or `None` after the last. Call [`Self::finish_batch`] before the next.
+    /// Sends the next members, in smaller requests if the destination refuses a large one. Returns the first of them
+    /// and the response, or `None` after the last. Call [`Self::finish_batch`] before the next.
     pub(super) async fn send_next_batch(&mut self, update: &mut Update) -> StepResult<Option<(String, ScimResponse)>> {
         loop {
             let Some(batches) = self.member_sync.as_mut() else { return Ok(None) };
@@ -145,7 +145,8 @@ impl Provisioner<'_> {
                 update.link.etag = response.etag();
                 self.member_sync.iter_mut().for_each(|batches| batches.is_patch_known = true);
             } else if is_refused {
-                // A refused member explains the refusals of larger requests, so later attempts need not keep them small.
+                // A refused member explains the refusals of larger requests, so later attempts need not keep them
+                // small.
                 self.peer.update_quirks(DestinationQuirks::reset_member_limits);
             }
             return Ok(Some((ids.swap_remove(0), response)));
@@ -164,7 +165,8 @@ impl Provisioner<'_> {
         self.save_member_progress(Some(&mut update.link));
     }
 
-    /// Notes the members that the destination has after a change, also an interrupted one, and sets them in `current_link`.
+    /// Notes the members that the destination has after a change, also an interrupted one, and sets them in
+    /// `current_link`.
     pub(super) fn save_member_progress(&mut self, current_link: Option<&mut ResourceLink>) {
         let Some(batches) = self.member_sync.take() else { return };
         let state = batches.current_state();

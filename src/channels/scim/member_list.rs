@@ -1,7 +1,7 @@
 //! Reads the members that a group has at a destination.
 //!
-//! Most destinations show them in the group. Others, such as AWS IAM Identity Center, show every group as empty, and can
-//! search for the users of a group.
+//! Most destinations show them in the group. Others, such as AWS IAM Identity Center, show every group as empty, and
+//! can search for the users of a group.
 
 use postrider_actors::{Outcome, Reason};
 use uuid::Uuid;

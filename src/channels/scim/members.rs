@@ -117,7 +117,8 @@ impl Provisioner<'_> {
         Ok(true)
     }
 
-    /// Looks for changes that an earlier attempt has made without noting them. Returns whether the group shows any members.
+    /// Looks for changes that an earlier attempt has made without noting them. Returns whether the group shows any
+    /// members.
     async fn find_unnoted_changes(&mut self, update: &mut Update) -> StepResult<bool> {
         self.peer.allow_time_for_proof();
         let Update { content, link, .. } = update;
@@ -195,8 +196,8 @@ impl Provisioner<'_> {
         refusal.map_or(Ok(()), Err)
     }
 
-    /// Judges the `response` to an addition. The status of a refusal does not say whether it is about the request or the
-    /// user `id`, so the destination is asked what it has. The group's members are read once, into `shown`.
+    /// Judges the `response` to an addition. The status of a refusal does not say whether it is about the request or
+    /// the user `id`, so the destination is asked what it has. The group's members are read once, into `shown`.
     async fn judge_joining(
         &mut self,
         update: &Update,

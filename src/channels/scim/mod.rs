@@ -7,7 +7,8 @@
 //! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
 //! differs. A [comparison](Scim::compare) reads the destination, and marks the wrong links dirty.
 //!
-//! Accounts and groups belong to the host: see [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
+//! Accounts and groups belong to the host: see
+//! [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
 
 /// The examples of the manual are compiled with the documentation's tests.
 #[cfg(doctest)]

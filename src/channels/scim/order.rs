@@ -23,8 +23,8 @@ pub struct ScimPayload {
     pub subject: Subject,
 }
 
-/// A [`ScimPayload`] as it is stored. `postrider.remove_account` and `remove_group` add the host's own id, which no table
-/// has afterwards.
+/// A [`ScimPayload`] as it is stored. `postrider.remove_account` and `remove_group` add the host's own id, which no
+/// table has afterwards.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredPayload {

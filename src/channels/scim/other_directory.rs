@@ -15,7 +15,8 @@ use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 use crate::model::directory::DirectoryTables;
 use crate::queue::Reads;
 
-/// Whether another process must send the delivery. `is_wanted` says that `directory` has `subject` for this destination.
+/// Whether another process must send the delivery. `is_wanted` says that `directory` has `subject` for this
+/// destination.
 pub(super) async fn needs_other_tables(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
@@ -26,7 +27,8 @@ pub(super) async fn needs_other_tables(
     is_wanted: bool,
 ) -> Result<bool, sqlx::Error> {
     if directory.reads_reference_tables() {
-        // `scim sync` records deliveries without the mark for the host's accounts. Only the host can look into both tables.
+        // `scim sync` records deliveries without the mark for the host's accounts. Only the host can look into both
+        // tables.
         if !is_wanted && reads.is_served_by_host(&lease.delivery.channel) {
             return Ok(true);
         }
@@ -54,7 +56,8 @@ pub(super) async fn needs_other_tables(
     Ok(is_in_reference && !has_subject(connection, directory, subject.id()).await?)
 }
 
-/// The host's deliveries among `deliveries` whose subjects `directory` does not know. A comparison with it cannot replace them.
+/// The host's deliveries among `deliveries` whose subjects `directory` does not know. A comparison with it cannot
+/// replace them.
 pub(super) async fn filter_unknown_subjects(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,

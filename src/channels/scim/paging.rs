@@ -60,8 +60,8 @@ impl PagingState {
         self.listed == 0 && self.cursor.is_none()
     }
 
-    /// Reads the next page of the resources of `kind` that match `filter`. Returns those that are not `known` from earlier
-    /// pages, each with its id.
+    /// Reads the next page of the resources of `kind` that match `filter`. Returns those that are not `known` from
+    /// earlier pages, each with its id.
     pub(super) async fn next_page(
         &mut self,
         peer: &ScimPeer<'_>,

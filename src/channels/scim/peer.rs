@@ -31,8 +31,8 @@ pub(super) const NOT_SCIM_RETRY: Outcome = Outcome::retry(Reason::declared(&NOT_
 /// The number of resources to ask for with each page of a list, and the most pages to read.
 const PAGE_SIZE_AND_MAX_PAGES: (u32, u32) = (200, 50);
 
-/// The endpoints and queries that can show that a destination is running. One is not enough, because some destinations answer 404 for
-/// an empty list, and some have no configuration.
+/// The endpoints and queries that can show that a destination is running. One is not enough, because some destinations
+/// answer 404 for an empty list, and some have no configuration.
 const LIVENESS_PROBES: [(&str, Option<&str>); 3] = [
     ("Users", Some("count=1")),
     ("ServiceProviderConfig", None),
@@ -53,8 +53,8 @@ pub(super) struct ScimPeer<'a> {
     pub(super) needed_proof: Arc<AtomicBool>,
     /// The id of the resource whose 404 the last request has proven.
     pub(super) proven_missing: Mutex<Option<String>>,
-    /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt, because
-    /// many refusals have a remedy within the attempt.
+    /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt,
+    /// because many refusals have a remedy within the attempt.
     pub(super) retries: Mutex<Vec<Outcome>>,
 }
 
@@ -215,8 +215,8 @@ impl ScimPeer<'_> {
         Err(Outcome::failed(Reason::declared(&UNCONFIRMED_DELETION)))
     }
 
-    /// Looks for a resource in the response to a query (RFC 7644 3.4.2). A 404 means that there is none. Some destinations
-    /// return other resources too, and some return the resources without a list around them.
+    /// Looks for a resource in the response to a query (RFC 7644 3.4.2). A 404 means that there is none. Some
+    /// destinations return other resources too, and some return the resources without a list around them.
     async fn search(
         &self,
         subject: Subject,
@@ -260,8 +260,8 @@ impl ScimPeer<'_> {
         }
     }
 
-    /// Checks that the URL leads to SCIM and that the authorization works. Unlike the service's configuration, a list of
-    /// users needs authorization everywhere.
+    /// Checks that the URL leads to SCIM and that the authorization works. Unlike the service's configuration, a list
+    /// of users needs authorization everywhere.
     pub(super) async fn test(&self) -> Result<(), Outcome> {
         let response = self.query(Subject::ANY_USER, "count=1", BodySelection::Nothing).await?;
 
@@ -279,8 +279,8 @@ impl ScimPeer<'_> {
     /// Like [`Self::write`], but makes sure that a success is the destination's own.
     ///
     /// A proxy that has lost its route sends an empty 200 or a web page to every request. Some destinations confirm a
-    /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the change
-    /// is sent again, unless the destination is known to confirm like this.
+    /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the
+    /// change is sent again, unless the destination is known to confirm like this.
     pub(super) async fn write_with_proof(
         &self,
         method: Method,
@@ -313,16 +313,17 @@ impl ScimPeer<'_> {
         self.needed_proof.store(true, Ordering::Relaxed);
     }
 
-    /// Lets a 404 to the next read of this resource stand without proof, because the destination has confirmed its deletion.
+    /// Lets a 404 to the next read of this resource stand without proof, because the destination has confirmed its
+    /// deletion.
     pub(super) fn expect_missing(&self, id: &str) {
         *self.proven_missing.locked() = Some(id.to_owned());
     }
 
     /// Sends a request. A 404 is returned only if it is the destination's own, so callers may act on it.
     ///
-    /// A proxy may answer 404 to everything while the destination restarts. So the destination must answer another request,
-    /// and then give the 404 again, because it may have come back in between. That proof also covers a GET of the same resource
-    /// which follows at once. A second proof would exceed a low rate limit in every attempt.
+    /// A proxy may answer 404 to everything while the destination restarts. So the destination must answer another
+    /// request, and then give the 404 again, because it may have come back in between. That proof also covers a GET of
+    /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     async fn send(
         &self,
         method: Method,
@@ -350,8 +351,8 @@ impl ScimPeer<'_> {
         Ok(response)
     }
 
-    /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM list
-    /// and a refusal of the query as unsupported all count.
+    /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM
+    /// list and a refusal of the query as unsupported all count.
     pub(super) async fn is_alive(&self) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
             let response = self.exchange(Method::GET, &[endpoint], query, None, None, BodySelection::Nothing).await?;

@@ -59,7 +59,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) observations: Vec<RemoteObservation>,
     /// Subjects that this attempt has started on. Each is brought up to date only once.
     pub(super) visited: Vec<Subject>,
-    /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from there.
+    /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from
+    /// there.
     pub(super) has_progressed: bool,
     /// The change of a group's members that is being sent.
     pub(super) member_sync: Option<MemberBatches>,

@@ -58,7 +58,8 @@ impl ScimResponse {
         body.resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)).then_some(body)
     }
 
-    /// The members of the group with this id. An empty list proves nothing, because some destinations never show members.
+    /// The members of the group with this id. An empty list proves nothing, because some destinations never show
+    /// members.
     pub(super) fn shown_members(&self, id: &str) -> Option<RemoteIds> {
         self.resource_with_id(id).filter(|body| !body.members.is_empty()).map(|body| body.members.clone().into())
     }

@@ -1,6 +1,6 @@
-//! A change for one subject would reach another if both were linked to the same remote id. So a new link deletes the others to
-//! its id. No unique index enforces that, because earlier releases have stored such links, and still do during an upgrade. An
-//! attempt that meets them asks the destination whose resource it is.
+//! A change for one subject would reach another if both were linked to the same remote id. So a new link deletes the
+//! others to its id. No unique index enforces that, because earlier releases have stored such links, and still do
+//! during an upgrade. An attempt that meets them asks the destination whose resource it is.
 //!
 //! If nothing shows whose it is, the link is kept in doubt, with the dirty mark `id`. Each attempt then reads the
 //! resource again, and fails without a change until it finds a proof. A revocation that fails so names who may still

@@ -62,7 +62,8 @@ pub enum SynchroniseError {
 /// that takes access away, until the new delivery has a result.
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
-/// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare) does.
+/// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare)
+/// does.
 ///
 /// Each page is a transaction of its own. If the synchronisation is interrupted, nothing is lost; run it again.
 ///
@@ -134,7 +135,8 @@ pub(super) async fn synchronise_except(
                 subjects.extend(differs.then_some(subject));
                 done.compared += u64::from(differs || source != SubjectSource::Gone);
             }
-            // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a login.
+            // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a
+            // login.
             for subjects in subjects.chunks(if source == SubjectSource::Groups { 1 } else { usize::MAX }) {
                 done.recorded += subjects.len() as u64;
                 replaced.extend(subjects.iter().map(|subject| subject.id()));

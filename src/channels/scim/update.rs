@@ -92,7 +92,8 @@ impl Provisioner<'_> {
             update.puts_members = false;
         }
 
-        // The attributes go last, because a PUT of them carries the joiners too. Some destinations would list those twice.
+        // The attributes go last, because a PUT of them carries the joiners too. Some destinations would list those
+        // twice.
         let members = match self.update_members(update).await {
             Err(outcome) if update.is_gone => return Err(outcome),
             Err(retry @ Outcome::Retry { .. }) if retry != NO_TARGET_RETRY && !is_refusal(retry) => return Err(retry),

@@ -11,8 +11,8 @@ use crate::model::error_kinds::UNSENDABLE_REQUEST;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply};
 
-/// One attempt to send a [`SimpleMessage`](super::SimpleMessage). [`judge_provider`](super::judge_provider) turns the result of a
-/// request into the outcome.
+/// One attempt to send a [`SimpleMessage`](super::SimpleMessage). [`judge_provider`](super::judge_provider) turns the
+/// result of a request into the outcome.
 ///
 /// ```
 /// use postrider::channels::simple::{Attempt, Outcome, judge_provider};
@@ -30,7 +30,8 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// The delivery's id, which is the same in every attempt. Pass it to the provider, so that the provider can ignore a repeat.
+    /// The delivery's id, which is the same in every attempt. Pass it to the provider, so that the provider can ignore
+    /// a repeat.
     pub fn id(&self) -> DeliveryId {
         self.id
     }

@@ -12,8 +12,8 @@ use crate::model::policy::ChannelPolicy;
 
 /// The message of a [simple channel](super). `send` and `statement` take it as they take a [`Mail`](crate::Mail).
 ///
-/// The whole value is stored as JSON, and sealed if there is a seal key. The results of the methods are stored in clear.
-/// Messages can wait across a deployment, so give a new field `#[serde(default)]`.
+/// The whole value is stored as JSON, and sealed if there is a seal key. The results of the methods are stored in
+/// clear. Messages can wait across a deployment, so give a new field `#[serde(default)]`.
 ///
 /// ```
 /// use std::time::Duration;
@@ -38,11 +38,12 @@ use crate::model::policy::ChannelPolicy;
 /// }
 /// ```
 pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
-    /// The channel's [name](ChannelName) in rows, metrics and the command line. Each type needs its own, and none may have the name
-    /// of a built-in channel.
+    /// The channel's [name](ChannelName) in rows, metrics and the command line. Each type needs its own, and none may
+    /// have the name of a built-in channel.
     const CHANNEL: &'static str;
 
-    /// The id of the account that the message is about. It becomes the subject, by which `postrider.erase` finds the message.
+    /// The id of the account that the message is about. It becomes the subject, by which `postrider.erase` finds the
+    /// message.
     fn account(&self) -> Option<String> {
         None
     }
@@ -52,19 +53,20 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
         None
     }
 
-    /// Messages with the same key are sent one at a time, in commit order. A failed or expired one blocks its key until an operator
-    /// retries or cancels it.
+    /// Messages with the same key are sent one at a time, in commit order. A failed or expired one blocks its key until
+    /// an operator retries or cancels it.
     fn ordering_key(&self) -> Option<String> {
         None
     }
 
-    /// The message cancels the waiting ones with the same key and [account](Self::account), so an old code does not arrive after
-    /// a new one. `send` refuses such a message if it has no account, or has an ordering key.
+    /// The message cancels the waiting ones with the same key and [account](Self::account), so an old code does not
+    /// arrive after a new one. `send` refuses such a message if it has no account, or has an ordering key.
     fn replacement_key(&self) -> Option<String> {
         None
     }
 
-    /// Changes the channel's rules, except its name. `default` has a maximum age of a day, and 16 attempts at once in each process.
+    /// Changes the channel's rules, except its name. `default` has a maximum age of a day, and 16 attempts at once in
+    /// each process.
     fn policy(default: ChannelPolicy) -> ChannelPolicy {
         default
     }

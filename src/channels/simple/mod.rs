@@ -28,8 +28,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! The guide is `docs/channels.md`. Implement [`Channel`](crate::Channel) instead if one event causes several deliveries, or if an
-//! outcome must change your tables.
+//! The guide is `docs/channels.md`. Implement [`Channel`](crate::Channel) instead if one event causes several
+//! deliveries, or if an outcome must change your tables.
 
 // Without the feature `embed`, a host can only record these messages.
 #![cfg_attr(not(feature = "embed"), allow(dead_code))]

@@ -6,8 +6,8 @@ use crate::outbound::{Reply, judge};
 
 /// Like [`outbound::judge`](judge()), but also retries 401, 402, 403 and 409.
 ///
-/// Providers report a rotated key, an empty balance or a suspended account with 401 to 403. The messages must still be there after
-/// the repair. A 409 means that an earlier request with the same idempotency key is still running.
+/// Providers report a rotated key, an empty balance or a suspended account with 401 to 403. The messages must still be
+/// there after the repair. A 409 means that an earlier request with the same idempotency key is still running.
 pub fn judge_provider(response: &Result<Reply, Reason>) -> Outcome {
     match response {
         Ok(reply) if matches!(reply.status.get(), 401..=403 | 409) => {

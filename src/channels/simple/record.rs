@@ -19,7 +19,8 @@ const ENQUEUE_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_
       from json_to_record($1[1]::json) as m (
                channel text, payload jsonb, account text, ordering_key text, max_age interval)')::pg_catalog.text as result";
 
-/// Only a message with a replacement key calls this function, so a role that may only call `enqueue` can record all others.
+/// Only a message with a replacement key calls this function, so a role that may only call `enqueue` can record all
+/// others.
 const ENQUEUE_REPLACING_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.enqueue_replacing(
                channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,

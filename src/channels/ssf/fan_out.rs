@@ -96,8 +96,8 @@ impl AccountEvent {
     }
 }
 
-/// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it returns
-/// `None` for those of another channel. Events that are not for receivers have no tokens.
+/// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it
+/// returns `None` for those of another channel. Events that are not for receivers have no tokens.
 pub(crate) async fn build_stream_messages(
     directory: &dyn StreamDirectory,
     connection: &mut PgConnection,

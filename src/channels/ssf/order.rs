@@ -1,5 +1,5 @@
-//! The order of pushed tokens: that of commits for each account of a stream, with events about the stream itself in their
-//! place among all others.
+//! The order of pushed tokens: that of commits for each account of a stream, with events about the stream itself in
+//! their place among all others.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ const MAX_ATTEMPT_DURATION: Duration = Duration::from_secs(15);
 const PAUSED_REASONS: &[Reason] = &[Reason::ReceiverPaused];
 const PAUSED_OR_EARLY_REASONS: &[Reason] = &[Reason::ReceiverPaused, Reason::declared(&EARLIER_EVENT)];
 
-/// The deliveries of an event's tokens. Those about an account share an ordering key with earlier ones about it, also with
-/// those that `postrider.tell_streams` records.
+/// The deliveries of an event's tokens. Those about an account share an ordering key with earlier ones about it, also
+/// with those that `postrider.tell_streams` records.
 pub(crate) async fn build_ordered_deliveries(
     connection: &mut PgConnection,
     messages: &[StreamMessage],
@@ -47,8 +47,8 @@ pub(crate) async fn build_ordered_deliveries(
     messages.iter().zip(keys).map(|(message, key)| Ok(message.to_delivery()?.ordered_by(key)?)).collect()
 }
 
-/// Decides whether a delivery must wait or end, because of its stream's status or of earlier events. Returns `None` if it
-/// can be sent now.
+/// Decides whether a delivery must wait or end, because of its stream's status or of earlier events. Returns `None` if
+/// it can be sent now.
 pub(crate) async fn defer_or_cancel_if_blocked(
     connection: &mut PgConnection,
     lease: &Lease,
@@ -92,8 +92,8 @@ pub(crate) async fn defer_or_cancel_if_blocked(
     Ok(Some(Attempted { outcome, effect }))
 }
 
-/// Adds its effect on the order to the outcome of a send. The end of a stream event wakes the deliveries that waited for it.
-/// A refusal ends only its own event, because the account's later revocations must still arrive.
+/// Adds its effect on the order to the outcome of a send. The end of a stream event wakes the deliveries that waited
+/// for it. A refusal ends only its own event, because the account's later revocations must still arrive.
 pub(crate) fn with_ordering_effect(lease: &Lease, set: &StoredSetPayload, outcome: Outcome) -> Attempted<Effect> {
     let id = lease.delivery.id;
     let effect = match outcome {
@@ -109,8 +109,8 @@ pub(crate) fn with_ordering_effect(lease: &Lease, set: &StoredSetPayload, outcom
     Attempted { outcome, effect }
 }
 
-/// The wait before a deferred delivery looks at its stream again. It grows with the delivery's age, so that many deliveries
-/// can wait for long at little cost.
+/// The wait before a deferred delivery looks at its stream again. It grows with the delivery's age, so that many
+/// deliveries can wait for long at little cost.
 fn recheck_delay(lease: &Lease, min: Duration, max: Duration) -> Duration {
     (lease.age / 4).clamp(min, max)
 }

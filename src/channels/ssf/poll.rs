@@ -66,8 +66,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The most requests of one stream that wait at a time. Further ones are answered at once.
 const MAX_LONG_POLLS_PER_STREAM: usize = 4;
 
-/// Stands for the secret of a stream whose receiver polls with its access token. No store resolves it, so an older release
-/// hands nothing out.
+/// Stands for the secret of a stream whose receiver polls with its access token. No store resolves it, so an older
+/// release hands nothing out.
 pub(super) const ACCESS_TOKEN_SENTINEL: &str = "receiver:token";
 
 /// The settings and state of the endpoint. Needs the feature `http`.

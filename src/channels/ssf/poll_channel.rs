@@ -24,8 +24,8 @@ const DELAY_UNTIL_EXPIRY: Duration = Duration::from_secs(3650 * 86_400);
 
 /// The channel: handed out in the order of recording, MAX_AGE 24 h.
 ///
-/// Nothing is sent. A delivery is not due before its MAX_AGE, so that no claim comes upon it while it waits to be fetched;
-/// one that was not fetched then fails, like any delivery that is too old.
+/// Nothing is sent. A delivery is not due before its MAX_AGE, so that no claim comes upon it while it waits to be
+/// fetched; one that was not fetched then fails, like any delivery that is too old.
 pub struct SsfPoll {
     directory: Arc<dyn StreamDirectory>,
 }

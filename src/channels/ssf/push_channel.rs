@@ -41,8 +41,9 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 /// Pushes tokens in order for each account of a stream. A token fails after 24 h.
 ///
-/// A token that the receiver refuses stays failed, and holds back nothing. One that expires holds back later ones about the
-/// same account until an operator retries or cancels it. An event about the stream itself follows all earlier events, and later ones follow it.
+/// A token that the receiver refuses stays failed, and holds back nothing. One that expires holds back later ones about
+/// the same account until an operator retries or cancels it. An event about the stream itself follows all earlier
+/// events, and later ones follow it.
 pub struct SsfPush {
     directory: Arc<dyn StreamDirectory>,
     sender: Option<Arc<PushSender>>,
@@ -90,7 +91,8 @@ impl SsfPush {
         }
     }
 
-    /// For a process that records events and sends none. If it claims a delivery anyway, it defers it for another replica.
+    /// For a process that records events and sends none. If it claims a delivery anyway, it defers it for another
+    /// replica.
     pub fn recording(directory: Arc<dyn StreamDirectory>) -> Self {
         Self { directory, sender: None, limits: Limits::default(), stream_key: None }
     }
@@ -158,8 +160,8 @@ fn push_destination(delivery: &StreamDelivery) -> Option<&str> {
     }
 }
 
-/// Whether `destination` may get the stream's secret. A delivery keeps its URL when the stream moves, but the secret may be
-/// the new server's.
+/// Whether `destination` may get the stream's secret. A delivery keeps its URL when the stream moves, but the secret
+/// may be the new server's.
 fn is_registered_origin(stream: &EventStream, destination: &Destination) -> bool {
     push_destination(&stream.delivery)
         .and_then(origin_of)
@@ -208,8 +210,8 @@ impl PushTransport {
         }
     }
 
-    /// Reads the stream and the delivery's position in it, and releases the connection before anything is sent. An owner that
-    /// is not an id has no stream.
+    /// Reads the stream and the delivery's position in it, and releases the connection before anything is sent. An
+    /// owner that is not an id has no stream.
     async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, QueueError> {
         let removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };

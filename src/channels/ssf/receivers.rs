@@ -26,8 +26,8 @@ use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 
 /// The streams of security events. The test message is a verification event.
 ///
-/// A hold is invisible to the receiver. A stream's [status](crate::identity::set_stream_status) is part of the protocol,
-/// and the receiver is told of it.
+/// A hold is invisible to the receiver. A stream's [status](crate::identity::set_stream_status) is part of the
+/// protocol, and the receiver is told of it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Streams;
 

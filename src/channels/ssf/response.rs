@@ -17,9 +17,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const KEY_ROTATION_RETRY_WINDOW: Duration = Duration::from_secs(3600);
 const MIN_KEY_ROTATION_ATTEMPTS: u32 = 8;
 
-/// Judges a response like every HTTP channel, with two exceptions: for a 400, the registered error code is recorded, and
-/// a refusal of the key or the authorization is retried for a while before it fails. The statuses that the operator has named
-/// are always retried.
+/// Judges a response like every HTTP channel, with two exceptions: for a 400, the registered error code is recorded,
+/// and a refusal of the key or the authorization is retried for a while before it fails. The statuses that the operator
+/// has named are always retried.
 pub(crate) async fn classify_push_response(
     client: &HttpsClient,
     response: Result<Reply, Reason>,

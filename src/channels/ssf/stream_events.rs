@@ -1,9 +1,9 @@
 //! Keeps security events about a stream in their place among the events about accounts.
 //!
-//! Events about one account share an ordering key, and those about different accounts go out side by side. An event about
-//! the stream itself has no key, and the same owner and subject. It waits for the owner's earlier deliveries, and later ones
-//! wait for it. Earlier means recorded earlier by the database's clock. Neither waits for long, so that one delivery that
-//! its receiver never accepts cannot stop the stream.
+//! Events about one account share an ordering key, and those about different accounts go out side by side. An event
+//! about the stream itself has no key, and the same owner and subject. It waits for the owner's earlier deliveries, and
+//! later ones wait for it. Earlier means recorded earlier by the database's clock. Neither waits for long, so that one
+//! delivery that its receiver never accepts cannot stop the stream.
 //!
 //! Each attempt asks here first, and defers its delivery if it is too early. The end of a stream event wakes the
 //! deliveries that waited for it.
@@ -19,8 +19,8 @@ use crate::queue::{Effect, interval, make_deferred_due};
 /// The most deliveries that one call wakes. The others look at the stream again by themselves.
 const MAX_DELIVERIES_PER_WAKE: i64 = 2000;
 
-/// How long a status event holds up later events, counted from its recording. It waits half as long for earlier events. It
-/// should be in its place even if the receiver was away for some minutes.
+/// How long a status event holds up later events, counted from its recording. It waits half as long for earlier events.
+/// It should be in its place even if the receiver was away for some minutes.
 pub(super) const STATUS_EVENT_BLOCKING_WINDOW: Duration = Duration::from_secs(600);
 /// How long any other event about the stream holds up later events. A verification only shows that the stream works.
 pub(super) const OTHER_EVENT_BLOCKING_WINDOW: Duration = Duration::from_secs(10);

@@ -55,7 +55,8 @@ impl Subject {
         }
     }
 
-    /// The subject as the first drafts of Shared Signals had it: an object without `format`, and a member for each part.
+    /// The subject as the first drafts of Shared Signals had it: an object without `format`, and a member for each
+    /// part.
     pub(crate) fn to_legacy_json(&self, issuer: &str) -> Value {
         match self {
             Self::User(user) => json!({ "user": user.to_json(issuer) }),

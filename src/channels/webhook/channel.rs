@@ -34,8 +34,8 @@ const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("webhook-signature"
 /// The status of an endpoint that wants no more messages.
 pub(super) const HTTP_GONE: u16 = 410;
 
-/// The channel. Hosts record its deliveries with [`webhooks::send`](crate::channels::webhook::send) or in SQL. They fail after
-/// a day.
+/// The channel. Hosts record its deliveries with [`webhooks::send`](crate::channels::webhook::send) or in SQL. They
+/// fail after a day.
 pub struct Webhook {
     sender: WebhookSender,
     limits: Limits,
@@ -85,9 +85,9 @@ impl Webhook {
         Self { limits, ..self }
     }
 
-    /// Holds an endpoint that has accepted nothing for this long. It is held sooner if it answers 410, or if it is ordered and
-    /// its oldest message has no attempt left. `None` holds no endpoint. The endpoints of the customer `postrider` get an
-    /// event `endpoint.held`.
+    /// Holds an endpoint that has accepted nothing for this long. It is held sooner if it answers 410, or if it is
+    /// ordered and its oldest message has no attempt left. `None` holds no endpoint. The endpoints of the customer
+    /// `postrider` get an event `endpoint.held`.
     pub fn with_hold_after(mut self, hold_after: Option<Duration>) -> Self {
         self.sender.hold_after = hold_after;
         self

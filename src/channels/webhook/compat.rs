@@ -17,7 +17,8 @@ pub async fn remove_endpoint(connection: &mut PgConnection, id: EndpointId) -> R
     receivers::remove(&Endpoints, connection, &found, &Operator::from_static("host")).await.map(|_| true)
 }
 
-/// Like [`rotate_endpoint_secret`](super::rotate_endpoint_secret), for a caller without the key. Returns the new generation, and records no action.
+/// Like [`rotate_endpoint_secret`](super::rotate_endpoint_secret), for a caller without the key. Returns the new
+/// generation, and records no action.
 ///
 /// # Errors
 /// [`sqlx::Error::InvalidArgument`] if the secret was rotated ten times within a day, or the database failed.

@@ -1,7 +1,7 @@
 //! An endpoint's secrets and headers as its row has them.
 //!
-//! The column `sealed` maps labels to encrypted values. The label is part of the encryption, so a value that is copied to
-//! another endpoint, origin or generation does not open.
+//! The column `sealed` maps labels to encrypted values. The label is part of the encryption, so a value that is copied
+//! to another endpoint, origin or generation does not open.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -65,8 +65,8 @@ impl Credentials {
         self.secrets(key, self.generation)?.into_iter().next().ok_or(UnsealError)
     }
 
-    /// The secrets that sign a message, the newest first. An earlier one that does not open is left out, so that a rotation
-    /// repairs an endpoint whose key is lost.
+    /// The secrets that sign a message, the newest first. An earlier one that does not open is left out, so that a
+    /// rotation repairs an endpoint whose key is lost.
     pub(super) fn signing_secrets(&self, key: &WebhookKey) -> Result<Vec<EndpointSecret>, UnsealError> {
         let mut signers = self.secrets(key, self.generation)?;
         let earlier =

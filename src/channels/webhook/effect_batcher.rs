@@ -1,7 +1,7 @@
 //! Lets many outcomes share one effect.
 //!
-//! Each effect takes a transaction of its own. With a distant database, hundreds of them would outlast their leases. So an effect
-//! collects the items of all outcomes until it first runs.
+//! Each effect takes a transaction of its own. With a distant database, hundreds of them would outlast their leases. So
+//! an effect collects the items of all outcomes until it first runs.
 
 use std::sync::{Arc, Mutex};
 

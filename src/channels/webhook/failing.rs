@@ -18,8 +18,8 @@ const MIN_DELIVERY_AGE_FOR_HOLD: Duration = Duration::from_secs(3600);
 /// The name that a hold shows, and the customer of the endpoints that are told of it.
 pub(crate) const SYSTEM_CUSTOMER: &str = "postrider";
 
-/// One statement records a message for each new hold, and has 2 s for all of them. If another session locks one of these
-/// endpoints or deliveries, all of the holds wait for it.
+/// One statement records a message for each new hold, and has 2 s for all of them. If another session locks one of
+/// these endpoints or deliveries, all of the holds wait for it.
 const HOLD_BATCH_SIZE: usize = 100;
 
 /// The effects of outcomes on their endpoints.
@@ -143,8 +143,8 @@ async fn mark_failing(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Re
     .map(drop)
 }
 
-/// The requests whose outcomes this transaction has written. The others belong to another recording, or have lost their lease, for
-/// example because an operator has moved the delivery to a new URL.
+/// The requests whose outcomes this transaction has written. The others belong to another recording, or have lost their
+/// lease, for example because an operator has moved the delivery to a new URL.
 async fn retain_written_in_transaction(
     transaction: &mut PgConnection,
     mut requests: Vec<HoldRequest>,
@@ -162,8 +162,8 @@ async fn retain_written_in_transaction(
 
 /// Selects the endpoints to hold, and locks them against removal. Nothing would end the hold of a removed endpoint.
 ///
-/// An ordered endpoint is held when its oldest message has failed, because no later attempt could do it: the key is blocked. A
-/// retry that is due just before the maximum age counts too, because it may expire without an attempt.
+/// An ordered endpoint is held when its oldest message has failed, because no later attempt could do it: the key is
+/// blocked. A retry that is due just before the maximum age counts too, because it may expire without an attempt.
 async fn endpoints_to_hold(
     transaction: &mut PgConnection,
     requests: &[HoldRequest],

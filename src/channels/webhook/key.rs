@@ -1,4 +1,5 @@
-//! The webhook key. It derives the secrets of endpoints and seals their headers, so the database holds neither in clear.
+//! The webhook key. It derives the secrets of endpoints and seals their headers, so the database holds neither in
+//! clear.
 
 use std::fmt;
 use std::path::Path;
@@ -43,8 +44,8 @@ impl WebhookKey {
         LinkKey::from_file(path).map(|key| Self::new(&key))
     }
 
-    /// Adds a key, while one replaces the other. The first key seals, and gives the secrets that receivers are shown. All
-    /// keys open sealed values and sign messages.
+    /// Adds a key, while one replaces the other. The first key seals, and gives the secrets that receivers are shown.
+    /// All keys open sealed values and sign messages.
     pub fn and(mut self, other: Self) -> Self {
         self.others.push(other.first);
         self.others.extend(other.others);

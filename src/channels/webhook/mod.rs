@@ -2,8 +2,8 @@
 //!
 //! The host records a [`WebhookEvent`] in its own transaction. The channel [`Webhook`] sends the messages afterwards.
 //!
-//! Customers manage their own endpoints through [`Postrider::customer`](crate::Postrider::customer). The functions here have an
-//! operator's rights, and do not check whose endpoint it is.
+//! Customers manage their own endpoints through [`Postrider::customer`](crate::Postrider::customer). The functions here
+//! have an operator's rights, and do not check whose endpoint it is.
 
 mod channel;
 mod compat;

@@ -193,8 +193,8 @@ impl ReceiverKind for Endpoints {
     }
 }
 
-/// Whether `receiver` is an endpoint with unfinished deliveries that were recorded while it had another customer. A redirect would
-/// send them to the current one.
+/// Whether `receiver` is an endpoint with unfinished deliveries that were recorded while it had another customer. A
+/// redirect would send them to the current one.
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) async fn has_former_customer_backlog(
     connection: &mut PgConnection,

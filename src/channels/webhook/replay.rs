@@ -16,8 +16,8 @@ const BATCH_SIZE: i64 = 1_000;
 
 /// The messages of a period to send again. The failed ones always are.
 ///
-/// This example shows a replay among an operator's other calls on an endpoint. Each step also works alone. If a customer asks
-/// for one of them, use [`Postrider::customer`](crate::Postrider::customer) instead.
+/// This example shows a replay among an operator's other calls on an endpoint. Each step also works alone. If a
+/// customer asks for one of them, use [`Postrider::customer`](crate::Postrider::customer) instead.
 ///
 /// ```
 /// use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, Replay, rotate_endpoint_secret};
@@ -69,8 +69,8 @@ impl Replay {
         Self { period, accepted: false, cancelled: false }
     }
 
-    /// Sends the messages again, records the action, and returns how many there are. They go to the endpoint's current URL, and
-    /// so do the messages of the period that are still pending.
+    /// Sends the messages again, records the action, and returns how many there are. They go to the endpoint's current
+    /// URL, and so do the messages of the period that are still pending.
     ///
     /// This includes the messages of the endpoint's former customers. For a customer's request, use
     /// [`Customer::replay`](crate::Customer::replay).
@@ -86,7 +86,8 @@ impl Replay {
         self.send_for_customer(connection, endpoint, None, by).await
     }
 
-    /// Like [`send`](Self::send). If a `customer` asks, the messages of the endpoint's former customers stay as they are.
+    /// Like [`send`](Self::send). If a `customer` asks, the messages of the endpoint's former customers stay as they
+    /// are.
     pub(crate) async fn send_for_customer(
         self,
         connection: &mut PgConnection,
@@ -147,8 +148,8 @@ async fn redirect_pending(
     Ok(())
 }
 
-/// Sends the messages of a period again that have failed. They keep their ids, and go to the endpoint's current URL unless
-/// another customer had it then. Returns how many there are.
+/// Sends the messages of a period again that have failed. They keep their ids, and go to the endpoint's current URL
+/// unless another customer had it then. Returns how many there are.
 ///
 /// # Errors
 /// The database failed. Some may have been sent again; call it again for the others.
@@ -211,8 +212,8 @@ async fn retry(
     }
 }
 
-/// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get new
-/// ids, so that it does not ignore them, and go to its current URL. A copy names the original in the metadata field
+/// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get
+/// new ids, so that it does not ignore them, and go to its current URL. A copy names the original in the metadata field
 /// `copy_of`, and is never copied again. Messages of the endpoint's former customers are left out. Returns how many
 /// messages are recorded.
 ///

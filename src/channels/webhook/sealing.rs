@@ -14,8 +14,8 @@ use crate::receivers::{ReceiverError, ReceiverKind};
 
 /// Each rotation adds a signature to every message for a day, and servers limit the length of a header.
 const MAX_ROTATIONS_PER_DAY: i32 = 10;
-/// The most origins with headers that a customer's changes leave behind. Senders read them all, in the statement that also
-/// reads other customers' endpoints.
+/// The most origins with headers that a customer's changes leave behind. Senders read them all, in the statement that
+/// also reads other customers' endpoints.
 const MAX_HEADER_ORIGINS: usize = 10;
 
 /// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
@@ -41,8 +41,8 @@ pub async fn endpoint_secret(
 ///
 /// Each earlier secret signs for a day after it was replaced, so the receiver can change over without losing a message.
 ///
-/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), as for [`endpoint_secret`]. For a customer's
-/// request, use [`Customer::rotate`](crate::Customer::rotate).
+/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), as for [`endpoint_secret`]. For a
+/// customer's request, use [`Customer::rotate`](crate::Customer::rotate).
 ///
 /// # Errors
 /// The secret was rotated ten times within a day, or the database failed.
@@ -61,8 +61,8 @@ pub async fn rotate_endpoint_secret(
     Ok(Some(key.secret(id, credentials.generation)))
 }
 
-/// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns the
-/// number of endpoints. Messages keep every signature that they had, so no receiver has to act.
+/// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns
+/// the number of endpoints. Messages keep every signature that they had, so no receiver has to act.
 ///
 /// # Errors
 /// A running replica lacks the first key, no key opens a value, or the database failed. Each endpoint is changed in a
@@ -149,8 +149,8 @@ pub(super) async fn update_credentials(
     Ok(write_credentials(connection, &credentials).await?)
 }
 
-/// Registers the changed headers with the origin of `url`. An origin that the endpoint leaves keeps those that it had, for
-/// the deliveries that still go there.
+/// Registers the changed headers with the origin of `url`. An origin that the endpoint leaves keeps those that it had,
+/// for the deliveries that still go there.
 async fn change_headers(
     connection: &mut PgConnection,
     credentials: &mut Credentials,

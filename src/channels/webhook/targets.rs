@@ -1,5 +1,5 @@
-//! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that follows a
-//! rotation has the new secret.
+//! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that
+//! follows a rotation has the new secret.
 //!
 //! The claim of a lone message returns its endpoint too. Otherwise one statement reads the endpoints of all attempts
 //! that wait, and they are kept for a second. If that read fails or its attempt is dropped, the next attempt reads for
@@ -64,7 +64,8 @@ pub(crate) struct TargetEndpoint {
 }
 
 impl TargetEndpoint {
-    /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later one.
+    /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later
+    /// one.
     pub(super) fn is_operator_url(&self, url: &str) -> bool {
         self.customer_url.as_ref().is_none_or(|customers| url == self.credentials.url && url != customers)
     }

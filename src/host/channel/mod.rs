@@ -21,7 +21,8 @@ use crate::queue::{Effect, Reads};
 /// A kind of delivery with its own policy, its own workers and its own transport.
 ///
 /// Implement it to turn one event into several deliveries, or to write an [`Effect`]. For anything else, a
-/// [simple channel](crate::channels::simple) is shorter, and seals its content. An event is stored in clear, and by default for ever.
+/// [simple channel](crate::channels::simple) is shorter, and seals its content. An event is stored in clear, and by
+/// default for ever.
 ///
 /// Implement [`policy`](Channel::policy). Channels that were written before it implement [`name`](Channel::name),
 /// [`max_age`](Channel::max_age) and perhaps [`limits`](Channel::limits) instead. Either way all four answer.

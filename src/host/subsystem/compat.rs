@@ -92,8 +92,8 @@ impl Subsystem {
         Self::start(primary.clone(), channels, config, None, keep_events).await
     }
 
-    /// Begins with the database of the host's pool. The actors get connections of their own, so neither can use up those
-    /// of the other. New connections follow [`PgPool::set_connect_options`], so the password may change.
+    /// Begins with the database of the host's pool. The actors get connections of their own, so neither can use up
+    /// those of the other. New connections follow [`PgPool::set_connect_options`], so the password may change.
     ///
     /// ```no_run
     /// # use postrider::Subsystem;
@@ -152,7 +152,8 @@ impl SubsystemBuilder {
         Box::pin(async move {
             let channels = Channels::new(self.channels).map_err(SetupError::from)?;
             self.config.prove(&channels)?;
-            // The migration's lock and settings belong to a session, so a pooler that switches sessions is refused first.
+            // The migration's lock and settings belong to a session, so a pooler that switches sessions is refused
+            // first.
             let mut connection = connect_to_session(&self.database.options()).await.map_err(|error| match error {
                 SessionError::Unreachable(source) => BuildError::Unreachable(source),
                 error => SetupError::from(error).into(),

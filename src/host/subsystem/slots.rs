@@ -1,4 +1,5 @@
-//! Decides how many slots the senders of each channel have. tests/program/channels/webhook tests it under a limit of open files.
+//! Decides how many slots the senders of each channel have. tests/program/channels/webhook tests it under a limit of
+//! open files.
 
 use std::num::NonZeroUsize;
 

@@ -100,8 +100,8 @@ impl BackgroundTasks {
         self.running.spawn(supervised);
     }
 
-    /// Ends the tasks and closes the connections after the actors, however those end. Returns the tasks, and a tracker that
-    /// waits for the closing.
+    /// Ends the tasks and closes the connections after the actors, however those end. Returns the tasks, and a tracker
+    /// that waits for the closing.
     pub(super) fn end_with_actors(self) -> (Vec<SupervisedTask>, TaskTracker) {
         let guard = CloseConnectionsOnDrop(self.shared);
         let closing = TaskTracker::new();

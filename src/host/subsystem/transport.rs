@@ -59,8 +59,8 @@ impl InstrumentedTransport {
     }
 }
 
-/// Reports to the queue the minimum delay that the transport has set, because a verdict has only the total. It does so when it
-/// drops, which also happens if the sender ends the attempt at its time limit.
+/// Reports to the queue the minimum delay that the transport has set, because a verdict has only the total. It does so
+/// when it drops, which also happens if the sender ends the attempt at its time limit.
 struct MinRetryDelayGuard<'a> {
     reads: &'a Reads,
     lease: &'a Lease,

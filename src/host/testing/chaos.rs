@@ -61,8 +61,8 @@ impl Chaos {
         Self { deadline, ..self }
     }
 
-    /// Pauses the next attempt of `channel` that reaches `moment`. Call it before you commit the message. The send timeout
-    /// goes on during the pause.
+    /// Pauses the next attempt of `channel` that reaches `moment`. Call it before you commit the message. The send
+    /// timeout goes on during the pause.
     ///
     /// # Errors
     /// No such channel runs.
@@ -77,11 +77,12 @@ impl Chaos {
         Ok(Pause { chaos: self.clone(), channel: channel.to_owned(), attempt })
     }
 
-    /// Kills an actor as a crash would. Returns when it runs again, or when it is down because it is past the restart limit.
+    /// Kills an actor as a crash would. Returns when it runs again, or when it is down because it is past the restart
+    /// limit.
     ///
-    /// `name` is as in `/health/actors`: `supervisor`, `cleanup`, `gauge`, `email/claimer` or `email/sender 0`. Besides,
-    /// `email/sender` means both senders of the channel, and `email` all of its three actors. The name of a task,
-    /// such as `heartbeat`, works too.
+    /// `name` is as in `/health/actors`: `supervisor`, `cleanup`, `gauge`, `email/claimer` or `email/sender 0`.
+    /// Besides, `email/sender` means both senders of the channel, and `email` all of its three actors. The name of a
+    /// task, such as `heartbeat`, works too.
     ///
     /// # Errors
     /// No actor has this name, or the actors have ended for good.

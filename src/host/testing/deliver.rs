@@ -52,7 +52,8 @@ pub enum DeliverError {
     DatabaseInUse,
 }
 
-/// The outcome of an HTTP status as most channels judge it: 2xx succeeds, 408, 429 and 5xx are tried again, all others fail.
+/// The outcome of an HTTP status as most channels judge it: 2xx succeeds, 408, 429 and 5xx are tried again, all others
+/// fail.
 ///
 /// It ignores a channel's own rules. Webhooks and [`judge_provider`](crate::channels::simple::judge_provider) retry a
 /// 401, but `answer(401)` fails the delivery. Return the [`Outcome`] itself in such a case.
@@ -60,9 +61,9 @@ pub fn answer(status: u16) -> Outcome {
     ReplyCode::new(status).map_or(Outcome::failed(Reason::Protocol), |code| classify(code, None))
 }
 
-/// Lets the pending deliveries of `channels` run to their end. `receiver` answers each attempt, and nothing is sent. Backoff,
-/// order, limits, pauses and maximum ages are those of the real thing. If all that is left is due later, the clock moves there.
-/// Deliveries of owners that an operator holds stay pending.
+/// Lets the pending deliveries of `channels` run to their end. `receiver` answers each attempt, and nothing is sent.
+/// Backoff, order, limits, pauses and maximum ages are those of the real thing. If all that is left is due later, the
+/// clock moves there. Deliveries of owners that an operator holds stay pending.
 ///
 /// Only for databases of tests, without another process that delivers. The deliveries must be committed. Returns the
 /// attempts in their order.

@@ -59,7 +59,8 @@ impl Expected {
     /// The list is never empty. To assert that there is no delivery, use [`count`](Self::count).
     ///
     /// # Errors
-    /// There is none. The message shows what is expected and the latest deliveries that there are. Or the database failed.
+    /// There is none. The message shows what is expected and the latest deliveries that there are. Or the database
+    /// failed.
     pub async fn recorded(&self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, NotRecorded> {
         let found = self.matching_ids(connection).await?;
         if !found.is_empty() {

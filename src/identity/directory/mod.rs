@@ -34,8 +34,8 @@ use crate::model::directory::{DirectoryTables, NotImplementedError};
 ///
 /// # A host with integer ids
 ///
-/// Ids are UUIDs, but Postrider only passes them back to you. So put your number into one, and take it out again. This keeps the
-/// order of positive numbers, which [`announcement_recipients`](Self::announcement_recipients) needs.
+/// Ids are UUIDs, but Postrider only passes them back to you. So put your number into one, and take it out again. This
+/// keeps the order of positive numbers, which [`announcement_recipients`](Self::announcement_recipients) needs.
 ///
 /// ```
 /// use postrider::identity::directory::{Directory, LinkRecipient, TokenDigest};
@@ -166,7 +166,8 @@ pub trait Directory: Send + Sync + 'static {
         Err(not_implemented_error("announcement"))
     }
 
-    /// Returns the language of `account`, such as `de-CH`. It chooses the templates of an announcement. None by default.
+    /// Returns the language of `account`, such as `de-CH`. It chooses the templates of an announcement. None by
+    /// default.
     async fn language(&self, connection: &mut PgConnection, account: AccountId) -> Result<Option<String>, sqlx::Error> {
         let _ = (connection, account);
         Ok(None)
@@ -180,8 +181,8 @@ pub trait Directory: Send + Sync + 'static {
     }
 
     /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
-    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
-    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with
+    /// `postrider serve`, and the `None` of either ends one. By default, each leaves the other's deliveries alone.
     fn reads_reference_tables(&self) -> bool {
         false
     }

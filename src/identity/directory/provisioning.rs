@@ -93,8 +93,8 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// The reverse of [`external_id`](Self::external_id): the ids that an account and a group with this `externalId` have
-    /// or had. The channel asks if such a resource holds a name that another one needs. None by default.
+    /// The reverse of [`external_id`](Self::external_id): the ids that an account and a group with this `externalId`
+    /// have or had. The channel asks if such a resource holds a name that another one needs. None by default.
     async fn ids_of(
         &self,
         connection: &mut PgConnection,
@@ -129,8 +129,8 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
     ) -> Result<Vec<GroupId>, sqlx::Error>;
 
     /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
-    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
-    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with
+    /// `postrider serve`, and the `None` of either ends one. By default, each leaves the other's deliveries alone.
     fn reads_reference_tables(&self) -> bool {
         false
     }

@@ -77,8 +77,8 @@ pub trait StreamDirectory: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// Returns where the stream's tokens name the account that an event is about. Called in the transaction that records
-    /// the event. The default is the `sub_id` of OpenID SSF 1.0.
+    /// Returns where the stream's tokens name the account that an event is about. Called in the transaction that
+    /// records the event. The default is the `sub_id` of OpenID SSF 1.0.
     async fn subject_claim(
         &self,
         connection: &mut PgConnection,
@@ -94,8 +94,8 @@ pub trait StreamDirectory: Send + Sync + 'static {
     -> Result<Option<EventStream>, sqlx::Error>;
 
     /// Whether this directory reads Postrider's own tables. Return true if yours only wraps
-    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with `postrider serve`, and the
-    /// `None` of either ends one. By default, each leaves the other's deliveries alone.
+    /// [`ReferenceDirectory`](crate::identity::ReferenceDirectory). It then shares all deliveries with
+    /// `postrider serve`, and the `None` of either ends one. By default, each leaves the other's deliveries alone.
     fn reads_reference_tables(&self) -> bool {
         false
     }

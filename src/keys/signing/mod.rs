@@ -22,5 +22,6 @@ pub use key_set::{SigningKeys, SigningKeysError};
 pub use keys::{CryptographyFailed, InvalidKeyId, SigningKey};
 pub use named_file::KeyFile;
 
-/// How much earlier than the truth a token says that it was issued. Some receivers refuse a time in their future, without any leeway.
+/// How much earlier than the truth a token says that it was issued. Some receivers refuse a time in their future,
+/// without any leeway.
 pub(crate) const ISSUED_AT_BACKDATE: chrono::TimeDelta = chrono::TimeDelta::seconds(5);

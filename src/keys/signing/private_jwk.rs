@@ -16,8 +16,8 @@ const DER_INTEGER_TAG: u8 = 0x02;
 const DER_SEQUENCE_TAG: u8 = 0x30;
 
 impl SigningKey {
-    /// Reads a private JSON Web Key, or a key set that holds one key: `EC` on P-256, `RSA` with all its factors, or `OKP`
-    /// on Ed25519. The key's id is the JWK's `kid`, or the thumbprint if it has none.
+    /// Reads a private JSON Web Key, or a key set that holds one key: `EC` on P-256, `RSA` with all its factors, or
+    /// `OKP` on Ed25519. The key's id is the JWK's `kid`, or the thumbprint if it has none.
     ///
     /// # Errors
     /// The text is not exactly one such key, or its `kid` cannot be a key id.

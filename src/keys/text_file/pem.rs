@@ -12,8 +12,8 @@ pub(crate) struct MalformedSectionError {
     pub(crate) line: usize,
 }
 
-/// Decodes all sections, each with the number of its first line. Text around them is ignored, and so are indents. A text
-/// from a JSON file, whose line ends are written `\\n`, counts too.
+/// Decodes all sections, each with the number of its first line. Text around them is ignored, and so are indents. A
+/// text from a JSON file, whose line ends are written `\\n`, counts too.
 pub(crate) fn parse_sections(text: &str) -> Result<Vec<(usize, Pem)>, MalformedSectionError> {
     let text = text.replace("\\n", "\n");
     let mut sections = Vec::new();

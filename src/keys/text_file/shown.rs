@@ -15,8 +15,8 @@ const MIN_BASE64_KEY_LEN: usize = 43;
 /// Returns the path as an error or a log line may show it.
 ///
 /// The part of the path that exists is no secret, so it stays. The rest stays if it reads like the name of a file, as
-/// `keys/seal.key` does. Otherwise a note replaces it. A single word such as `hunter2` is replaced too, because it may be
-/// a password. Blocks while it looks for the file.
+/// `keys/seal.key` does. Otherwise a note replaces it. A single word such as `hunter2` is replaced too, because it may
+/// be a password. Blocks while it looks for the file.
 pub fn shown(path: &Path) -> PathBuf {
     let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok()).unwrap_or(Path::new(""));
     let missing = path.strip_prefix(existing).unwrap_or(path).to_string_lossy();
@@ -27,8 +27,8 @@ pub fn shown(path: &Path) -> PathBuf {
     existing.join(REDACTED_PATH_MESSAGE)
 }
 
-/// Tells a key in base64 without padding from the path of a missing file, which must not pass for a key that anyone can guess.
-/// Blocks while it looks for the first folder. `tests/data/unpadded_keys.json` has the cases.
+/// Tells a key in base64 without padding from the path of a missing file, which must not pass for a key that anyone can
+/// guess. Blocks while it looks for the first folder. `tests/data/unpadded_keys.json` has the cases.
 #[doc(hidden)]
 pub fn is_random_base64(text: &str) -> bool {
     let folder = text.trim_start_matches('/').split_once('/').and_then(|(_, rest)| text.strip_suffix(rest));

@@ -61,7 +61,8 @@ impl Received {
         })
     }
 
-    /// The URLs in the plain text, and then those that the HTML links to. Each is listed once, as a browser would request it.
+    /// The URLs in the plain text, and then those that the HTML links to. Each is listed once, as a browser would
+    /// request it.
     pub fn links(&self) -> Vec<String> {
         let text = self.plain_text().unwrap_or_default();
         let html = self.html().unwrap_or_default();

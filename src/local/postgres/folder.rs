@@ -73,8 +73,8 @@ impl LockedDataFolder {
     }
 
     /// Creates an empty folder for a new cluster, owned by the account. [`Self::promote_staging_cluster`] renames it to
-    /// [`Self::cluster_path`] when it is complete, so the remains of an interrupted initdb are never taken for a cluster.
-    /// This function removes such remains.
+    /// [`Self::cluster_path`] when it is complete, so the remains of an interrupted initdb are never taken for a
+    /// cluster. This function removes such remains.
     pub(super) fn create_staging_cluster(&self, account: SystemAccount) -> Result<PathBuf, Error> {
         const STAGING_PREFIX: &[u8] = b"pg.new-";
         for entry in fs::read_dir(&self.root).map_err(Error::io("list", &self.root))?.flatten() {

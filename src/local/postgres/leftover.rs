@@ -65,7 +65,8 @@ fn is_server_of_cluster(pid: u32, cluster: &Path) -> bool {
         || fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd == cluster)
 }
 
-/// Asks `ps` whether `pid` was started with the path `cluster`, because macOS has no /proc. `None` if `ps` does not work.
+/// Asks `ps` whether `pid` was started with the path `cluster`, because macOS has no /proc. `None` if `ps` does not
+/// work.
 fn is_server_according_to_ps(pid: u32, cluster: &Path) -> Option<bool> {
     // In another locale, `ps` would escape the characters of a path that are not ASCII.
     let mut ps = Command::new("ps");

@@ -67,8 +67,9 @@ pub fn describe_error(channel: &str, error: &str) -> String {
     AttemptError::new(error).describe(channel)
 }
 
-/// Explains the error of a delivery or an attempt, such as [`DeliveryRow::last_error`](crate::queue::DeliveryRow::last_error).
-/// Returns a text that is no error of this release as it is.
+/// Explains the error of a delivery or an attempt, such as
+/// [`DeliveryRow::last_error`](crate::queue::DeliveryRow::last_error). Returns a text that is no error of this release
+/// as it is.
 pub fn error_in_words(error: &str) -> String {
     ErrorCause::from_code(error).map_or_else(|| describe_error("", error), |cause| cause.message().to_owned())
 }

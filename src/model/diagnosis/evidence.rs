@@ -1,17 +1,17 @@
-//! Decides what each delivery with a problem says about its channel. A wrong "down" wakes an operator, so one person's mailbox, one
-//! customer's endpoint and one refused mail say nothing about the others.
+//! Decides what each delivery with a problem says about its channel. A wrong "down" wakes an operator, so one person's
+//! mailbox, one customer's endpoint and one refused mail say nothing about the others.
 //!
-//! A [`Finding`] describes a group of deliveries that are alike. An [`OutageWitness`] is a finding that speaks against the whole
-//! channel: its deliveries should have been delivered after the channel's last success. Witnesses can show an outage in two ways,
-//! by a [common fault](has_common_fault) or by a [stall](stalled_since). [`ChannelOutcomes::health`] calls the channel down for a
-//! common fault once the last success is 20 s old, and for a stall after five minutes. A channel whose senders have stopped needs
-//! no witness. A small site may have only one witness for hours, so one mail is enough unless its fault may be its own
-//! ([`FaultScope`]).
+//! A [`Finding`] describes a group of deliveries that are alike. An [`OutageWitness`] is a finding that speaks against
+//! the whole channel: its deliveries should have been delivered after the channel's last success. Witnesses can show an
+//! outage in two ways, by a [common fault](has_common_fault) or by a [stall](stalled_since).
+//! [`ChannelOutcomes::health`] calls the channel down for a common fault once the last success is 20 s old, and for a
+//! stall after five minutes. A channel whose senders have stopped needs no witness. A small site may have only one
+//! witness for hours, so one mail is enough unless its fault may be its own ([`FaultScope`]).
 //!
 //! # Examples
 //!
-//! In each row, `main` got the channel's last success two hours ago. Since then, each of the named owners got one message. The test
-//! `the_examples_of_the_verdict_are_true` stages these rows.
+//! In each row, `main` got the channel's last success two hours ago. Since then, each of the named owners got one
+//! message. The test `the_examples_of_the_verdict_are_true` stages these rows.
 //!
 //! | channel | owners | minutes ago | status | error | down | because |
 //! | --- | --- | --- | --- | --- | --- | --- |
@@ -52,8 +52,8 @@ const MIN_LONE_WITNESS_LIFE: TimeDelta = TimeDelta::seconds(270);
 /// A relay that works and has a limit by the minute accepts the next mail within this time.
 const MAX_RATE_LIMIT_WAIT: TimeDelta = TimeDelta::seconds(90);
 
-/// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its severity.
-/// The [`replaced`](super::replaced) deliveries are only witnesses, and do not count as missing.
+/// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its
+/// severity. The [`replaced`](super::replaced) deliveries are only witnesses, and do not count as missing.
 pub(crate) fn assess_channel_health(
     outcomes: &mut ChannelOutcomes,
     findings: &mut [Finding],
@@ -120,7 +120,8 @@ fn find_outage_witnesses<'a>(
         .collect()
 }
 
-/// Whether a receiver was already failing while another one worked. Dead endpoints build up, and may get all the events of a night.
+/// Whether a receiver was already failing while another one worked. Dead endpoints build up, and may get all the events
+/// of a night.
 fn has_failed_while_others_worked(finding: &Finding, successes: &RecentSuccesses) -> bool {
     let Some(since) = failing_since(finding, successes) else { return false };
     let own_success = successes.last_of_owner.get(&finding.group.owner);
@@ -138,8 +139,8 @@ fn failing_since(finding: &Finding, successes: &RecentSuccesses) -> Option<DateT
     if group.has_fault || has_failed_lately { Some(group.counts.recorded) } else { finding.restrictions.held_since }
 }
 
-/// Bulk mail can wait, a polled stream waits for its receiver, and an ordered delivery waits for the head of its key. An expiry
-/// without an attempt may come from a hold.
+/// Bulk mail can wait, a polled stream waits for its receiver, and an ordered delivery waits for the head of its key.
+/// An expiry without an attempt may come from a hold.
 fn is_expected_to_wait(finding: &Finding) -> bool {
     let group = &finding.group;
     matches!(group.channel.as_str(), names::ANNOUNCEMENT | names::SSF_POLL)
@@ -170,7 +171,8 @@ fn witness_since_last_success<'a>(finding: &'a Finding, successes: &RecentSucces
         DeliverySituation::Retrying(_) if has_last_working_peer_failed(finding, successes) => {
             Some(all_since(counts.since))
         }
-        // Successes are quick and timeouts are slow. So any other failure counts only for a later event than the last success.
+        // Successes are quick and timeouts are slow. So any other failure counts only for a later event than the last
+        // success.
         _ => {
             let due_since = counts.first_after_success?;
             Some(OutageWitness { finding, deliveries: counts.after_success, due_since })
@@ -222,7 +224,8 @@ fn has_enough_witnesses(witnesses: &[OutageWitness<'_>], successes: &RecentSucce
     speak_for_channel && deliveries >= MIN_AFFECTED_DELIVERIES
 }
 
-/// Whether the problem of a simple channel is more than that of one or two people, who may have asked for a code several times.
+/// Whether the problem of a simple channel is more than that of one or two people, who may have asked for a code
+/// several times.
 fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
     // A provider also answers 403 for one number that it has blocked.
     let is_provider_wide = |error: &str| {
@@ -233,7 +236,8 @@ fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
         || is_local_fault(witnesses)
 }
 
-/// Whether the problem of webhooks is that of the channel. One customer is enough only if an attempt has met a fault of our own.
+/// Whether the problem of webhooks is that of the channel. One customer is enough only if an attempt has met a fault of
+/// our own.
 fn are_customer_errors_channel_wide(witnesses: &[OutageWitness<'_>], successes: &RecentSuccesses) -> bool {
     if witnesses.iter().any(|witness| witness.finding.group.has_fault && witness.finding.is_general_local_fault()) {
         return true;
@@ -244,8 +248,8 @@ fn are_customer_errors_channel_wide(witnesses: &[OutageWitness<'_>], successes: 
     customers > 1 && (are_unreached || are_receiver_errors_channel_wide(witnesses, customers, successes))
 }
 
-/// Whether the problem of this many `receivers` is that of the channel. At night, staging clients that are off may get all the
-/// deliveries. So one of these must be true:
+/// Whether the problem of this many `receivers` is that of the channel. At night, staging clients that are off may get
+/// all the deliveries. So one of these must be true:
 ///
 /// - Several receivers fail, and not only with the error `connection`.
 /// - Two or more fail, and only with the error `dns`.
@@ -271,7 +275,8 @@ fn owners_had_most_successes(witnesses: &[OutageWitness<'_>], successes: &Recent
     successes.owners.is_empty() || their_successes * 2 > successes.owners.len()
 }
 
-/// An error of our own always counts. A backlog counts only alone, because beside a receiver's fault it may come from that fault.
+/// An error of our own always counts. A backlog counts only alone, because beside a receiver's fault it may come from
+/// that fault.
 fn is_local_fault(witnesses: &[OutageWitness<'_>]) -> bool {
     let is_ours = |witness: &OutageWitness<'_>| witness.finding.is_general_local_fault();
     witnesses.iter().all(is_ours)
@@ -369,7 +374,8 @@ impl Finding {
             outcomes.bounced_people += counts.lately.min(1);
             outcomes.has_declared_bounces |= self.group.account.is_some();
         } else if is_deferred && self.is_old_with_later_success(&outcomes.delivered, now) {
-            // A mistyped domain is deferred for a day, but successes count only for an hour. So only many of these are a problem.
+            // A mistyped domain is deferred for a day, but successes count only for an hour. So only many of these are
+            // a problem.
             outcomes.bounced += 1;
         } else if is_deferred && now - counts.since < MIN_PERSISTENT_FAULT_AGE {
             outcomes.deferred += counts.deliveries;

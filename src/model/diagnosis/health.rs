@@ -1,4 +1,5 @@
-//! Judges a channel by the outcomes of its deliveries. The headline, `summary`, the API and the gauges all read this verdict.
+//! Judges a channel by the outcomes of its deliveries. The headline, `summary`, the API and the gauges all read this
+//! verdict.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -107,7 +108,8 @@ pub(crate) struct ChannelOutcomes {
     pub(crate) has_warning: bool,
     /// Since the last success, a delivery has met a fault that is known to concern all of them.
     pub(crate) has_common_fault: bool,
-    /// The fault that a reset link has met since the last success, if the link has ended. No list of problems has that delivery.
+    /// The fault that a reset link has met since the last success, if the link has ended. No list of problems has that
+    /// delivery.
     pub(crate) ended_link_error: Option<String>,
     /// Deliveries that speak for the whole channel have been due since this time, and nothing has been delivered.
     pub(crate) stalled_since: Option<DateTime<Utc>>,

@@ -1,7 +1,8 @@
 //! Gives the reason why a delivery waits or has ended, the party that has the problem, and the next step.
 //!
-//! The queue reads facts. `rule.rs` makes a [`DeliverySituation`] of them, this file describes it, and `health.rs` judges a channel.
-//! The admin page, the command line, the API and the metrics all read the result, so they cannot disagree. There is no clock and no SQL here.
+//! The queue reads facts. `rule.rs` makes a [`DeliverySituation`] of them, this file describes it, and `health.rs`
+//! judges a channel. The admin page, the command line, the API and the metrics all read the result, so they cannot
+//! disagree. There is no clock and no SQL here.
 
 mod attempt_error;
 mod evidence;
@@ -115,7 +116,8 @@ pub(crate) enum DeliverySituation {
     Cancelled(Option<AttemptError>),
     /// A test message had this fault, and was cancelled so that it does not arrive hours later.
     TestFailed(AttemptError),
-    /// It was cancelled after this fault. That includes tests of endpoints and streams, which look like any other message.
+    /// It was cancelled after this fault. That includes tests of endpoints and streams, which look like any other
+    /// message.
     CancelledAfter(AttemptError),
     Failed(AttemptError),
     InFlight,
@@ -502,7 +504,8 @@ fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {
                 Severity::Notice,
                 "no action is needed, because password resets and codes are sent first",
             ),
-        // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow receiver.
+        // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow
+        // receiver.
         DelayCause::Backlog => Diagnosis::new(
             StateLabel::Late,
             format!("deliveries come faster than {noun} or the replicas take them"),

@@ -1,5 +1,5 @@
-//! The one rule that says why a delivery waits or has ended. Counts and single deliveries both pass through it, so each delivery
-//! is counted once, under the reason that is shown for it alone.
+//! The one rule that says why a delivery waits or has ended. Counts and single deliveries both pass through it, so each
+//! delivery is counted once, under the reason that is shown for it alone.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
@@ -66,8 +66,9 @@ pub(crate) struct DeliveryGroup {
 }
 
 impl DeliveryGroup {
-    /// Whether these mails are being sent to a relay that has stopped answering. Such an attempt lasts for ten minutes before it has an
-    /// error. A row does not show when its attempt began, so the time counts from its turn or from the channel's last success.
+    /// Whether these mails are being sent to a relay that has stopped answering. Such an attempt lasts for ten minutes
+    /// before it has an error. A row does not show when its attempt began, so the time counts from its turn or from the
+    /// channel's last success.
     pub(crate) fn is_hanging(&self, last_success: DateTime<Utc>, now: DateTime<Utc>) -> bool {
         let is_in_flight = self.channel == names::EMAIL && self.is_claimed && !self.is_due && !self.is_test;
         is_in_flight && now - self.counts.ready_at.max(last_success) > MAX_NORMAL_REPLY_TIME

@@ -35,7 +35,8 @@ pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
     sum_parts(&parse_parts(text)?)
 }
 
-/// Parses a duration that decides which deliveries are deleted, cancelled or listed. It refuses `3M`, which can mean months.
+/// Parses a duration that decides which deliveries are deleted, cancelled or listed. It refuses `3M`, which can mean
+/// months.
 pub fn parse_age(text: &str) -> Result<Duration, ParseDurationError> {
     let parts = parse_parts(text)?;
     // Units go from large to small, so `1H30M` and `1M 30S` have minutes.

@@ -1,4 +1,5 @@
-//! Reads the times and durations that people type: in flags, variables, the admin page and the API. docs/cli.md lists the forms.
+//! Reads the times and durations that people type: in flags, variables, the admin page and the API. docs/cli.md lists
+//! the forms.
 
 pub mod duration;
 mod moment;

@@ -77,7 +77,8 @@ impl<'de> Deserialize<'de> for Moment {
     }
 }
 
-/// Whether the text is a date that begins with a day, a month or a short year. chrono would read `28-12-26` as the year 28.
+/// Whether the text is a date that begins with a day, a month or a short year. chrono would read `28-12-26` as the
+/// year 28.
 fn lacks_leading_year(text: &str) -> bool {
     let mut numbers = text.split(['-', '/', '.']);
     let Some(first) = numbers.next().filter(|_| numbers.count() >= 2) else { return false };

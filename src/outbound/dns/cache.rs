@@ -1,7 +1,7 @@
 //! Keeps the answers of name servers for half a minute at most.
 //!
-//! Two questions for each message would cost about as much as the request, and could exceed the name server's rate limit.
-//! Only the answer is kept, never a judgement of it: each attempt judges all of its addresses.
+//! Two questions for each message would cost about as much as the request, and could exceed the name server's rate
+//! limit. Only the answer is kept, never a judgement of it: each attempt judges all of its addresses.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use super::query::AddressRecords;
 use crate::model::mutex::IgnorePoison;
 
-/// No answer is kept longer, whatever its time to live. Container platforms give minutes to addresses that change at each restart.
+/// No answer is kept longer, whatever its time to live. Container platforms give minutes to addresses that change at
+/// each restart.
 pub(super) const MAX_TTL: Duration = Duration::from_secs(30);
 /// The time to live of an answer that led to no response. It is not zero, or the backlog of a receiver that is down
 /// would flood the name server.

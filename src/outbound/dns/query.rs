@@ -45,7 +45,8 @@ impl From<NetError> for DnsQueryError {
 /// A server's answer.
 pub(super) struct AddressRecords {
     pub(super) addresses: Vec<IpAddr>,
-    /// The shortest of its records, aliases included. 0 allows one use only (RFC 1035 3.2.1). `None` if the server names none.
+    /// The shortest of its records, aliases included. 0 allows one use only (RFC 1035 3.2.1). `None` if the server
+    /// names none.
     pub(super) time_to_live: Option<Duration>,
 }
 

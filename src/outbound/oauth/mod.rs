@@ -40,7 +40,8 @@ impl TokenSource {
         Self { options, cache: Mutex::default(), fetch_lock: tokio::sync::Mutex::new(ClientAuthentication::Form) }
     }
 
-    /// Returns a token by `deadline`. `fetch` makes one request, and is called only if this caller has to ask the issuer.
+    /// Returns a token by `deadline`. `fetch` makes one request, and is called only if this caller has to ask the
+    /// issuer.
     pub(crate) async fn get<F: Future<Output = Result<IssuedToken, Reason>>>(
         &self,
         deadline: Instant,

@@ -1,5 +1,5 @@
-//! Reads a database URL as libpq does. The URL may hold a password, so a message repeats nothing of it but the name of a
-//! parameter.
+//! Reads a database URL as libpq does. The URL may hold a password, so a message repeats nothing of it but the name of
+//! a parameter.
 
 mod defaults;
 mod error;

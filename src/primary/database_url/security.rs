@@ -1,4 +1,5 @@
-//! The parameters of a database URL that concern security. sqlx lacks many of libpq's, so each is translated or refused.
+//! The parameters of a database URL that concern security. sqlx lacks many of libpq's, so each is translated or
+//! refused.
 
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;

@@ -1,22 +1,22 @@
 //! Runs `claim.sql`, which claims due deliveries. Only an ordering key's handover claims without it.
 //!
-//! Besides the index entries of the deliveries that it returns, the statement reads only entries that are under a lease, that
-//! another session is claiming, or that vacuum has not removed yet. The rows are updated by their physical position. The statement
-//! has locked them, so they cannot have moved. A row that changed between the snapshot and the lock is left to the next search. No
-//! indexed column changes, so a claim writes to no index, unless it takes a suspect, or marks attempts so that all replicas can
-//! count them.
+//! Besides the index entries of the deliveries that it returns, the statement reads only entries that are under a
+//! lease, that another session is claiming, or that vacuum has not removed yet. The rows are updated by their physical
+//! position. The statement has locked them, so they cannot have moved. A row that changed between the snapshot and the
+//! lock is left to the next search. No indexed column changes, so a claim writes to no index, unless it takes a
+//! suspect, or marks attempts so that all replicas can count them.
 //!
-//! A *suspect* is a delivery whose lease ran out twice in a row, so sending it may end the process. A claim takes at most one
-//! suspect, and none while this process is still sending the previous one.
+//! A *suspect* is a delivery whose lease ran out twice in a row, so sending it may end the process. A claim takes at
+//! most one suspect, and none while this process is still sending the previous one.
 //!
-//! In a mail channel, the statement also reads past deliveries that wait for an earlier mail to the same person, and past large
-//! deliveries while the process has no room for another.
+//! In a mail channel, the statement also reads past deliveries that wait for an earlier mail to the same person, and
+//! past large deliveries while the process has no room for another.
 //!
-//! If no claimed delivery has an ordering key, the commit does not wait for the disk. A server that crashes at that moment may
-//! forget the claim. The delivery is then claimed again while its attempt is in flight, and its receiver gets it twice, as after
-//! any crash between a send and its outcome. With an ordering key, a forgotten claim could also let the key's next delivery be
-//! sent before the first attempt ends, so the commit waits for the disk. If commits must wait for a standby, the caller waits for
-//! the standby after every claim: see [`standby`](super::standby).
+//! If no claimed delivery has an ordering key, the commit does not wait for the disk. A server that crashes at that
+//! moment may forget the claim. The delivery is then claimed again while its attempt is in flight, and its receiver
+//! gets it twice, as after any crash between a send and its outcome. With an ordering key, a forgotten claim could also
+//! let the key's next delivery be sent before the first attempt ends, so the commit waits for the disk. If commits must
+//! wait for a standby, the caller waits for the standby after every claim: see [`standby`](super::standby).
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};

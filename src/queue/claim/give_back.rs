@@ -1,9 +1,9 @@
-//! Gives back leases whose attempt never began. Otherwise the delivery's ordering key would wait until the lease runs out. If
-//! giving back fails, the channel's next claim tries again before it claims anything.
+//! Gives back leases whose attempt never began. Otherwise the delivery's ordering key would wait until the lease runs
+//! out. If giving back fails, the channel's next claim tries again before it claims anything.
 //!
-//! A claim or a handover may also commit while its response is lost, as in a switchover. The process then holds leases whose claim
-//! tokens it does not know. So before each such statement it chooses a *mark*: random bytes that begin every token of that
-//! statement. If the response is lost, the next claim gives back the leases with that mark.
+//! A claim or a handover may also commit while its response is lost, as in a switchover. The process then holds leases
+//! whose claim tokens it does not know. So before each such statement it chooses a *mark*: random bytes that begin
+//! every token of that statement. If the response is lost, the next claim gives back the leases with that mark.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -27,10 +27,12 @@ pub(in crate::queue) fn new_token_mark() -> TokenMark {
     std::array::from_fn(|nth| random[nth])
 }
 
-/// No index finds a token, so only this many of the longest ready deliveries are searched for a mark. Other leases run out.
+/// No index finds a token, so only this many of the longest ready deliveries are searched for a mark. Other leases run
+/// out.
 const MARK_SCAN_LIMIT: i64 = 20_000;
 
-/// The leases or marks that are still to be given back. A channel claims no more while it has some, so they do not pile up.
+/// The leases or marks that are still to be given back. A channel claims no more while it has some, so they do not pile
+/// up.
 #[derive(Debug)]
 pub(in crate::queue) struct PendingReturns<T> {
     items: Mutex<Vec<T>>,
@@ -72,7 +74,8 @@ impl PendingReturns<TokenMark> {
     }
 }
 
-/// Leases or marks that a call is responsible for. Dropping this adds them to [`PendingReturns`], unless it was disarmed.
+/// Leases or marks that a call is responsible for. Dropping this adds them to [`PendingReturns`], unless it was
+/// disarmed.
 pub(in crate::queue) struct ReturnGuard<'a, T> {
     pending: &'a PendingReturns<T>,
     items: Vec<T>,
@@ -91,8 +94,9 @@ impl<T> Drop for ReturnGuard<'_, T> {
     }
 }
 
-/// The channels whose deliveries have come back to their old place: those of a dead sender, and those given back. That place
-/// lies behind the cursors of all replicas. The others are notified, because this one may be shutting down or have no sender left.
+/// The channels whose deliveries have come back to their old place: those of a dead sender, and those given back. That
+/// place lies behind the cursors of all replicas. The others are notified, because this one may be shutting down or
+/// have no sender left.
 #[derive(Debug, Default)]
 pub(crate) struct RequeuedChannels {
     unannounced: Mutex<BTreeSet<ChannelName>>,

@@ -1,10 +1,12 @@
 //! Claims the due deliveries of a channel for its senders.
 //!
-//! [`ClaimContext::claim`] has the steps of a claim in their order. It leases deliveries in one *round*, or rarely in two. A round uses
-//! one connection, and runs the statements that the channel's [`Scheduler`](super::scheduler::Scheduler) plans. Only one of those
-//! statements leases deliveries: `claim.sql`, which [`due`] runs.
+//! [`ClaimContext::claim`] has the steps of a claim in their order. It leases deliveries in one *round*, or rarely in
+//! two. A round uses one connection, and runs the statements that the channel's
+//! [`Scheduler`](super::scheduler::Scheduler) plans. Only one of those statements leases deliveries: `claim.sql`, which
+//! [`due`] runs.
 //!
-//! An owner that is held, paused or has a rate limit has a *lane*: a row that all replicas share, and that must allow each attempt.
+//! An owner that is held, paused or has a rate limit has a *lane*: a row that all replicas share, and that must allow
+//! each attempt.
 
 pub(super) mod claimed_row;
 pub(super) mod due;
@@ -41,7 +43,8 @@ pub(super) struct ClaimContext<'a> {
     pub(super) state: &'a ChannelState,
     pub(super) lease: Duration,
     pub(super) search: Search,
-    /// The start time of the server that first ran `claim.sql` for this claim. It is set only if commits must wait for a standby.
+    /// The start time of the server that first ran `claim.sql` for this claim. It is set only if commits must wait for
+    /// a standby.
     pub(super) server_started_at: OnceLock<DateTime<Utc>>,
 }
 
@@ -58,7 +61,8 @@ impl ClaimContext<'_> {
         let known_before = self.known_extra_work();
         let mut leases = self.run_round(slots).await?;
 
-        // 4. That round may have discovered work that its plan did not include. A second round then fills the remaining slots.
+        // 4. That round may have discovered work that its plan did not include. A second round then fills the remaining
+        //    slots.
         if self.known_extra_work().is_more_than(known_before)
             && let Some(slots_left) = NonZeroUsize::new(slots.get() - leases.len())
         {
@@ -132,7 +136,8 @@ impl ClaimContext<'_> {
             self.state.with_scheduler(|scheduler, now| scheduler.begin_claim(slots.get(), self.search, now));
         let mut next = self.state.with_scheduler(|scheduler, now| scheduler.next_statement(&mut claim, now));
 
-        // Most claims lock no lane. Each statement then commits by itself, which saves the round trips of a transaction.
+        // Most claims lock no lane. Each statement then commits by itself, which saves the round trips of a
+        // transaction.
         while let Some(statement) = next.take_if(|statement| !statement.locks_lanes()) {
             let result = self.run_statement(connection, statement, mark).await?;
             next = self.apply_result_and_plan(&mut claim, result);
@@ -193,7 +198,8 @@ impl ClaimContext<'_> {
         Ok(result)
     }
 
-    /// Does both under one lock of the scheduler, so that no outcome comes between a result and the plan that follows from it.
+    /// Does both under one lock of the scheduler, so that no outcome comes between a result and the plan that follows
+    /// from it.
     fn apply_result_and_plan(&self, claim: &mut ClaimProgress, result: StatementResult) -> Option<ClaimStatement> {
         self.state.with_scheduler(|scheduler, now| {
             scheduler.apply_result(claim, result, now);
@@ -227,7 +233,8 @@ impl ClaimContext<'_> {
         }
     }
 
-    /// Returns the unused attempts to the channel's budget. If the budget was too small, the next claim comes when it has grown.
+    /// Returns the unused attempts to the channel's budget. If the budget was too small, the next claim comes when it
+    /// has grown.
     async fn refund_rate_budget(
         &self,
         connection: &mut PgConnection,
@@ -265,10 +272,12 @@ impl ClaimContext<'_> {
         }
     }
 
-    /// Waits until the standby has the `leases` that `server` committed. Gives them back if it does not confirm in time.
+    /// Waits until the standby has the `leases` that `server` committed. Gives them back if it does not confirm in
+    /// time.
     async fn confirm_or_give_back(&self, leases: &[Lease], server: DateTime<Utc>) -> Result<(), QueueError> {
         let tokens = leases.iter().map(|lease| (lease.delivery.id, lease.token)).collect();
-        // Dropping `owed` lists the leases as still to be given back. That also happens if the caller gives up during the wait.
+        // Dropping `owed` lists the leases as still to be given back. That also happens if the caller gives up during
+        // the wait.
         let owed = self.state.leases_to_return.guard(tokens);
         if let Err(unconfirmed) = self.queue.standby.confirm(ConnectionUse::Claims.error_context(), server).await {
             drop(owed);

@@ -1,8 +1,8 @@
 //! Cancels the deliveries that a host replaced while another session had locked them.
 //!
-//! The host does not wait for that lock, but a stale code must not be sent after the new code. So `postrider.cancel_replaced` lists
-//! the locked deliveries in `postponed_cancels`, in the transaction that records the newer delivery. No claim takes a listed
-//! delivery, whether the other session commits or rolls back.
+//! The host does not wait for that lock, but a stale code must not be sent after the new code. So
+//! `postrider.cancel_replaced` lists the locked deliveries in `postponed_cancels`, in the transaction that records the
+//! newer delivery. No claim takes a listed delivery, whether the other session commits or rolls back.
 
 use postrider_actors::Reason;
 use sqlx::PgConnection;

@@ -43,8 +43,8 @@ impl Reads {
         state.with_scheduler(|scheduler, _| scheduler.set_min_retry_delay(lease.token, wait));
     }
 
-    /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then stays,
-    /// and the outcome is discarded.
+    /// Gives a running attempt `time` from now. Returns false if its lease is already lost. The old time limit then
+    /// stays, and the outcome is discarded.
     ///
     /// If the process ends during this time, the delivery is sent again when the renewed lease has ended. So ask for
     /// more time only when an attempt needs it.

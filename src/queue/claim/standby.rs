@@ -1,13 +1,13 @@
 //! Waits for a synchronous standby, once for all calls of this process.
 //!
-//! A commit that waits for a standby keeps its connection for as long as the standby is away, even after the caller has given up.
-//! So Postrider's own commits do not wait. Instead, one connection commits an empty message between a claim and the sends of the
-//! claimed deliveries. The server confirms this commit only when the standby has everything that was written before: the deliveries
-//! that were claimed, the claim itself, and the outcomes that let the claim take the next delivery of a key. Outcomes need not
-//! wait. If a failover loses one, the attempt is made again.
+//! A commit that waits for a standby keeps its connection for as long as the standby is away, even after the caller has
+//! given up. So Postrider's own commits do not wait. Instead, one connection commits an empty message between a claim
+//! and the sends of the claimed deliveries. The server confirms this commit only when the standby has everything that
+//! was written before: the deliveries that were claimed, the claim itself, and the outcomes that let the claim take the
+//! next delivery of a key. Outcomes need not wait. If a failover loses one, the attempt is made again.
 //!
-//! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim and the
-//! confirming commit each return their server's start time, and the two times must be equal.
+//! After a failover, the new primary would confirm the commit, but it may never have received the claim. So the claim
+//! and the confirming commit each return their server's start time, and the two times must be equal.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

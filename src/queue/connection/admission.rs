@@ -1,10 +1,11 @@
 //! Decides when a call may have a connection.
 //!
-//! One kind of call must not use up the pool, so each call needs a *permit* of its kind. Each channel has one permit for claims and
-//! one for recordings, and all other calls share a few. So a channel that hangs holds two connections at most.
+//! One kind of call must not use up the pool, so each call needs a *permit* of its kind. Each channel has one permit
+//! for claims and one for recordings, and all other calls share a few. So a channel that hangs holds two connections at
+//! most.
 //!
-//! An idle process should keep few connections, so a call that is not urgent also waits for its *turn*. The claims of idle channels
-//! go one at a time, and so does upkeep.
+//! An idle process should keep few connections, so a call that is not urgent also waits for its *turn*. The claims of
+//! idle channels go one at a time, and so does upkeep.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +62,8 @@ impl AdmissionControl {
         priority: CallPriority,
         deadline: Duration,
     ) -> CallPermits {
-        // This comes first, because a channel whose last claim still hangs must not keep the other channels' turn meanwhile.
+        // This comes first, because a channel whose last claim still hangs must not keep the other channels' turn
+        // meanwhile.
         let own_permit = match channel_permit {
             Some(permit) => acquire_permit(permit).await,
             None => None,

@@ -1,6 +1,7 @@
 //! Identifies the server's process behind one of Postrider's connections, and ends it.
 //!
-//! A process id alone proves nothing. After a failover or a restart, the same id may belong to one of the host's sessions.
+//! A process id alone proves nothing. After a failover or a restart, the same id may belong to one of the host's
+//! sessions.
 
 use chrono::{DateTime, Utc};
 use sqlx::{FromRow, PgConnection};

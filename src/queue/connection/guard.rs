@@ -1,8 +1,9 @@
 //! Guards a connection during one call to the database.
 //!
-//! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby never notices.
-//! A process that opened another connection after each such call would use up all connections of the server. So the connection of
-//! such a call still counts as in use, and is not replaced, until the server has ended the call or a minute has passed.
+//! If a process gives up a call, the server does not notice at once, and a commit that waits for a disk or a standby
+//! never notices. A process that opened another connection after each such call would use up all connections of the
+//! server. So the connection of such a call still counts as in use, and is not replaced, until the server has ended the
+//! call or a minute has passed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,8 +30,8 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest time that a connection keeps its permit, and that the server is asked.
 const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A connection that is acquired for one call. It is used again only if the call succeeded, so no other call inherits an
-/// open transaction or half a response.
+/// A connection that is acquired for one call. It is used again only if the call succeeded, so no other call inherits
+/// an open transaction or half a response.
 #[derive(Debug)]
 pub(in crate::queue) struct ConnectionGuard {
     inner: Option<AcquiredConnection>,

@@ -1,7 +1,7 @@
 //! The limit for a transaction whose client has gone silent.
 //!
-//! The server cannot tell a lost network from a busy machine, and ends the session in both cases. So a client that still
-//! runs repeats its transaction on a new connection.
+//! The server cannot tell a lost network from a busy machine, and ends the session in both cases. So a client that
+//! still runs repeats its transaction on a new connection.
 
 use std::io;
 use std::time::Duration;

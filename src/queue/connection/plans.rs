@@ -1,8 +1,8 @@
 //! Decides when the statements of a channel's connections are planned.
 //!
-//! For a few rows, planning a statement that claims deliveries or records outcomes takes longer than running it, so the plans are
-//! kept. But a plan may be made while the table is empty, when every index looks equally cheap. So these statements are written to
-//! leave the planner only one access path to each delivery:
+//! For a few rows, planning a statement that claims deliveries or records outcomes takes longer than running it, so the
+//! plans are kept. But a plan may be made while the table is empty, when every index looks equally cheap. So these
+//! statements are written to leave the planner only one access path to each delivery:
 //!
 //! - They ask for an order that only the right index has. A column that is compared by `=` does not count for the
 //!   order, so they compare it by `>=` and `<=` if necessary.

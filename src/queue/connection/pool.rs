@@ -1,10 +1,12 @@
 //! Keeps as many connections as the actors' present work needs, and shares them among all of their calls.
 //!
-//! sqlx's pool only opens them. It would test a connection twice for each call, and it uses them in turn, so that none ever becomes
-//! idle. This pool reuses the one that was used last, and closes the others after a while. Over a host's own pool it keeps none.
+//! sqlx's pool only opens them. It would test a connection twice for each call, and it uses them in turn, so that none
+//! ever becomes idle. This pool reuses the one that was used last, and closes the others after a while. Over a host's
+//! own pool it keeps none.
 //!
-//! [`Pool::acquire`] has the steps: a call waits for its [admission](super::admission), gets an idle or a new connection, and
-//! prepares the session. The call's [`ConnectionGuard`] later [releases](Pool::release) the connection, or closes it after an error.
+//! [`Pool::acquire`] has the steps: a call waits for its [admission](super::admission), gets an idle or a new
+//! connection, and prepares the session. The call's [`ConnectionGuard`] later [releases](Pool::release) the connection,
+//! or closes it after an error.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -85,8 +87,8 @@ pub(in crate::queue) struct PooledSession {
 }
 
 impl Pool {
-    /// A pool that hands out `max_connections` connections at once. The calls of no channel get the permits that the channels
-    /// have `left_over`.
+    /// A pool that hands out `max_connections` connections at once. The calls of no channel get the permits that the
+    /// channels have `left_over`.
     pub(in crate::queue) fn new(
         opener: PgPool,
         primary: Option<Primary>,
@@ -167,7 +169,8 @@ impl Pool {
             if session.prepare(purpose).await {
                 return Ok(session);
             }
-            // The connections that have been idle for longer are probably dead too, and testing each could cost another second.
+            // The connections that have been idle for longer are probably dead too, and testing each could cost another
+            // second.
             self.idle.locked().retain(|other| other.last_used_at > session.last_used_at);
         }
     }
@@ -202,7 +205,8 @@ impl Pool {
         }
     }
 
-    /// Opens a connection within the deadline. The waiting calls wake after a failure too, so that one of them can try again.
+    /// Opens a connection within the deadline. The waiting calls wake after a failure too, so that one of them can try
+    /// again.
     async fn open_with_timeout(self: Arc<Self>, counted_as_opening: CounterGuard) -> Result<(), sqlx::Error> {
         let opened = timeout(self.call_timeout(), self.open_one()).await.unwrap_or(Err(sqlx::Error::PoolTimedOut));
         drop(counted_as_opening);
@@ -229,7 +233,8 @@ impl Pool {
         if is_kept { Ok(()) } else { Err(sqlx::Error::PoolClosed) }
     }
 
-    /// The last used connection with the call's own settings, or else the last used of all. Closes the stale ones first.
+    /// The last used connection with the call's own settings, or else the last used of all. Closes the stale ones
+    /// first.
     pub(in crate::queue) fn take_idle(&self, purpose: CallPurpose) -> Option<PooledSession> {
         let mut idle = self.idle.locked();
         for session in idle.extract_if(.., |session| self.is_stale(session)) {
@@ -266,7 +271,8 @@ impl Pool {
         is_kept
     }
 
-    /// Whether the server has answered a call so lately that it cannot be gone. By default, each heartbeat comes in that time.
+    /// Whether the server has answered a call so lately that it cannot be gone. By default, each heartbeat comes in
+    /// that time.
     pub(in crate::queue) fn has_recent_response(&self) -> bool {
         self.last_response_at.locked().is_some_and(|at| at.elapsed() < self.call_timeout() * 4 / 5)
     }
@@ -301,7 +307,8 @@ impl Pool {
 }
 
 impl PooledSession {
-    /// Makes the settings that a call needs, or else tests a connection that has been idle. False if the server does not answer.
+    /// Makes the settings that a call needs, or else tests a connection that has been idle. False if the server does
+    /// not answer.
     async fn prepare(&mut self, purpose: CallPurpose) -> bool {
         let setup = purpose.setup;
         let mut changes = if self.setup == setup { String::new() } else { setup.to_sql() };

@@ -39,8 +39,9 @@ struct InaccessibleTable {
     hidden: bool,
 }
 
-/// Checks that the role of `connection` has the privileges that deliveries need on every table of `schemas`: `postrider`, and
-/// `postrider_identity` if the host uses the [reference domain](crate::identity). Skips a schema that does not exist.
+/// Checks that the role of `connection` has the privileges that deliveries need on every table of `schemas`:
+/// `postrider`, and `postrider_identity` if the host uses the [reference domain](crate::identity). Skips a schema that
+/// does not exist.
 ///
 /// # Errors
 /// [`MissingRights::of`] gives the privileges that are missing. Any other error is the database's.
@@ -102,8 +103,8 @@ fn describe_missing_privileges(
     }
 }
 
-/// Checks that the role of `connection` may call Postrider's SQL functions, and that roles without a grant may not record
-/// through them. Automatic holds of endpoints, replays and test messages call these functions.
+/// Checks that the role of `connection` may call Postrider's SQL functions, and that roles without a grant may not
+/// record through them. Automatic holds of endpoints, replays and test messages call these functions.
 ///
 /// # Errors
 /// [`MissingRights::of`] gives the problem and its repair. Any other error is the database's.

@@ -1,4 +1,5 @@
-//! The purpose of a call that needs a connection. That decides the settings of its session, and with which calls it takes turns.
+//! The purpose of a call that needs a connection. That decides the settings of its session, and with which calls it
+//! takes turns.
 
 use crate::queue::connection::plans::PlanCacheMode;
 
@@ -24,7 +25,8 @@ impl ConnectionUse {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SessionSetup {
     pub(super) plans: PlanCacheMode,
-    /// Outcomes wait only 100 ms for a row that another session has locked: see [`locked`](crate::queue::outcome::locked).
+    /// Outcomes wait only 100 ms for a row that another session has locked: see
+    /// [`locked`](crate::queue::outcome::locked).
     pub(super) limits_lock_waits: bool,
 }
 
@@ -65,7 +67,8 @@ impl CallPurpose {
     }
 
     pub(in crate::queue) fn for_channel(usage: ConnectionUse, plans: PlanCacheMode) -> Self {
-        // The usual outcome write sets its own limit. Otherwise it would change the settings twice for each message of a trickle.
+        // The usual outcome write sets its own limit. Otherwise it would change the settings twice for each message of
+        // a trickle.
         let limits_lock_waits = usage != ConnectionUse::Claims && plans == PlanCacheMode::Custom;
         Self {
             setup: SessionSetup { plans, limits_lock_waits },

@@ -22,8 +22,8 @@ pub(crate) const READ_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 const ERROR_CONTEXT: &str = "reading what is sent";
 
-/// Logs why an attempt could not read `what`, and defers the delivery. The database's own message can quote a row, so it is
-/// logged at DEBUG.
+/// Logs why an attempt could not read `what`, and defers the delivery. The database's own message can quote a row, so
+/// it is logged at DEBUG.
 pub(crate) fn defer_after_read_error(what: &str, lease: Option<&Lease>, error: &QueueError) -> Outcome {
     let delivery = lease.map(|lease| tracing::field::display(lease.delivery.id));
     let channel = lease.map(|lease| tracing::field::display(&lease.delivery.channel));
@@ -65,8 +65,8 @@ impl Reads {
 
     /// Acquires a connection for one read. Do not send anything while you hold it.
     ///
-    /// On a connection of the actors, the server ends a transaction that pauses for 0.7 s between two statements. If yours needs longer
-    /// pauses, use [`prepare`](Self::prepare), which allows the queue's timeout.
+    /// On a connection of the actors, the server ends a transaction that pauses for 0.7 s between two statements. If
+    /// yours needs longer pauses, use [`prepare`](Self::prepare), which allows the queue's timeout.
     ///
     /// # Errors
     /// No connection was free in time.
@@ -74,7 +74,8 @@ impl Reads {
         self.acquire(CallPurpose::urgent(ERROR_CONTEXT)).await
     }
 
-    /// Runs `work` on a [`connection`](Self::connection), and releases it. The time does not count against the receiver.
+    /// Runs `work` on a [`connection`](Self::connection), and releases it. The time does not count against the
+    /// receiver.
     pub(crate) async fn with_connection<T>(
         &self,
         work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
@@ -84,8 +85,8 @@ impl Reads {
         reading.end(result)
     }
 
-    /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. A connection of the actors keeps the plan, and
-    /// needs no test for an open transaction afterwards.
+    /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. A connection of the
+    /// actors keeps the plan, and needs no test for an open transaction afterwards.
     pub(crate) async fn acquire_for_one_statement(&self) -> Result<Reading, QueueError> {
         self.acquire(
             CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check().with_plan_cache_mode(PlanCacheMode::Generic),

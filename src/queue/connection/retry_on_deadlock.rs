@@ -16,8 +16,8 @@ const MAX_TRIES: u32 = 4;
 /// The pause before the second call. It is longer before each later one.
 const BASE_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Makes `call`, and repeats it a bounded number of times if the server ended it in favour of another session, or because
-/// this process was silent inside its transaction.
+/// Makes `call`, and repeats it a bounded number of times if the server ended it in favour of another session, or
+/// because this process was silent inside its transaction.
 pub(in crate::queue) async fn retry_on_deadlock<T, F>(call: impl Fn() -> F + Send) -> Result<T, QueueError>
 where
     F: Future<Output = Result<T, QueueError>> + Send,

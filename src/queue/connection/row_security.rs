@@ -1,5 +1,5 @@
-//! Checks whether row security hides rows from this role. A hidden row looks like a deleted row, but must not cause a delivery to
-//! end or an account to be deleted.
+//! Checks whether row security hides rows from this role. A hidden row looks like a deleted row, but must not cause a
+//! delivery to end or an account to be deleted.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -22,8 +22,8 @@ pub(crate) enum RowAccess {
     Change,
 }
 
-/// Names the first of Postrider's `tables` whose policies hide a row from this role now. An empty list stands for all that the role
-/// must read.
+/// Names the first of Postrider's `tables` whose policies hide a row from this role now. An empty list stands for all
+/// that the role must read.
 ///
 /// A table is scanned only if it has policies that are not simply `true` for the role.
 pub(crate) async fn check_hidden_rows(
@@ -54,7 +54,8 @@ pub(crate) async fn check_hidden_rows(
     Ok(None)
 }
 
-/// Names the tables whose policies have a condition for this role, whether or not it hides a row now. It scans no table.
+/// Names the tables whose policies have a condition for this role, whether or not it hides a row now. It scans no
+/// table.
 pub(crate) async fn check_conditional_policies(
     connection: &mut PgConnection,
 ) -> Result<Option<MissingRights>, sqlx::Error> {
@@ -83,7 +84,8 @@ async fn read_policy_conditions(
 
 /// An error counts as hiding: a policy may fail without a setting that only the host's sessions have.
 async fn is_every_row_visible(connection: &mut PgConnection, table: &str) -> bool {
-    // No query can count hidden rows, but its plan does. `tablesample` rules out indexes, which would skip them uncounted.
+    // No query can count hidden rows, but its plan does. `tablesample` rules out indexes, which would skip them
+    // uncounted.
     let scan = format!("explain (analyze, timing off, format json) select from {table} tablesample system (100)");
     let plans = sqlx::query_scalar(AssertSqlSafe(scan)).persistent(false).fetch_one(connection).await;
     plans.is_ok_and(|plans: Value| returns_every_row(&plans[0]["Plan"]))

@@ -60,15 +60,15 @@ pub fn pool_options(queue_timeout: Duration) -> PgPoolOptions {
     })
 }
 
-/// Creates a pool of `size` connections that follows `primary`, with the sessions of [`pool_options`]. It connects at its
-/// first use, and replaces connections that have gone silent.
+/// Creates a pool of `size` connections that follows `primary`, with the sessions of [`pool_options`]. It connects at
+/// its first use, and replaces connections that have gone silent.
 pub fn pool(primary: &Primary, queue_timeout: Duration, size: u32) -> PgPool {
     primary
         .create_tracked_pool(failover_pool_options(primary, SessionSettings::new(queue_timeout), size), connect_options)
 }
 
-/// Like [`pool`], for the actors, the admin page and the API. Their transactions lock what logins need, so one may be silent only
-/// for [`LONGEST_SILENCE`].
+/// Like [`pool`], for the actors, the admin page and the API. Their transactions lock what logins need, so one may be
+/// silent only for [`LONGEST_SILENCE`].
 pub(crate) fn pool_with_short_idle_transactions(primary: &Primary, timeout: Duration, size: u32) -> PgPool {
     let settings = SessionSettings { idle_transaction_timeout: LONGEST_SILENCE, ..SessionSettings::new(timeout) };
     primary.create_tracked_pool(failover_pool_options(primary, settings, size), connect_options)
@@ -106,8 +106,9 @@ pub async fn connect(options: &PgConnectOptions, queue_timeout: Duration) -> Res
     Ok(session.connection)
 }
 
-/// Checks and sets up the session of a command. The server ends a statement after `timeout`, and the session if a transaction waits
-/// for its next statement for longer than `idle_transaction_timeout`. Outside a transaction, it waits for as long as a prompt takes.
+/// Checks and sets up the session of a command. The server ends a statement after `timeout`, and the session if a
+/// transaction waits for its next statement for longer than `idle_transaction_timeout`. Outside a transaction, it waits
+/// for as long as a prompt takes.
 ///
 /// # Errors
 /// See [`pooler::connect_to_session`].
@@ -137,8 +138,8 @@ struct SessionSettings {
     idle_transaction_timeout: Duration,
     /// A command may read whole tables, also on a standby, and its commits wait for standbys if the database says so.
     is_command: bool,
-    /// A bit for each of [`SessionSettings::optional_sql`] that the server refused. New connections leave these out, because the
-    /// server logs each refusal.
+    /// A bit for each of [`SessionSettings::optional_sql`] that the server refused. New connections leave these out,
+    /// because the server logs each refusal.
     refused: Arc<AtomicU8>,
 }
 

@@ -1,5 +1,5 @@
-//! Counts of the last week's attempts, for charts. Each count covers five minutes, and each replica adds its attempts twice a
-//! minute.
+//! Counts of the last week's attempts, for charts. Each count covers five minutes, and each replica adds its attempts
+//! twice a minute.
 
 use std::time::Duration;
 
@@ -28,8 +28,8 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// The time from due to delivered that this share of the deliveries in `all` did not exceed, rounded up to the bound of
-    /// its class. `None` if none succeeded, or if it is over a minute.
+    /// The time from due to delivered that this share of the deliveries in `all` did not exceed, rounded up to the
+    /// bound of its class. `None` if none succeeded, or if it is over a minute.
     pub fn quantile(all: &[&Self], share: f64) -> Option<Duration> {
         let total: i64 = all.iter().map(|period| period.succeeded).sum();
         let wanted = (total as f64 * share).ceil() as i64;

@@ -50,7 +50,8 @@ pub async fn count(connection: &mut PgConnection, filter: &Filter) -> Result<Cou
 }
 
 impl DeliverySearch {
-    /// Counts the matches, up to `limit`. An index alone counts a channel and a status, so that count goes up to 10,000.
+    /// Counts the matches, up to `limit`. An index alone counts a channel and a status, so that count goes up to
+    /// 10,000.
     ///
     /// # Errors
     /// The database failed.

@@ -4,8 +4,8 @@ use sqlx::PgConnection;
 
 /// Lists every channel that has rows, registered here or not. It steps from name to name through the index.
 ///
-/// It steps backwards, and so meets each channel's latest success first. At the other end are the entries of the rows that
-/// cleanup has deleted, which stay while an older snapshot is open.
+/// It steps backwards, and so meets each channel's latest success first. At the other end are the entries of the rows
+/// that cleanup has deleted, which stay while an older snapshot is open.
 ///
 /// # Errors
 /// The database failed.

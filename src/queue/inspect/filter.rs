@@ -60,8 +60,8 @@ impl Period {
         }
     }
 
-    /// The reason why nothing can be in it, beside a filter by age. A program that polls can ask for such a period, so commands
-    /// and the API only warn.
+    /// The reason why nothing can be in it, beside a filter by age. A program that polls can ask for such a period, so
+    /// commands and the API only warn.
     #[doc(hidden)]
     pub fn why_empty(self, older_than: Option<Duration>, now: DateTime<Utc>) -> Option<EmptyRangeError> {
         EmptyRangeError::check_order(self.since, self.until)

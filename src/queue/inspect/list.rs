@@ -57,7 +57,8 @@ pub struct DeliveryRow {
     pub leased_until: Option<DateTime<Utc>>,
     /// Attempts so far.
     pub attempts: i32,
-    /// The last error, as a status code or a kind of error. A success has one only if it was [not sent](Self::not_sent).
+    /// The last error, as a status code or a kind of error. A success has one only if it was
+    /// [not sent](Self::not_sent).
     pub last_error: Option<String>,
     /// When it was recorded.
     pub created_at: DateTime<Utc>,
@@ -156,8 +157,8 @@ impl Found {
     }
 }
 
-/// Lists up to `limit` deliveries that match `filter`, the newest first. Indexes find all deliveries of an owner, and the
-/// pending and failed ones of an ordering key. Other searches may stop early, and then set [`Found::back_to`].
+/// Lists up to `limit` deliveries that match `filter`, the newest first. Indexes find all deliveries of an owner, and
+/// the pending and failed ones of an ordering key. Other searches may stop early, and then set [`Found::back_to`].
 ///
 /// # Errors
 /// The database failed.

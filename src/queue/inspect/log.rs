@@ -27,8 +27,8 @@ impl Log {
         Self { channel, owners, status: None, is_indexed: false }
     }
 
-    /// Returns up to `limit` deliveries behind `after`, and the cursor of the next page. The list ends only if there is no
-    /// cursor: a page can be short or empty before.
+    /// Returns up to `limit` deliveries behind `after`, and the cursor of the next page. The list ends only if there is
+    /// no cursor: a page can be short or empty before.
     ///
     /// # Errors
     /// The database failed.

@@ -1,4 +1,5 @@
-//! States, errors and times in words, as the admin page and the command line show them. For a host with a page of its own.
+//! States, errors and times in words, as the admin page and the command line show them. For a host with a page of its
+//! own.
 
 use chrono::{DateTime, TimeDelta, Utc};
 

@@ -41,8 +41,8 @@ pub async fn operator_acts(connection: &mut PgConnection, limit: u32) -> Result<
     sqlx::query_as(AssertSqlSafe(latest)).bind(i64::from(limit)).fetch_all(connection).await
 }
 
-/// Gives each of `actions` that is a batch the result of its whole entry. The ids of the deliveries can take megabytes, so they are
-/// read only `with_deliveries`.
+/// Gives each of `actions` that is a batch the result of its whole entry. The ids of the deliveries can take megabytes,
+/// so they are read only `with_deliveries`.
 pub(crate) async fn merge_action_batches(
     connection: &mut PgConnection,
     actions: impl IntoIterator<Item = &mut OperatorAct>,
@@ -149,7 +149,8 @@ impl OperatorAct {
         }
     }
 
-    /// Lines for the action's filter and receivers, and for each setting that it has set or changed: `is_ordered: no → yes`.
+    /// Lines for the action's filter and receivers, and for each setting that it has set or changed:
+    /// `is_ordered: no → yes`.
     pub(crate) fn describe_changes(&self) -> Vec<String> {
         let changed = |(name, change): (&String, &Value)| match (change.get("from"), change.get("to")) {
             (_, None) => format!("{name}: a new value, which is not logged"),

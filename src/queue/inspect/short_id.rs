@@ -58,8 +58,8 @@ fn split_at_ellipsis(short: &str) -> (Option<&str>, &str) {
     short.split_once('…').map_or((None, short), |(first, ending)| (Some(first), ending))
 }
 
-/// Finds up to two deliveries with the id of a [`ShortId::Ending`]. Without the first digits, it searches the latest 20,000
-/// of each channel and status.
+/// Finds up to two deliveries with the id of a [`ShortId::Ending`]. Without the first digits, it searches the latest
+/// 20,000 of each channel and status.
 ///
 /// # Errors
 /// The database failed.

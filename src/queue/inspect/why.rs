@@ -11,7 +11,8 @@ use crate::model::hold::HoldKind;
 /// The most deliveries of a key or an owner that are counted.
 pub(super) const MAX_COUNTED_DELIVERIES: i64 = 1_000;
 
-/// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new variant.
+/// The error of a [`Why::Backoff`] of the whole owner. The enum is released and exhaustive, so it cannot have a new
+/// variant.
 pub(super) const RECEIVER_FAILING_ERROR: &str = "receiver_failing";
 
 /// One reason. Several may hold at once.

@@ -1,8 +1,9 @@
 //! Logs the actions of operators.
 //!
-//! An action on many deliveries commits in batches, and each batch must be logged in the transaction that commits it. One row that
-//! all batches update would grow to megabytes, and could deadlock with a host that erases a person. So each batch adds a row. The
-//! rows that form one entry in the history have consecutive ids, and each row names the entry's first row in the field `act`.
+//! An action on many deliveries commits in batches, and each batch must be logged in the transaction that commits it.
+//! One row that all batches update would grow to megabytes, and could deadlock with a host that erases a person. So
+//! each batch adds a row. The rows that form one entry in the history have consecutive ids, and each row names the
+//! entry's first row in the field `act`.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -36,8 +37,9 @@ impl BatchedAction {
         self
     }
 
-    /// The id of an entry's first row. An action has a further entry for another author who continues it, and for each receiver
-    /// whose deliveries it redirects. The id keeps the action's time, because cleanup finds old events by their ids.
+    /// The id of an entry's first row. An action has a further entry for another author who continues it, and for each
+    /// receiver whose deliveries it redirects. The id keeps the action's time, because cleanup finds old events by
+    /// their ids.
     fn first_event_id(&self, kind: &str, payload: &Value) -> Uuid {
         let hash = digest(&SHA256, json!([self.id, kind, payload["by"], payload["owner"]]).to_string().as_bytes());
         let mut id = *self.id.as_bytes();
@@ -97,7 +99,8 @@ fn without_nulls(value: Value) -> Value {
     fields.filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
 }
 
-/// Logs an action that has one transaction. The history lists it, whatever its kind. `payload` names the author in `by`.
+/// Logs an action that has one transaction. The history lists it, whatever its kind. `payload` names the author in
+/// `by`.
 pub(crate) async fn log_action(connection: &mut PgConnection, kind: &str, payload: &Value) -> Result<(), sqlx::Error> {
     log_actions(connection, kind, std::slice::from_ref(payload)).await
 }

@@ -1,9 +1,10 @@
 //! Makes deliveries due now that wait for a later time.
 //!
-//! Every statement here keeps two rules. No delivery becomes due before its ordering key is free, at `held_until`. The lane of a held
-//! owner keeps the time of its next probe.
+//! Every statement here keeps two rules. No delivery becomes due before its ordering key is free, at `held_until`. The
+//! lane of a held owner keeps the time of its next probe.
 //!
-//! `d.status <> 'succeeded'` is a [planner hint](crate::queue::connection::plans), which allows the index `deliveries_by_owner`.
+//! `d.status <> 'succeeded'` is a [planner hint](crate::queue::connection::plans), which allows the index
+//! `deliveries_by_owner`.
 
 use postrider_actors::{ChannelName, DeliveryId, Reason, Status};
 use serde_json::json;
@@ -49,7 +50,8 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "sent now" });
     }
     refresh_destinations(&mut transaction, &[id.as_uuid()], by).await?;
-    // A customer can ask for this too, so the lane keeps its failures: a receiver that fails every attempt gets only this delivery.
+    // A customer can ask for this too, so the lane keeps its failures: a receiver that fails every attempt gets only
+    // this delivery.
     let end_owners_wait = sqlx::query(
         "update postrider.delivery_lanes l
             set turn_at = pg_catalog.statement_timestamp()
@@ -88,8 +90,8 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
     Ok(changed > 0)
 }
 
-/// Makes up to `limit` deliveries of an owner due whose last attempt ended with one of `reasons`. No operator does this, so
-/// it records no event.
+/// Makes up to `limit` deliveries of an owner due whose last attempt ended with one of `reasons`. No operator does
+/// this, so it records no event.
 pub(crate) async fn make_deferred_due(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -119,8 +121,8 @@ pub(crate) async fn make_deferred_due(
     deferred.bind(channel.as_str()).bind(owner).bind(reasons).bind(limit).execute(connection).await.map(drop)
 }
 
-/// Makes up to 1,000 retries of [outages that have ended](crate::model::outage) due. Returns the outages that may have more.
-/// Unlike an operator's call, this keeps each Retry-After, lane and URL, and records no event.
+/// Makes up to 1,000 retries of [outages that have ended](crate::model::outage) due. Returns the outages that may have
+/// more. Unlike an operator's call, this keeps each Retry-After, lane and URL, and records no event.
 pub(in crate::queue) async fn bring_retries_forward(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -205,11 +207,11 @@ pub enum Waiting {
     Retries(Option<Reason>),
 }
 
-/// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many there
-/// were. It also ends the wait for a Retry-After, and a pause after failures. Attempts in flight continue, and deliveries behind
-/// others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips deliveries that another
-/// session has locked.
-/// They go to the current URL of a registered receiver. Records `deliveries_made_due` events with the operator's name.
+/// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many
+/// there were. It also ends the wait for a Retry-After, and a pause after failures. Attempts in flight continue, and
+/// deliveries behind others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips
+/// deliveries that another session has locked. They go to the current URL of a registered receiver. Records
+/// `deliveries_made_due` events with the operator's name.
 ///
 /// # Errors
 /// The database failed. Some may be due already.
@@ -295,7 +297,8 @@ async fn make_batch_due(
     };
     let error = error.map(|error| error.to_string());
     let mut transaction = Connection::begin(connection).await?;
-    // Due deliveries would go on waiting for their lanes, so those waits end too. A paused lane also forgets its failures.
+    // Due deliveries would go on waiting for their lanes, so those waits end too. A paused lane also forgets its
+    // failures.
     let waits_ended = sqlx::query(concat! {
         "update postrider.delivery_lanes l
             set turn_at = pg_catalog.statement_timestamp(),

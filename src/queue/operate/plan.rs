@@ -1,7 +1,7 @@
 //! The plan of a bulk retry or cancel, and its result. The admin page, the API and the command line share both.
 //!
-//! A filter cannot fix which deliveries a plan covers: a delivery may begin to match the filter later, or commit late with an older
-//! id and time. So a plan lists the ids of its deliveries.
+//! A filter cannot fix which deliveries a plan covers: a delivery may begin to match the filter later, or commit late
+//! with an older id and time. So a plan lists the ids of its deliveries.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -38,8 +38,8 @@ pub struct Rule {
     pub why: &'static str,
     /// SQL about a delivery `d`.
     pub(crate) condition: &'static str,
-    /// For a rule that must read other deliveries, which is too slow for all matches of a step. This statement gets the ids
-    /// `$1` that meet the condition, and returns those that the rule applies to.
+    /// For a rule that must read other deliveries, which is too slow for all matches of a step. This statement gets the
+    /// ids `$1` that meet the condition, and returns those that the rule applies to.
     pub(crate) check: Option<&'static str>,
 }
 
@@ -139,7 +139,8 @@ impl Plan {
     /// The most deliveries in one plan.
     pub const MOST: usize = 1_000_000;
 
-    /// Changes the batch that follows `so_far`, in one transaction. The plan is carried out when the result has seen all ids.
+    /// Changes the batch that follows `so_far`, in one transaction. The plan is carried out when the result has seen
+    /// all ids.
     ///
     /// # Errors
     /// The database failed. Nothing of this batch has changed.
@@ -263,7 +264,8 @@ impl BulkPlanner {
         self.exclusion_rules.iter().chain(&self.warning_rules).enumerate().map(|(nth, rule)| (rule, 1 << nth))
     }
 
-    /// Clears the marks that [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time was up.
+    /// Clears the marks that [`Rule::check`] does not confirm. Returns how many of `ids` it has checked before the time
+    /// was up.
     async fn confirm_rule_matches(
         &self,
         connection: &mut PgConnection,

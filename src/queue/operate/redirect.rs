@@ -8,8 +8,9 @@ use uuid::Uuid;
 use crate::queue::inspect::bounded_count::MAX_COUNT;
 use crate::queue::operate::single::Operator;
 
-/// Changes the destination of an owner's pending and failed deliveries, in the caller's transaction, and returns how many
-/// had another one. An attempt in flight keeps its claim, so its key stays in order. A retry uses the new destination.
+/// Changes the destination of an owner's pending and failed deliveries, in the caller's transaction, and returns how
+/// many had another one. An attempt in flight keeps its claim, so its key stays in order. A retry uses the new
+/// destination.
 pub(crate) async fn redirect(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -42,8 +43,8 @@ pub(crate) async fn redirect(
 }
 
 /// Gives pending deliveries the current destination of their receiver, because an operator sends them again. The later
-/// deliveries of their ordering keys go with them, or each would block the key in turn. `postrider.new_destination` decides
-/// which may follow. Skips deliveries that another session has locked.
+/// deliveries of their ordering keys go with them, or each would block the key in turn. `postrider.new_destination`
+/// decides which may follow. Skips deliveries that another session has locked.
 pub(crate) async fn refresh_destinations(
     transaction: &mut PgConnection,
     ids: &[Uuid],

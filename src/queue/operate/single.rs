@@ -38,13 +38,14 @@ impl Operator {
         &self.name
     }
 
-    /// Returns a copy for one action. The history shows all its batches as one entry. An action that has begun already goes on.
+    /// Returns a copy for one action. The history shows all its batches as one entry. An action that has begun already
+    /// goes on.
     pub(crate) fn with_action(&self, action: BatchedAction) -> Self {
         Self { name: self.name.clone(), action: self.action.clone().or_else(|| Some(Box::new(action))) }
     }
 
-    /// Logs a change of many deliveries, as a batch of the present action if there is one. `payload` has their number in `count`.
-    /// The entry names the receivers of `deliveries`, which may be left empty if `payload` names the owner.
+    /// Logs a change of many deliveries, as a batch of the present action if there is one. `payload` has their number
+    /// in `count`. The entry names the receivers of `deliveries`, which may be left empty if `payload` names the owner.
     pub(super) async fn log_batch(
         &self,
         transaction: &mut PgConnection,

@@ -45,7 +45,8 @@ pub(crate) struct StoredPlan {
     /// The number of its deliveries.
     pub(crate) planned: usize,
     pub(crate) state: PlanState,
-    /// The plan is running, but no batch has ended lately. The process that runs the plan has probably ended or lost the database.
+    /// The plan is running, but no batch has ended lately. The process that runs the plan has probably ended or lost
+    /// the database.
     pub(crate) is_stalled: bool,
     pub(crate) run_by: Option<String>,
     pub(crate) result: PlanResult,

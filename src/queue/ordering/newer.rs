@@ -28,8 +28,8 @@ pub async fn newer_waits(connection: &mut PgConnection, delivery: &Delivery) -> 
     .await
 }
 
-/// Whether a delivery about one of `subjects` is being attempted, or waits for nothing but its turn. A delivery behind a
-/// failed one does not count, because it may never be sent. It needs the same index as [`newer_waits`].
+/// Whether a delivery about one of `subjects` is being attempted, or waits for nothing but its turn. A delivery behind
+/// a failed one does not count, because it may never be sent. It needs the same index as [`newer_waits`].
 pub(crate) async fn has_unblocked_delivery(
     connection: &mut PgConnection,
     channel: &ChannelName,

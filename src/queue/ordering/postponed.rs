@@ -1,8 +1,10 @@
-//! Updates an ordering key later if another session had locked the key's row, or its next delivery, when a delivery ended.
+//! Updates an ordering key later if another session had locked the key's row, or its next delivery, when a delivery
+//! ended.
 //!
-//! Such a *postponed end* is a row in `delivery_releases`. The key's row counts the ended delivery as unfinished until Postrider
-//! can lock that row. If the transactions of hosts overlap, the row may never be free. So claims make the key's next delivery
-//! claimable without the lock, and cleanup waits briefly for the lock now and then, to correct the count.
+//! Such a *postponed end* is a row in `delivery_releases`. The key's row counts the ended delivery as unfinished until
+//! Postrider can lock that row. If the transactions of hosts overlap, the row may never be free. So claims make the
+//! key's next delivery claimable without the lock, and cleanup waits briefly for the lock now and then, to correct the
+//! count.
 
 use std::collections::HashSet;
 
@@ -42,7 +44,8 @@ pub(in crate::queue) async fn unblock_postponed_keys(
     transaction.commit().await
 }
 
-/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. All are of one channel.
+/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. All are of one
+/// channel.
 async fn apply_postponed_ends(
     transaction: &mut PgConnection,
     keys: &[ChannelAndKey],

@@ -1,4 +1,5 @@
-//! Repairs ordering keys whose rows disagree with their deliveries: recounts the deliveries, and makes the first one claimable.
+//! Repairs ordering keys whose rows disagree with their deliveries: recounts the deliveries, and makes the first one
+//! claimable.
 
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
@@ -23,8 +24,8 @@ macro_rules! actual_key_counts {
 }
 
 /// Repairs every key that an audit reports as `key_miscounted` or `key_without_head`, each in a transaction of its own,
-/// and returns how many there were. It reads all keys, and their unfinished deliveries. Records a `key_repaired` event for
-/// each.
+/// and returns how many there were. It reads all keys, and their unfinished deliveries. Records a `key_repaired` event
+/// for each.
 ///
 /// # Errors
 /// The database failed, or a host kept such a key locked for half a second. Call it again.

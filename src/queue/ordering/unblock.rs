@@ -1,8 +1,8 @@
 //! Unblocks an ordering key: makes its next delivery claimable after the first one has ended.
 //!
-//! This happens in the transaction that ends the first delivery, under the key's lock. Another session may hold that lock, for
-//! example a host that records another delivery of the key, or may have locked the next delivery. Then the unblocking is
-//! [`postponed`](super::postponed), so an outcome never waits for a host.
+//! This happens in the transaction that ends the first delivery, under the key's lock. Another session may hold that
+//! lock, for example a host that records another delivery of the key, or may have locked the next delivery. Then the
+//! unblocking is [`postponed`](super::postponed), so an outcome never waits for a host.
 //!
 //! Most outcomes do all this in their own statement instead: see [`write`](mod@crate::queue::outcome::write).
 

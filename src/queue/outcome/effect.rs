@@ -100,8 +100,8 @@ impl Effect {
         Self { closure: Some(Arc::new(apply)), ..Self::none() }
     }
 
-    /// An effect that never pauses between its statements, so it may lock what a login needs. Outcomes with clones of it are stored
-    /// in one transaction, which runs it once.
+    /// An effect that never pauses between its statements, so it may lock what a login needs. Outcomes with clones of
+    /// it are stored in one transaction, which runs it once.
     pub(crate) fn built_in(
         apply: impl for<'c> Fn(&'c mut PgConnection) -> Applied<'c> + Send + Sync + 'static,
     ) -> Self {

@@ -1,5 +1,5 @@
-//! Notes in a delivery that its effect failed. The outcome is rolled back with the effect, so operators would otherwise see no
-//! reason for the repeats. The lease stays as it is, and the next attempt follows when it has run out.
+//! Notes in a delivery that its effect failed. The outcome is rolled back with the effect, so operators would otherwise
+//! see no reason for the repeats. The lease stays as it is, and the next attempt follows when it has run out.
 
 use postrider_actors::{Ended, Reason};
 use sqlx::PgConnection;

@@ -1,13 +1,13 @@
 //! Keeps outcomes of deliveries whose rows another session has locked, and stores them as soon as it can.
 //!
-//! A host may hold a lock on any row for as long as its transaction is open, for example on a delivery that it cancels or on a row
-//! that an effect writes to. The other outcomes of the same batch are stored, and the sender's slot is free again. The locked
-//! outcome is kept here and tried again every 100 ms. Outcomes that share an effect, as those of endpoints that recover together do,
-//! wait together.
+//! A host may hold a lock on any row for as long as its transaction is open, for example on a delivery that it cancels
+//! or on a row that an effect writes to. The other outcomes of the same batch are stored, and the sender's slot is free
+//! again. The locked outcome is kept here and tried again every 100 ms. Outcomes that share an effect, as those of
+//! endpoints that recover together do, wait together.
 //!
-//! The lease may run out in the meantime, and a claim would then take the delivery again. So the process holds an advisory lock on
-//! the claim token, and claims skip a delivery whose lease has run out if its token is locked. If the process ends, the outcome is
-//! lost and the delivery is sent again.
+//! The lease may run out in the meantime, and a claim would then take the delivery again. So the process holds an
+//! advisory lock on the claim token, and claims skip a delivery whose lease has run out if its token is locked. If the
+//! process ends, the outcome is lost and the delivery is sent again.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard};

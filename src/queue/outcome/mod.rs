@@ -1,5 +1,5 @@
-//! Stores outcomes after attempts have ended. An outcome with an *effect*, a channel's own writes, has a transaction of its own.
-//! The other outcomes share one statement.
+//! Stores outcomes after attempts have ended. An outcome with an *effect*, a channel's own writes, has a transaction of
+//! its own. The other outcomes share one statement.
 //!
 //! If another session has locked a delivery's row, its outcome waits 100 ms at most and is then stored later: see
 //! [`locked`].
@@ -84,8 +84,9 @@ pub(in crate::queue) async fn store_outcomes(
     Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
 }
 
-/// Stores the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that passes its
-/// deadline or fails. So once an outcome is stored, this returns in time and without an error, and the next call gets the rest.
+/// Stores the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that
+/// passes its deadline or fails. So once an outcome is stored, this returns in time and without an error, and the next
+/// call gets the rest.
 async fn store_outcomes_with_effects(
     context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
@@ -148,8 +149,8 @@ async fn apply_receiver_signals(context: OutcomeContext<'_>, ended: &[Ended<Effe
     }
 }
 
-/// Brings forward one batch of the retries whose outages have ended. Their outcomes cause the next write, and so the next batch.
-/// After an error, the retries keep their backoff.
+/// Brings forward one batch of the retries whose outages have ended. Their outcomes cause the next write, and so the
+/// next batch. After an error, the retries keep their backoff.
 async fn retry_after_outages(context: OutcomeContext<'_>) {
     let OutcomeContext { queue, channel, usage, .. } = context;
     let state = queue.channel_state(&channel.name);
@@ -276,9 +277,9 @@ fn flag_postponed_keys(queue: &PgQueue, channel: &ChannelPolicy, released: Unblo
     }
 }
 
-/// Writes the outcomes under their claim tokens, applies their effect and commits. If the server refuses something from the
-/// effect on, the effect has failed, unless another session's lock is the reason. The outcomes then stay unrecorded.
-/// Also returns how many deliveries became claimable.
+/// Writes the outcomes under their claim tokens, applies their effect and commits. If the server refuses something from
+/// the effect on, the effect has failed, unless another session's lock is the reason. The outcomes then stay
+/// unrecorded. Also returns how many deliveries became claimable.
 pub(in crate::queue) async fn store_with_effect(
     queue: &PgQueue,
     connection: &mut PgConnection,

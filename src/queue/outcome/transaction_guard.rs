@@ -1,10 +1,11 @@
-//! Guards a transaction that Postrider begins and a host writes in. Only Postrider may end it, and only if no statement in it
-//! failed.
+//! Guards a transaction that Postrider begins and a host writes in. Only Postrider may end it, and only if no statement
+//! in it failed.
 //!
-//! A host may run `begin` and `commit` as plain SQL for a transaction of its own, or may catch the error of a statement and go on.
-//! PostgreSQL would then commit half of the work, or report no error for a commit that wrote nothing. A cursor `with hold` prevents
-//! both. PostgreSQL runs the cursor's query at the commit, and the query is written to fail. So a commit succeeds only after
-//! Postrider has closed the cursor. Closing the cursor fails if a statement has failed, or if the host has ended the transaction.
+//! A host may run `begin` and `commit` as plain SQL for a transaction of its own, or may catch the error of a statement
+//! and go on. PostgreSQL would then commit half of the work, or report no error for a commit that wrote nothing. A
+//! cursor `with hold` prevents both. PostgreSQL runs the cursor's query at the commit, and the query is written to
+//! fail. So a commit succeeds only after Postrider has closed the cursor. Closing the cursor fails if a statement has
+//! failed, or if the host has ended the transaction.
 
 use sqlx::PgConnection;
 

@@ -3,16 +3,18 @@
 //! Most batches have only successes without an ordering key, and `success.sql` writes those at less cost. The choice
 //! is made for the whole batch, so a batch is always one statement, which stores all of its outcomes or none.
 //!
-//! If an outcome has an ordering key, `go_on.sql` extends the statement. The key's next delivery then takes one of three ways:
+//! If an outcome has an ordering key, `go_on.sql` extends the statement. The key's next delivery then takes one of
+//! three ways:
 //!
-//! - It is **handed over**: this statement claims it, for the slot of the delivery that has ended. The claimer must ask for the
-//!   handover. The owner must not be paced (held, paused or slowed down), and must have no other delivery that waits for a slot.
+//! - It is **handed over**: this statement claims it, for the slot of the delivery that has ended. The claimer must ask
+//!   for the handover. The owner must not be paced (held, paused or slowed down), and must have no other delivery that
+//!   waits for a slot.
 //! - It becomes **claimable**, for the next claim.
 //! - It is left to a claim, if it was committed or changed after this statement began.
 //!
-//! The statement does not wait for a host that has locked the key, because the host can only add deliveries behind the committed
-//! ones. Only the update of the key's row is [`postponed`](crate::queue::ordering::postponed): the row counts the ended delivery
-//! later.
+//! The statement does not wait for a host that has locked the key, because the host can only add deliveries behind the
+//! committed ones. Only the update of the key's row is [`postponed`](crate::queue::ordering::postponed): the row counts
+//! the ended delivery later.
 //!
 //! The commit waits for the disk, so an outcome is durable before the next delivery of its key is sent.
 

@@ -1,7 +1,8 @@
 //! Bounds the backlog of an owner that keeps its own deliveries waiting, by a hold or a rate that no operator chose.
 //!
-//! A delivery expires only when it is claimed, and few or none of such an owner's deliveries are claimed. So cleanup cancels the
-//! deliveries that have waited for as long as failed deliveries are kept. An operator's hold has no such limit.
+//! A delivery expires only when it is claimed, and few or none of such an owner's deliveries are claimed. So cleanup
+//! cancels the deliveries that have waited for as long as failed deliveries are kept. An operator's hold has no such
+//! limit.
 
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use sqlx::{Connection, PgConnection};
 use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::rows::interval;
 
-/// Cancels deliveries that have been due for longer than `age` and than the channel's maximum age, the oldest first. Returns
-/// how many, and whether there may be more.
+/// Cancels deliveries that have been due for longer than `age` and than the channel's maximum age, the oldest first.
+/// Returns how many, and whether there may be more.
 pub(in crate::queue) async fn abandon_backlogs(
     connection: &mut PgConnection,
     channel: &str,

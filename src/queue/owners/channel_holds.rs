@@ -60,9 +60,9 @@ pub(crate) async fn hold_channels(
     Ok(held)
 }
 
-/// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts in flight
-/// continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name. Returns false if
-/// the channel is already held, or if no process has served it yet.
+/// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts in
+/// flight continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name.
+/// Returns false if the channel is already held, or if no process has served it yet.
 ///
 /// # Errors
 /// The database failed.
@@ -76,8 +76,8 @@ pub async fn hold_channel(
     update_hold_and_log(connection, hold, "channel_held", channel, by).await
 }
 
-/// Releases a channel. The maximum age of all deliveries that waited starts over. Records a `channel_released` event with the
-/// operator's name. Returns false if the channel was not held.
+/// Releases a channel. The maximum age of all deliveries that waited starts over. Records a `channel_released` event
+/// with the operator's name. Returns false if the channel was not held.
 ///
 /// # Errors
 /// The database failed.

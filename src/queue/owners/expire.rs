@@ -1,5 +1,5 @@
-//! Fails a held owner's deliveries that are past MAX_AGE, if the hold lets *probes* through: single attempts that test the
-//! receiver. Probes are too rare to reach each of these deliveries, so the deliveries fail here without a send.
+//! Fails a held owner's deliveries that are past MAX_AGE, if the hold lets *probes* through: single attempts that test
+//! the receiver. Probes are too rare to reach each of these deliveries, so the deliveries fail here without a send.
 
 use std::time::Duration;
 

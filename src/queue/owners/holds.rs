@@ -203,8 +203,8 @@ pub(crate) async fn lock_hold(
 }
 
 /// Ends a hold of any kind. Within seconds the owner's deliveries go out again, the oldest first, few at first and then
-/// faster. MAX_AGE starts over for those that waited, unless [`Limits::hold_after`](crate::Limits::hold_after) began the
-/// hold. Records an `owner_released` event with the operator's name. Returns false if the owner was not held.
+/// faster. MAX_AGE starts over for those that waited, unless [`Limits::hold_after`](crate::Limits::hold_after) began
+/// the hold. Records an `owner_released` event with the operator's name. Returns false if the owner was not held.
 ///
 /// `owner` is the same as for [`hold`]. A webhook customer's name ends the customer's hold at all its endpoints, and no
 /// other hold. An endpoint's id ends one hold, in this order: an operator's hold of that endpoint, the endpoint's part
@@ -297,7 +297,8 @@ pub async fn holds(
     .await
 }
 
-/// Gives an owner a rate of its own, or takes it away. This is an operator's action, so it replaces a customer's choice.
+/// Gives an owner a rate of its own, or takes it away. This is an operator's action, so it replaces a customer's
+/// choice.
 pub(crate) async fn set_owner_rate(
     connection: &mut PgConnection,
     channel: &ChannelName,

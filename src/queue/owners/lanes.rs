@@ -11,8 +11,9 @@ use crate::queue::rows::{from_micros, interval, to_unsigned};
 use crate::queue::scheduler::{Lane, LaneState, LaneUpdate};
 use crate::queue::sql::count_in_flight;
 
-/// Locks lanes in the transaction of a claim, and leaves out those that another session has locked. An owner without a lane gets
-/// the values of a new one. One transaction of a channel does this at a time, because such an owner has no row to lock.
+/// Locks lanes in the transaction of a claim, and leaves out those that another session has locked. An owner without a
+/// lane gets the values of a new one. One transaction of a channel does this at a time, because such an owner has no
+/// row to lock.
 pub(in crate::queue) async fn lock_and_read(
     transaction: &mut PgConnection,
     channel: &ChannelName,
@@ -110,9 +111,9 @@ pub(in crate::queue) async fn write_updates(
     write.bind(tokens).bind(probes).execute(transaction).await.map(drop)
 }
 
-/// Deletes the lanes that have nothing left to remember. A lane stays while its owner has pending deliveries, because their
-/// age may count from the end of a hold. A pause, a count of failures and a probed hold last until nothing is unfinished: an
-/// answer can begin them at the moment when their receiver is removed.
+/// Deletes the lanes that have nothing left to remember. A lane stays while its owner has pending deliveries, because
+/// their age may count from the end of a hold. A pause, a count of failures and a probed hold last until nothing is
+/// unfinished: an answer can begin them at the moment when their receiver is removed.
 pub(in crate::queue) async fn delete_idle(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     sqlx::query(
         "with idle as materialized (

@@ -1,5 +1,5 @@
-//! The statements about owners: searches, lanes and holds. The [`scheduler`](super::scheduler) decides what to do with their
-//! results.
+//! The statements about owners: searches, lanes and holds. The [`scheduler`](super::scheduler) decides what to do with
+//! their results.
 //!
 //! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 

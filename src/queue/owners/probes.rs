@@ -14,8 +14,9 @@ const CANDIDATE_SCAN_LIMIT: i64 = 32;
 /// The most deliveries of the channel past their maximum age that one claim looks at.
 const EXPIRED_SCAN_LIMIT: i64 = 256;
 
-/// Chooses the probes of `owners`. A delivery that was [made the next probe](make_next_probe) goes first. Next is the newest that
-/// was never tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the longest due.
+/// Chooses the probes of `owners`. A delivery that was [made the next probe](make_next_probe) goes first. Next is the
+/// newest that was never tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the
+/// longest due.
 pub(in crate::queue) async fn choose_probes(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -77,8 +78,8 @@ pub(in crate::queue) async fn choose_probes(
         .collect())
 }
 
-/// Makes a due delivery the next probe, if its owner is paused, and returns whether it did. The caller has locked it. It is then
-/// ready before it is due, which tells it from the backlog.
+/// Makes a due delivery the next probe, if its owner is paused, and returns whether it did. The caller has locked it.
+/// It is then ready before it is due, which tells it from the backlog.
 pub(crate) async fn make_next_probe(connection: &mut PgConnection, id: DeliveryId) -> Result<bool, sqlx::Error> {
     sqlx::query(concat!(
         "update postrider.deliveries chosen

@@ -1,7 +1,8 @@
 //! Finds the owners that have due deliveries. Each search reads a bounded number of rows and writes none.
 //!
-//! [`find_newest_due`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can hide other owners from
-//! that search. A [`sweep_owners`] then steps from owner to owner, at a cost that does not depend on the backlog's size.
+//! [`find_newest_due`] reads only the newest due deliveries, which usually are all the due deliveries. A backlog can
+//! hide other owners from that search. A [`sweep_owners`] then steps from owner to owner, at a cost that does not
+//! depend on the backlog's size.
 
 use std::sync::LazyLock;
 

@@ -13,9 +13,9 @@ use crate::queue::scheduler::{
 };
 use crate::queue::sql::is_ready;
 
-/// Stops owners whose receivers asked for a wait, and pauses those that fail every attempt. If the channel holds owners automatically, also counts
-/// failures, and holds and releases owners. The outcomes are stored already. If this fails, a later response says the same
-/// again. Returns true if an owner has a lane now.
+/// Stops owners whose receivers asked for a wait, and pauses those that fail every attempt. If the channel holds owners
+/// automatically, also counts failures, and holds and releases owners. The outcomes are stored already. If this fails,
+/// a later response says the same again. Returns true if an owner has a lane now.
 pub(in crate::queue) async fn apply_to_lanes(
     connection: &mut PgConnection,
     policy: &ChannelPolicy,
@@ -24,7 +24,8 @@ pub(in crate::queue) async fn apply_to_lanes(
 ) -> Result<bool, sqlx::Error> {
     let channel = &policy.name;
     let locked = find_locked_lanes(&mut *connection, channel, signals.keys().copied().collect()).await?;
-    // A recovery waits for its lane. Other replicas look at a paused lane just after each probe, so it could be skipped every time.
+    // A recovery waits for its lane. Other replicas look at a paused lane just after each probe, so it could be skipped
+    // every time.
     let is_applied = |(owner, signals): &(&&str, &SignalSummary)| {
         signals.change == Some(PauseChange::Recover) || !locked.iter().any(|locked| locked == *owner)
     };
@@ -59,7 +60,8 @@ pub(in crate::queue) async fn apply_to_lanes(
 
 /// Makes owners wait for their `retry_after`, but not until one of their next deliveries has expired.
 ///
-/// Only an owner's next 256 deliveries are read, so one that is further back, or is recorded later, can expire during the wait.
+/// Only an owner's next 256 deliveries are read, so one that is further back, or is recorded later, can expire during
+/// the wait.
 async fn apply_retry_after(
     connection: &mut PgConnection,
     policy: &ChannelPolicy,
@@ -127,8 +129,8 @@ async fn pause_owners(
     .map(drop)
 }
 
-/// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later response says the
-/// same again.
+/// Owners whose lanes another session has locked. The failures of these owners are skipped, because a later response
+/// says the same again.
 async fn find_locked_lanes(
     connection: &mut PgConnection,
     channel: &ChannelName,

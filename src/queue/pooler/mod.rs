@@ -9,13 +9,14 @@
 //! The check uses two connections. The first one marks its backend.
 //! - A pool with one backend, or one that lends the last returned backend first, lends the marked backend to the second
 //!   connection while it is idle. The second connection then sees the mark.
-//! - A pool that lends its backends in turn gives the first connection another backend. Regular queries of other clients could hide
-//!   this, so the check queries its two connections in a changing pattern.
-//! - A pool under load also gives the first connection another backend, especially while the second connection holds a backend in a
-//!   transaction.
+//! - A pool that lends its backends in turn gives the first connection another backend. Regular queries of other
+//!   clients could hide this, so the check queries its two connections in a changing pattern.
+//! - A pool under load also gives the first connection another backend, especially while the second connection holds a
+//!   backend in a transaction.
 //!
-//! The whole check takes over 60 round trips. A pooler opens its backends with start-up parameters of its own, so a backend that has
-//! those of the first connection gets one short round. That round still finds a single pooler that passes the parameters on.
+//! The whole check takes over 60 round trips. A pooler opens its backends with start-up parameters of its own, so a
+//! backend that has those of the first connection gets one short round. That round still finds a single pooler that
+//! passes the parameters on.
 //!
 //! Response times do not count, so load never makes a session look shared.
 
@@ -35,8 +36,8 @@ pub use self::statement::record_through_transaction_pool;
 
 /// How thoroughly a session is checked.
 struct CheckSchedule {
-    /// Each round opens a new second connection, because several poolers may share an address and only one of them serves the
-    /// first connection.
+    /// Each round opens a new second connection, because several poolers may share an address and only one of them
+    /// serves the first connection.
     rounds: usize,
     /// How often the first connection is queried after each query of the second. No other client's rhythm matches this.
     pattern: &'static [usize],
@@ -55,8 +56,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const SESSION_IDENTITY_SQL: &str = "select pg_catalog.pg_backend_pid()::text, \
                     coalesce(pg_catalog.current_setting('postrider.session', true), '')";
 
-/// Whether the backend was started with the parameters that sqlx sends. The search path is not safe yet, and the role may have no
-/// privilege on the view `pg_settings`.
+/// Whether the backend was started with the parameters that sqlx sends. The search path is not safe yet, and the role
+/// may have no privilege on the view `pg_settings`.
 const IS_DIRECT_SQL: &str = "select pg_catalog.bool_and(s.source operator(pg_catalog.=) 'client')
        from pg_catalog.pg_show_all_settings() s
       where s.name operator(pg_catalog.=) any ('{application_name,DateStyle,TimeZone}')";
@@ -121,8 +122,8 @@ impl DedicatedSession {
         Self::check(first, options).await
     }
 
-    /// Checks the session of `first`, which was opened with `options`. Each response has its own deadline, so a distant server passes.
-    /// Sets only the mark, because in a shared session every setting would also apply to other clients.
+    /// Checks the session of `first`, which was opened with `options`. Each response has its own deadline, so a distant
+    /// server passes. Sets only the mark, because in a shared session every setting would also apply to other clients.
     pub(crate) async fn check(mut first: PgConnection, options: &PgConnectOptions) -> Result<Self, SessionError> {
         let options = with_startup_options(options.clone());
         let mark = Uuid::new_v4().simple().to_string();
@@ -172,8 +173,8 @@ impl DedicatedSession {
 /// Statements are logged at TRACE, whatever a host's pool does with its own. Idle actors would write 2 GB of SQL a day.
 /// Slow ones are no exception, because the actors name a slow call in one line.
 ///
-/// The statement cache is on, whatever the URL or a host's pool says. Without it, sqlx 0.9.0 still names each statement but never
-/// closes one, so the server's memory grows with each call.
+/// The statement cache is on, whatever the URL or a host's pool says. Without it, sqlx 0.9.0 still names each statement
+/// but never closes one, so the server's memory grows with each call.
 pub(crate) fn with_startup_options(options: PgConnectOptions) -> PgConnectOptions {
     options
         .application_name("postrider")

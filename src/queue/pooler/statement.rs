@@ -1,7 +1,8 @@
 //! Builds the statements that run in a host's transaction, with or without a name.
 //!
-//! sqlx names a prepared statement by its number in the connection. Behind a pooler in transaction mode, that name can lead to
-//! another client's statement. An unnamed statement is safe inside a transaction, and costs a round trip and a plan each time.
+//! sqlx names a prepared statement by its number in the connection. Behind a pooler in transaction mode, that name can
+//! lead to another client's statement. An unnamed statement is safe inside a transaction, and costs a round trip and a
+//! plan each time.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,7 +16,8 @@ static USE_UNNAMED_STATEMENTS: AtomicBool = AtomicBool::new(false);
 /// Lets this process record through a pooler in transaction mode. Call it once, before the first recording.
 ///
 /// From then on, recording prepares no named statement, which costs one more round trip for each statement. Record only
-/// inside a transaction. The actors, migrations and operators' commands still need connections that keep their sessions.
+/// inside a transaction. The actors, migrations and operators' commands still need connections that keep their
+/// sessions.
 pub fn record_through_transaction_pool() {
     USE_UNNAMED_STATEMENTS.store(true, Ordering::Relaxed);
 }

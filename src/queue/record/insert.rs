@@ -1,5 +1,5 @@
-//! Inserts an event and its deliveries in the caller's transaction. The rules are in `postrider.record_deliveries`, which
-//! the SQL functions call too.
+//! Inserts an event and its deliveries in the caller's transaction. The rules are in `postrider.record_deliveries`,
+//! which the SQL functions call too.
 
 use postrider_actors::{ChannelName, DeliveryId};
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! Turns a refusal into a `sqlx::Error`, for the calls that return that type.
 //!
-//! Hosts downcast such an error to `PgDatabaseError`, and sqlx builds that type only from a server's answer. So this module has the
-//! server raise the refusal again, under a savepoint that keeps the host's transaction usable.
+//! Hosts downcast such an error to `PgDatabaseError`, and sqlx builds that type only from a server's answer. So this
+//! module has the server raise the refusal again, under a savepoint that keeps the host's transaction usable.
 
 use postrider_actors::DeliveryId;
 use sqlx::{AssertSqlSafe, PgConnection};

@@ -76,8 +76,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the message must change, for example its address. Otherwise the cause is in the database, such as a missing
-    /// privilege or your `lock_timeout`.
+    /// Whether the message must change, for example its address. Otherwise the cause is in the database, such as a
+    /// missing privilege or your `lock_timeout`.
     pub fn is_about_message(&self) -> bool {
         matches!(self.code().get(..2), Some("22" | "54"))
     }

@@ -1,7 +1,8 @@
 //! A call of a recording function that any driver can run, and whose refusal does not abort the transaction.
 //!
-//! The call runs inside `postrider.try_call`. Text is the only type that all drivers pass alike, and PostgreSQL copies the whole
-//! parameter array of `try_call` each time a statement refers to the array. So all arguments are passed as one JSON object.
+//! The call runs inside `postrider.try_call`. Text is the only type that all drivers pass alike, and PostgreSQL copies
+//! the whole parameter array of `try_call` each time a statement refers to the array. So all arguments are passed as
+//! one JSON object.
 //!
 //! `try_call` plans its statement at each call. So the common calls give it only a short call of
 //! `postrider.call_with_json`, which keeps its plans. The schema of 0.10.0 lacks that function, and there they give it
@@ -24,8 +25,8 @@ const MAX_PARAMETER_BYTES: usize = 64 << 20;
 /// SQLSTATE `protocol_violation`.
 const UNREADABLE_RESULT_SQLSTATE: &str = "08P01";
 
-/// A message as SQL for any driver. Run [`sql`](Self::sql) with its one [`parameter`](Self::parameter) in your transaction,
-/// and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
+/// A message as SQL for any driver. Run [`sql`](Self::sql) with its one [`parameter`](Self::parameter) in your
+/// transaction, and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
 ///
 /// Only `read` reports a refusal, so a statement that is dropped unread logs a warning. `Debug` shows no content.
 ///
@@ -63,8 +64,8 @@ impl Statement {
         Ok(Self { sql, parameter, awaits_reading: AtomicBool::new(false) })
     }
 
-    /// A query that takes `$1` of the type `text`, and returns one row with the column `result` of the type `text`. It has
-    /// no part of the message, so a driver can log it and keep it prepared. The query can change in any release.
+    /// A query that takes `$1` of the type `text`, and returns one row with the column `result` of the type `text`. It
+    /// has no part of the message, so a driver can log it and keep it prepared. The query can change in any release.
     pub fn sql(&self) -> &'static str {
         self.sql
     }

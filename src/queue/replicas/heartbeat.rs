@@ -141,7 +141,8 @@ impl Membership {
         Ok(replicas)
     }
 
-    /// The others are judged at the time of this process's last heartbeat, because an outage of the database silences all.
+    /// The others are judged at the time of this process's last heartbeat, because an outage of the database silences
+    /// all.
     async fn write_heartbeat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
@@ -209,8 +210,8 @@ impl Reads {
         self.queue().membership.sent_by_host.locked().contains(channel.as_str())
     }
 
-    /// Stops this process's claims in `channel` for a moment. Deferring is faster than sending, so this process would otherwise
-    /// keep a backlog from the host.
+    /// Stops this process's claims in `channel` for a moment. Deferring is faster than sending, so this process would
+    /// otherwise keep a backlog from the host.
     pub(crate) fn yield_to_host(&self, channel: &ChannelName) {
         self.queue()
             .membership
@@ -221,8 +222,8 @@ impl Reads {
 }
 
 impl PgQueue {
-    /// Stores what the channels declare, unless the database has it. Operators' tools read it, and `enqueue` refuses a channel
-    /// without it.
+    /// Stores what the channels declare, unless the database has it. Operators' tools read it, and `enqueue` refuses a
+    /// channel without it.
     pub(crate) async fn declare_channels(&self) -> Result<(), QueueError> {
         if self.membership.is_declared.load(Ordering::Relaxed) {
             return Ok(());
@@ -247,7 +248,8 @@ impl PgQueue {
         .await
     }
 
-    /// Makes heartbeats until the `end`, and then leaves the list. Each reports the `faults` and the `tree` of that moment.
+    /// Makes heartbeats until the `end`, and then leaves the list. Each reports the `faults` and the `tree` of that
+    /// moment.
     pub(crate) async fn run_heartbeats(
         &self,
         faults: impl Fn() -> HashMap<String, String>,

@@ -1,7 +1,7 @@
 //! Lists the processes that deliver, and judges which of them send in a channel.
 //!
-//! The list decides nothing about leases or order. If it is out of date, a process at worst waits a few seconds, or sends as
-//! it would without the list.
+//! The list decides nothing about leases or order. If it is out of date, a process at worst waits a few seconds, or
+//! sends as it would without the list.
 
 pub(super) mod heartbeat;
 pub(crate) mod others;

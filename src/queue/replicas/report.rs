@@ -14,8 +14,8 @@ use super::{HEARTBEAT_TIMEOUT, Replica, Replicas};
 use crate::queue::inspect::messages::ago;
 use crate::queue::rows::interval;
 
-/// A restart or a silence counts as a problem for this long. Most restarts are over before the next heartbeat, and a crashed
-/// process never comes back under its id.
+/// A restart or a silence counts as a problem for this long. Most restarts are over before the next heartbeat, and a
+/// crashed process never comes back under its id.
 const RECENT_PROBLEM_WINDOW: TimeDelta = TimeDelta::minutes(10);
 /// Only the latest silent replicas are read, because a process that keeps crashing leaves a row each time.
 pub(crate) const MAX_SILENT_REPLICAS: u8 = 20;

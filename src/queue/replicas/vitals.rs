@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use postrider_actors::{ActorHealth, ActorState};
 use serde::{Deserialize, Serialize};
 
-/// The file name of the executable, which tells a host's service from `postrider`. It is read once, because an upgrade can
-/// replace the file.
+/// The file name of the executable, which tells a host's service from `postrider`. It is read once, because an upgrade
+/// can replace the file.
 pub(super) static PROGRAM_NAME: LazyLock<Option<String>> =
     LazyLock::new(|| Some(std::env::current_exe().ok()?.file_name()?.to_string_lossy().into_owned()));
 

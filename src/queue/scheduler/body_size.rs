@@ -4,10 +4,12 @@
 pub(crate) const MEDIUM_BODY_BYTES: i32 = 128 << 10;
 /// A body with more bytes is large. The first byte is not content.
 pub(in crate::queue) const LARGE_BODY_BYTES: i32 = (1 << 20) + 1;
-/// No further large body begins while this many are in flight, or this many bytes of them. The others stay in the database.
+/// No further large body begins while this many are in flight, or this many bytes of them. The others stay in the
+/// database.
 const MAX_LARGE_IN_FLIGHT: usize = 4;
 const MAX_LARGE_BYTES_IN_FLIGHT: i64 = 24 << 20;
-/// One slot in this many is kept for small mail. Medium mail needs most of the slots, or a distant relay would slow it down.
+/// One slot in this many is kept for small mail. Medium mail needs most of the slots, or a distant relay would slow it
+/// down.
 const SMALL_MAIL_SLOTS_DIVISOR: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

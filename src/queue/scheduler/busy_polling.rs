@@ -1,8 +1,8 @@
 //! Makes notifications unnecessary while a channel is busy.
 //!
-//! PostgreSQL lets transactions that notify commit only one after another, which costs a service most when it is busiest. So
-//! a process that claims many deliveries promises, in the channel's row, to poll for more within 20 ms. As long
-//! as that promise lasts, the functions that record from SQL do not notify.
+//! PostgreSQL lets transactions that notify commit only one after another, which costs a service most when it is
+//! busiest. So a process that claims many deliveries promises, in the channel's row, to poll for more within 20 ms. As
+//! long as that promise lasts, the functions that record from SQL do not notify.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Decides how many attempts an owner's lane allows now, and when to ask the lane again. Times are relative to the database's
-//! clock.
+//! Decides how many attempts an owner's lane allows now, and when to ask the lane again. Times are relative to the
+//! database's clock.
 //!
 //! A *lane* is a row that all replicas share. It has the state of an owner that is held, paused or has a rate limit.
 

@@ -1,9 +1,9 @@
-//! Decides which deliveries of a channel go next. A [`Scheduler`] holds all that this process knows of one channel. It reads no
-//! clock and runs no SQL, so a seeded simulation can drive it.
+//! Decides which deliveries of a channel go next. A [`Scheduler`] holds all that this process knows of one channel. It
+//! reads no clock and runs no SQL, so a seeded simulation can drive it.
 //!
-//! A claim repeats three steps: the scheduler [plans](Scheduler::next_statement) a statement, the caller runs the statement, and
-//! the caller [reports](Scheduler::apply_result) the result. Losing the scheduler's state loses no delivery, because a full
-//! search finds the deliveries again.
+//! A claim repeats three steps: the scheduler [plans](Scheduler::next_statement) a statement, the caller runs the
+//! statement, and the caller [reports](Scheduler::apply_result) the result. Losing the scheduler's state loses no
+//! delivery, because a full search finds the deliveries again.
 
 mod body_size;
 mod busy_polling;
@@ -169,7 +169,8 @@ impl Scheduler {
         signals
     }
 
-    /// Frees the slots of attempts that have ended, after their lanes were updated. Returns the leases of their `successors`.
+    /// Frees the slots of attempts that have ended, after their lanes were updated. Returns the leases of their
+    /// `successors`.
     pub(super) fn end_attempts(
         &mut self,
         ended: &[Ended<Effect>],
@@ -182,7 +183,8 @@ impl Scheduler {
             if let (Verdict::Retry { reason: Reason::SENDER_DIED, .. }, Some(attempt)) =
                 (outcome.verdict, self.attempts.get(&outcome.token))
             {
-                // The delivery has kept its place. A claim that is in flight may allocate its slot, so the owners rewind at once.
+                // The delivery has kept its place. A claim that is in flight may allocate its slot, so the owners
+                // rewind at once.
                 self.cursors.request_rewind(Some(attempt.facts.ready_at), BodySize::Small);
                 self.turns.rewind(Some(attempt.facts.ready_at));
             }

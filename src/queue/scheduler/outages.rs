@@ -67,7 +67,8 @@ impl Scheduler {
             return None;
         }
         if self.policy.is_mail {
-            // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only one try.
+            // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only
+            // one try.
             return Some(Duration::ZERO);
         }
         let attempt = self.attempts.get(&ended.token)?;

@@ -1,8 +1,8 @@
 //! Plans the statements of one claim, and learns from their results.
 //!
-//! [`Scheduler::begin_claim`] chooses one of three lists of steps. [`Scheduler::next_statement`] turns the next step into a statement, and
-//! skips the steps that have nothing to do. The caller runs the statement and passes its result to [`Scheduler::apply_result`]. After the
-//! commit, [`Scheduler::finish_claim`] counts the new attempts.
+//! [`Scheduler::begin_claim`] chooses one of three lists of steps. [`Scheduler::next_statement`] turns the next step
+//! into a statement, and skips the steps that have nothing to do. The caller runs the statement and passes its result
+//! to [`Scheduler::apply_result`]. After the commit, [`Scheduler::finish_claim`] counts the new attempts.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -20,15 +20,17 @@ use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
 use super::turns::{ClaimedShare, OwnerPreference};
 
-/// The wait between claims while they find something. Deliveries that failed together become due little by little. This sends
-/// each one when it is due, and not all of them at the next poll.
+/// The wait between claims while they find something. Deliveries that failed together become due little by little. This
+/// sends each one when it is due, and not all of them at the next poll.
 const ACTIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A claim asks so many more lanes than it has slots, because some allow nothing. Likewise for the rows of the latest mail.
+/// A claim asks so many more lanes than it has slots, because some allow nothing. Likewise for the rows of the latest
+/// mail.
 const EXTRA_CANDIDATES: usize = 64;
 
 /// The steps if owners need not take turns.
 const LONGEST_DUE_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::LeaseLongestDue];
-/// The steps of every second claim in a backlog of mail, if owners need not take turns. They let a new mail pass the backlog.
+/// The steps of every second claim in a backlog of mail, if owners need not take turns. They let a new mail pass the
+/// backlog.
 const LATEST_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::Find, ClaimStep::LeaseLatest];
 /// The steps if owners take turns. A trickle needs only the first. Otherwise usually only `Find` and `LeaseShares` have
 /// something to do.
@@ -282,8 +284,9 @@ impl Scheduler {
             let is_complete = seen < claim.rows_to_find();
             self.turns.add_due_owners(&found, claim.from, is_complete, now);
         } else {
-            // Each owner is offered one slot, for its longest due delivery. There may be more shares than slots, because the very
-            // latest mail may have to wait for an earlier one, and must not keep the slots from the others.
+            // Each owner is offered one slot, for its longest due delivery. There may be more shares than slots,
+            // because the very latest mail may have to wait for an earlier one, and must not keep the slots from the
+            // others.
             found.sort_by_key(|owner| Reverse(owner.last_recorded_at));
             let share = |owner: DueOwner| OwnerShare { owner: owner.owner.into(), slots: 1, ..OwnerShare::default() };
             claim.shares = found.into_iter().map(share).collect();
@@ -374,8 +377,8 @@ impl Scheduler {
         leases
     }
 
-    /// In a backlog of mail, every second claim prefers the latest. That search slows down as finished deliveries gather there, so it
-    /// then cools down for as long as it took.
+    /// In a backlog of mail, every second claim prefers the latest. That search slows down as finished deliveries
+    /// gather there, so it then cools down for as long as it took.
     fn choose_next_preference(&mut self, claim: &ClaimProgress, now: Instant) {
         self.prefer_latest_from = None;
         if claim.preference == OwnerPreference::Latest {

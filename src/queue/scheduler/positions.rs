@@ -1,8 +1,8 @@
 //! Remembers how far searches have come, so that a claim need not walk what lies behind.
 //!
-//! Deliveries that have ended leave entries in the indexes until vacuum removes them, and vacuum cannot do so while any session
-//! holds an older snapshot. So a search starts where the last one stopped. Leases that ran out and rows that a long transaction
-//! committed late lie behind that point, and only a search from the front finds them.
+//! Deliveries that have ended leave entries in the indexes until vacuum removes them, and vacuum cannot do so while any
+//! session holds an older snapshot. So a search starts where the last one stopped. Leases that ran out and rows that a
+//! long transaction committed late lie behind that point, and only a search from the front finds them.
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,8 @@ use super::statement::QueuePosition;
 pub(super) const LATE_COMMIT_MARGIN: Duration = Duration::from_secs(2);
 /// The cooldown after a sweep, as a multiple of its duration.
 const SWEEP_COOLDOWN_FACTOR: u32 = 20;
-/// A sweep waits no longer than this, unless sweeps would then take more than a third of the time. An owner that is held or at its
-/// limit waits as long.
+/// A sweep waits no longer than this, unless sweeps would then take more than a third of the time. An owner that is
+/// held or at its limit waits as long.
 pub(super) const MAX_COOLDOWN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -25,14 +25,15 @@ pub(super) struct ClaimCursor {
 }
 
 impl ClaimCursor {
-    /// Follows a search that was made `at` this time, even if the database's clock was set back. `more_from` is the position of
-    /// the last delivery that it took, if more may follow.
+    /// Follows a search that was made `at` this time, even if the database's clock was set back. `more_from` is the
+    /// position of the last delivery that it took, if more may follow.
     pub(super) fn advance(&mut self, at: DateTime<Utc>, more_from: Option<DateTime<Utc>>) {
         self.position = more_from.into_iter().chain([at - LATE_COMMIT_MARGIN]).min();
     }
 }
 
-/// A channel's cursors. A claim without room for larger bodies has its own, so that it does not read those again and again.
+/// A channel's cursors. A claim without room for larger bodies has its own, so that it does not read those again and
+/// again.
 #[derive(Debug, Default)]
 pub(super) struct ClaimCursors {
     /// By the largest body that the claim takes.

@@ -1,9 +1,9 @@
 //! Learns from a receiver's responses when to pause its owner.
 //!
-//! After many attempts in a row have found the receiver unavailable, the owner is paused and gets one *probe* a second: an attempt
-//! that tests the receiver. Each process counts in memory, so a healthy receiver costs no statement. The pause is stored in the
-//! owner's lane, so it applies to all replicas. It lasts until the receiver takes a request again, whatever it answers, or until an
-//! operator makes the owner's deliveries due.
+//! After many attempts in a row have found the receiver unavailable, the owner is paused and gets one *probe* a second:
+//! an attempt that tests the receiver. Each process counts in memory, so a healthy receiver costs no statement. The
+//! pause is stored in the owner's lane, so it applies to all replicas. It lasts until the receiver takes a request
+//! again, whatever it answers, or until an operator makes the owner's deliveries due.
 
 use std::time::{Duration, Instant};
 
@@ -62,8 +62,8 @@ pub(super) struct ReceiverHealth {
 }
 
 impl ReceiverHealth {
-    /// Returns the change that a response makes to the owner's pause. If the lane is not updated, or refuses the pause during a slow
-    /// start, a later response says the same again.
+    /// Returns the change that a response makes to the owner's pause. If the lane is not updated, or refuses the pause
+    /// during a slow start, a later response says the same again.
     pub(super) fn observe(&mut self, signal: ReceiverSignal, now: Instant) -> Option<PauseChange> {
         if signal.is_final() {
             self.responded_at = Some(now);

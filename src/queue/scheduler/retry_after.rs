@@ -1,5 +1,5 @@
-//! Keeps a wait from outlasting a delivery. A backoff takes at most half of the time that is left. A Retry-After that fits is obeyed,
-//! and a longer one is cut like a backoff.
+//! Keeps a wait from outlasting a delivery. A backoff takes at most half of the time that is left. A Retry-After that
+//! fits is obeyed, and a longer one is cut like a backoff.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use postrider_actors::internal::{MIN_TIME_LEFT_FOR_RETRY, cap_wait_before_expiry
 
 use super::lane::{MAX_OWNER_WAIT, PROBE_INTERVAL};
 
-/// With less time left, a backoff is not cut. Each halving costs a dead receiver another try, and these would gain only seconds.
+/// With less time left, a backoff is not cut. Each halving costs a dead receiver another try, and these would gain only
+/// seconds.
 const MIN_TIME_LEFT_TO_CAP_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The wait of the delivery that got the response. `wait` is the longer of its backoff and `retry_after`.

@@ -19,7 +19,8 @@ pub(in crate::queue) const SEARCH_LIMIT: usize = 256;
 /// and `Lease`.
 #[derive(Debug)]
 pub(in crate::queue) enum ClaimStatement {
-    /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than `max_body_bytes`.
+    /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than
+    /// `max_body_bytes`.
     Find {
         from: QueuePosition,
         rows: usize,
@@ -91,7 +92,8 @@ pub(in crate::queue) struct DueOwner {
 pub(in crate::queue) struct ProbeChoice {
     pub(in crate::queue) owner: String,
     pub(in crate::queue) from: QueuePosition,
-    /// Deliveries past their maximum age. They need no turn: a sender fails them without a send, and tells the observers.
+    /// Deliveries past their maximum age. They need no turn: a sender fails them without a send, and tells the
+    /// observers.
     pub(in crate::queue) expired: Vec<Uuid>,
 }
 

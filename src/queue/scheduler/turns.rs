@@ -1,4 +1,5 @@
-//! Allocates a channel's free slots to the owners with due deliveries. [`SlotAllocator::allocate`] decides how many each one gets.
+//! Allocates a channel's free slots to the owners with due deliveries. [`SlotAllocator::allocate`] decides how many
+//! each one gets.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -29,7 +30,8 @@ const SLOTS_PER_SPARE: u32 = 128;
 const EXTENSION_SLOTS_DIVISOR: u32 = 2;
 /// An extension ends after this time without an attempt, even if deliveries wait, as during a hold.
 const UNUSED_EXTENSION_RETENTION: Duration = Duration::from_secs(1);
-/// How long a receiver's window and condition are kept after its last attempt. A failure must outlast the longest usual backoff.
+/// How long a receiver's window and condition are kept after its last attempt. A failure must outlast the longest usual
+/// backoff.
 const IDLE_RECEIVER_RETENTION: Duration = Duration::from_secs(2 * 3600);
 
 /// The owners that a claim serves first, among those with equally many attempts in flight.
@@ -102,8 +104,8 @@ impl OwnerEntry {
 
 /// Allocating slots.
 impl SlotAllocator {
-    /// Decides each owner's share. The slots go out one by one, each to the owner with the fewest attempts in flight. An owner gets
-    /// no more than it has due, than its lane allows, and than [it has room for](Self::has_room).
+    /// Decides each owner's share. The slots go out one by one, each to the owner with the fewest attempts in flight.
+    /// An owner gets no more than it has due, than its lane allows, and than [it has room for](Self::has_room).
     pub(super) fn allocate(
         &self,
         preference: OwnerPreference,
@@ -151,8 +153,8 @@ impl SlotAllocator {
         self.owners.len() > MAX_WAITING_OWNERS && unhindered.count() > MAX_WAITING_OWNERS
     }
 
-    /// Whether an owner with `in_flight` attempts may begin another: within its window, without taking the last free slots,
-    /// and within the part of the slots that failing receivers share. Or else within its extension.
+    /// Whether an owner with `in_flight` attempts may begin another: within its window, without taking the last free
+    /// slots, and within the part of the slots that failing receivers share. Or else within its extension.
     fn has_room(&self, receiver: &ReceiverHealth, in_flight: u32, load: &InFlightByCondition) -> bool {
         let SchedulerPolicy { is_adaptive, slots, .. } = self.policy;
         let window = &receiver.window;
@@ -219,8 +221,8 @@ impl SlotAllocator {
         paced.into_iter().take(limit).map(|(name, ..)| Arc::clone(name)).collect()
     }
 
-    /// Leaves an owner out for a time, or until one of its attempts ends or everything is searched. If one has ended since
-    /// its lane was asked, the allowance may be out of date already.
+    /// Leaves an owner out for a time, or until one of its attempts ends or everything is searched. If one has ended
+    /// since its lane was asked, the allowance may be out of date already.
     pub(super) fn begin_cooldown(&mut self, owner: &str, asked_at: Instant, until: Instant) {
         let unchanged = self.owners.get_mut(owner).filter(|owner| owner.ended_at < Some(asked_at));
         if let Some(waiting) = unchanged.and_then(|owner| owner.waiting.as_mut()) {
@@ -296,7 +298,8 @@ impl SlotAllocator {
         self.owners.entry(name).or_insert_with_key(|name| self.idle.remove(name).unwrap_or_default())
     }
 
-    /// Puts the owners of the newest due deliveries in line. If the search `is_complete`, no other is due `from` there on.
+    /// Puts the owners of the newest due deliveries in line. If the search `is_complete`, no other is due `from` there
+    /// on.
     pub(super) fn add_due_owners(&mut self, found: &[DueOwner], from: QueuePosition, is_complete: bool, now: Instant) {
         if from.is_none() {
             self.reset_for_full_search(found, is_complete, now);

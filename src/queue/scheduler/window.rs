@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use crate::model::receiver_signal::ReceiverSignal;
 
-/// The window of a receiver that this process does not know yet, and the least of one that can be reached and is not overloaded.
+/// The window of a receiver that this process does not know yet, and the least of one that can be reached and is not
+/// overloaded.
 pub(super) const INITIAL_WINDOW_SIZE: f64 = 4.0;
 /// The largest window, unless slots or a limit for each owner are set. An [extension](super::extension) may add to it.
 pub(super) const DEFAULT_MAX_WINDOW_SIZE: u32 = 64;
 /// A receiver is silent if an attempt fails after this long, unless the one before it succeeded.
 const SLOW_FAILURE_THRESHOLD: Duration = Duration::from_secs(1);
-/// An overload shows as this many slow failures in a row, if the last success was slow too. Fewer may be single slow messages.
+/// An overload shows as this many slow failures in a row, if the last success was slow too. Fewer may be single slow
+/// messages.
 const CLEAR_OVERLOAD_FAILURES: u32 = 3;
 /// Without that sign it takes this many. The requests of other replicas may fill the receiver's queue.
 const LIKELY_OVERLOAD_FAILURES: u32 = 32;
@@ -98,8 +100,8 @@ impl ConcurrencyWindow {
         WindowSnapshot { halvings: self.halvings, was_used, in_flight, condition: self.condition }
     }
 
-    /// The window doubles with each round of successes, and after its first halving it grows by one. Attempts that began
-    /// before a halving change nothing, so one overload halves it once.
+    /// The window doubles with each round of successes, and after its first halving it grows by one. Attempts that
+    /// began before a halving change nothing, so one overload halves it once.
     pub(super) fn observe_attempt(
         &mut self,
         at_start: WindowSnapshot,
@@ -142,8 +144,8 @@ impl ConcurrencyWindow {
         }
     }
 
-    /// Lets the window stay below its first size only if the receiver is overloaded. Such a receiver goes on with the requests that
-    /// have timed out, so with a larger window none would ever end in time.
+    /// Lets the window stay below its first size only if the receiver is overloaded. Such a receiver goes on with the
+    /// requests that have timed out, so with a larger window none would ever end in time.
     fn observe_slow_failure(&mut self, took: Duration, size_before: f64) {
         self.slow_failures = self.slow_failures.saturating_add(1);
         // One worker could not finish a first window of such requests in time.

@@ -19,12 +19,12 @@ use crate::queue::upkeep::progress::{CleanupCursor, CleanupProgress, CleanupScan
 use crate::queue::upkeep::unpark::unpark_legacy_deliveries;
 use crate::queue::{bodies, owners};
 
-/// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a standby
-/// may still need.
+/// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a
+/// standby may still need.
 ///
-/// Processes without a role do not count. The snapshot of autovacuum holds back deleted rows only during an analyze. That is
-/// usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` shows a starting connection with no role
-/// and no database, so it would otherwise pass for a standby.
+/// Processes without a role do not count. The snapshot of autovacuum holds back deleted rows only during an analyze.
+/// That is usually brief, and only slows cleanup. Since PostgreSQL 18, `pg_stat_activity` shows a starting connection
+/// with no role and no database, so it would otherwise pass for a standby.
 const BEGIN_PASS_SQL: &str = "
     select postrider.erase_overdue($1), statement_timestamp(),
            (select h.xmin::text
@@ -181,7 +181,8 @@ struct DeletedDelivery {
     ordinal: Option<i64>,
 }
 
-/// Deletes old deliveries of a status, `from` a cursor on. Failures with an ordering key stay: see [`abandon_failed_keys`].
+/// Deletes old deliveries of a status, `from` a cursor on. Failures with an ordering key stay: see
+/// [`abandon_failed_keys`].
 async fn delete_old_deliveries(
     connection: &mut PgConnection,
     channel: &str,

@@ -1,8 +1,8 @@
 //! Remembers how far cleanup has come, so that it does not walk over deleted rows again.
 //!
-//! A deleted row keeps its index entries while an older snapshot is open, as during a backup. So a search resumes where it stopped
-//! if the previous pass left work, or if the oldest snapshot is still the same. Otherwise the search starts over, which also finds
-//! the rows that it skipped because they were locked.
+//! A deleted row keeps its index entries while an older snapshot is open, as during a backup. So a search resumes where
+//! it stopped if the previous pass left work, or if the oldest snapshot is still the same. Otherwise the search starts
+//! over, which also finds the rows that it skipped because they were locked.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Brings back the deliveries that release 0.1.0 moved out of the due index while their owner had to wait.
 //!
-//! There can be millions, too many for a migration, so cleanup brings them back in batches. Once back in the index, they wait for
-//! their owner like any other delivery.
+//! There can be millions, too many for a migration, so cleanup brings them back in batches. Once back in the index,
+//! they wait for their owner like any other delivery.
 
 use sqlx::PgConnection;
 

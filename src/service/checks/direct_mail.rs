@@ -18,7 +18,8 @@ use crate::service::settings::Settings;
 /// Sends one message through each relay, and returns a line for each.
 ///
 /// # Errors
-/// A setting or the address is not valid, or a relay did not accept its message. The error then has the lines of all relays.
+/// A setting or the address is not valid, or a relay did not accept its message. The error then has the lines of all
+/// relays.
 pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture<'a, Result<String, Failure>> {
     Box::pin(async move {
         if !settings.has_relay() {
@@ -50,7 +51,8 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
     })
 }
 
-/// Returns the code of the acceptance, or else the relay's refusals. If there was no reply, it returns the fault and the next step.
+/// Returns the code of the acceptance, or else the relay's refusals. If there was no reply, it returns the fault and
+/// the next step.
 async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
     let sending = mailer.send(DeliveryId::from_uuid(Uuid::now_v7()), letter);
     let ((outcome, last), mut details) = refusal_log::capture(track_last_request(sending)).await;

@@ -1,5 +1,5 @@
-//! Checks the settings of `serve`, the name servers and the mail relays for `postrider doctor`. The relays are also tried at
-//! each start.
+//! Checks the settings of `serve`, the name servers and the mail relays for `postrider doctor`. The relays are also
+//! tried at each start.
 
 use postrider_actors::Reason;
 

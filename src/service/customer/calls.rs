@@ -1,7 +1,8 @@
-//! Runs each call of a customer in a transaction of its own. The futures are [boxed](crate::model::boxed), so no host compiles them.
+//! Runs each call of a customer in a transaction of its own. The futures are [boxed](crate::model::boxed), so no host
+//! compiles them.
 //!
-//! The host's transaction would not do. It would keep the locks of ordering keys and holds until its commit, it lacks the
-//! [short timeouts](crate::receivers::third_party) of a third party, and a removal or a test commits several times.
+//! The host's transaction would not do. It would keep the locks of ordering keys and holds until its commit, it lacks
+//! the [short timeouts](crate::receivers::third_party) of a third party, and a removal or a test commits several times.
 
 use std::panic::resume_unwind;
 
@@ -40,8 +41,8 @@ where
         }
     };
     Box::pin(async move {
-        // A web server drops the call if its client hangs up. In a task of its own, the call still counts against its customer
-        // while its statement runs, and a test message that fails is still cancelled.
+        // A web server drops the call if its client hangs up. In a task of its own, the call still counts against its
+        // customer while its statement runs, and a test message that fails is still cancelled.
         match tokio::spawn(timeout(ACTION_TIMEOUT, attempts).in_current_span()).await {
             Ok(Ok(result)) => result,
             Err(error) if error.is_panic() => resume_unwind(error.into_panic()),

@@ -6,7 +6,8 @@ use crate::model::event::RecordError;
 
 /// A call of a [`Customer`](super::Customer) was refused or failed. No text has a secret or another customer's data.
 ///
-/// The first four are refusals, which change nothing. Each variant names the status that the HTTP API gives a customer's token.
+/// The first four are refusals, which change nothing. Each variant names the status that the HTTP API gives a
+/// customer's token.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CustomerError {
@@ -22,8 +23,8 @@ pub enum CustomerError {
     /// A value is not valid, such as a URL. 422.
     #[error("{0}")]
     Invalid(String),
-    /// The database cannot be reached, or a lock or a connection was not free within 5 s. Try again later. The change may have been
-    /// made, if the connection broke during the commit. 503.
+    /// The database cannot be reached, or a lock or a connection was not free within 5 s. Try again later. The change
+    /// may have been made, if the connection broke during the commit. 503.
     #[error("the database is busy or cannot be reached; try again")]
     Busy,
     /// The database failed in another way. Log the source. 500.

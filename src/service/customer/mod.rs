@@ -15,9 +15,10 @@ use crate::receivers::{Change, Changed, Listed, Tested};
 /// One customer's webhook endpoints and their deliveries, for the pages on which customers manage them. Get it from
 /// [`Postrider::customer`].
 ///
-/// It has the rights of a customer's token in the HTTP API, so you can pass it the ids and URLs of a request unchecked. Another
-/// customer's id is [`CustomerError::NotFound`], no URL reaches a private network, and an operator's holds and limits apply.
-/// **It does not limit the rate of calls,** so limit that in your routes, most of all for [`test`](Self::test) and [`resend`](Self::resend).
+/// It has the rights of a customer's token in the HTTP API, so you can pass it the ids and URLs of a request unchecked.
+/// Another customer's id is [`CustomerError::NotFound`], no URL reaches a private network, and an operator's holds and
+/// limits apply. **It does not limit the rate of calls,** so limit that in your routes, most of all for
+/// [`test`](Self::test) and [`resend`](Self::resend).
 ///
 /// ```
 /// use postrider::channels::webhook::{EndpointId, EndpointSettings};
@@ -28,9 +29,9 @@ use crate::receivers::{Change, Changed, Listed, Tested};
 /// }
 /// ```
 ///
-/// Each call commits by itself, on one of four connections that Postrider opens on demand. A customer uses one at a time. A call takes
-/// at most 30 s, and goes on if you drop its future. Commit your own transaction first: a call that needs one of its locks is
-/// [`CustomerError::Busy`] after 5 s.
+/// Each call commits by itself, on one of four connections that Postrider opens on demand. A customer uses one at a
+/// time. A call takes at most 30 s, and goes on if you drop its future. Commit your own transaction first: a call that
+/// needs one of its locks is [`CustomerError::Busy`] after 5 s.
 ///
 /// The handle follows a [reload](Postrider::reload), and is cheap to create for each request.
 #[derive(Debug, Clone)]
@@ -51,19 +52,21 @@ impl Customer {
         Caller::new(self.post.action_config(), Some(self.name.clone()), self.by.clone())
     }
 
-    /// Adds an endpoint, which gets the customer's events from now on. Leave `settings.customer` and `settings.key` unset.
+    /// Adds an endpoint, which gets the customer's events from now on. Leave `settings.customer` and `settings.key`
+    /// unset.
     ///
     /// # Errors
     /// - `Invalid`: the URL or a setting is not valid or too long, or the URL's address is not public.
     /// - `Forbidden`: an operator holds one of the customer's endpoints separately, or the settings ask for order, for
     ///   more than the operator's rate or for another customer.
-    /// - `Conflict`: the customer has as many endpoints as [`api_endpoints_per_customer`](crate::Settings::api_endpoints_per_customer) allows.
+    /// - `Conflict`: the customer has as many endpoints as
+    ///   [`api_endpoints_per_customer`](crate::Settings::api_endpoints_per_customer) allows.
     pub async fn add(&self, url: &str, settings: EndpointSettings) -> Result<EndpointId, CustomerError> {
         calls::add(self.caller(), url.to_owned(), settings).await
     }
 
-    /// Lists the customer's endpoints, the oldest first. `hold_kind` says who holds one. `held_by` is always `None`, because it would
-    /// name an operator.
+    /// Lists the customer's endpoints, the oldest first. `hold_kind` says who holds one. `held_by` is always `None`,
+    /// because it would name an operator.
     ///
     /// ```
     /// # async fn page(customer: postrider::Customer) -> Result<(), postrider::CustomerError> {
@@ -88,7 +91,8 @@ impl Customer {
         calls::get(self.caller(), id).await
     }
 
-    /// Changes the settings that `change` names, and keeps all others. A value that the endpoint already has always passes.
+    /// Changes the settings that `change` names, and keeps all others. A value that the endpoint already has always
+    /// passes.
     ///
     /// ```
     /// use postrider::channels::webhook::{EndpointId, EndpointSettings};
@@ -104,14 +108,14 @@ impl Customer {
     ///
     /// # Errors
     /// - `Invalid`: as for [`add`](Self::add), or stored headers would follow the endpoint to another server.
-    /// - `Forbidden`: the change names another customer, changes the order, widens the event types of an ordered endpoint, exceeds the
-    ///   operator's rate, or redirects a former customer's messages.
+    /// - `Forbidden`: the change names another customer, changes the order, widens the event types of an ordered
+    ///   endpoint, exceeds the operator's rate, or redirects a former customer's messages.
     pub async fn change(&self, id: EndpointId, change: Change<EndpointSettings>) -> Result<Changed, CustomerError> {
         calls::change(self.caller(), id, change).await
     }
 
-    /// Stops sending to an endpoint. The messages wait for the [release](Self::release), and are cancelled after the retention of
-    /// failures. An endpoint that is held already stays so.
+    /// Stops sending to an endpoint. The messages wait for the [release](Self::release), and are cancelled after the
+    /// retention of failures. An endpoint that is held already stays so.
     ///
     /// # Errors
     /// The customer has no such endpoint.
@@ -129,8 +133,8 @@ impl Customer {
         calls::release(self.caller(), id).await
     }
 
-    /// Removes an endpoint, and cancels its pending and failed deliveries. More than 1,000 are cancelled in steps, so repeat a call that
-    /// was `Busy`.
+    /// Removes an endpoint, and cancels its pending and failed deliveries. More than 1,000 are cancelled in steps, so
+    /// repeat a call that was `Busy`.
     ///
     /// # Errors
     /// `Forbidden`: an operator holds the endpoint separately, and not the whole customer.
@@ -138,8 +142,8 @@ impl Customer {
         calls::remove(self.caller(), id).await
     }
 
-    /// Sends an event of the type `postrider.test`, and waits up to 15 s for its first attempt. The message passes the customer's own hold
-    /// and an automatic one. If the endpoint does not accept it, it is cancelled.
+    /// Sends an event of the type `postrider.test`, and waits up to 15 s for its first attempt. The message passes the
+    /// customer's own hold and an automatic one. If the endpoint does not accept it, it is cancelled.
     ///
     /// ```
     /// use postrider::receivers::Tested;
@@ -177,8 +181,8 @@ impl Customer {
         calls::rotate(self.caller(), id).await
     }
 
-    /// Sends the endpoint's failed messages again that were recorded in `period`, and returns their number. They go to its current URL, and
-    /// so do the pending messages of the period. `Period::default()` means all.
+    /// Sends the endpoint's failed messages again that were recorded in `period`, and returns their number. They go to
+    /// its current URL, and so do the pending messages of the period. `Period::default()` means all.
     ///
     /// # Errors
     /// The customer has no such endpoint.
@@ -189,8 +193,8 @@ impl Customer {
     /// Lists up to `limit` of the customer's deliveries that match `filter`, the newest first. The pages are those of
     /// [`queue::page`](crate::queue::page). `filter.owner` is the id of an endpoint.
     ///
-    /// The list has no deliveries of removed endpoints, and none that were recorded while an endpoint had another customer. A row has no
-    /// `dedup_key`, and no metadata but its [reference](crate::queue::DeliveryRow::reference).
+    /// The list has no deliveries of removed endpoints, and none that were recorded while an endpoint had another
+    /// customer. A row has no `dedup_key`, and no metadata but its [reference](crate::queue::DeliveryRow::reference).
     ///
     /// ```
     /// use postrider::queue::{Cursor, Filter};
@@ -219,8 +223,9 @@ impl Customer {
         calls::payload(self.caller(), id).await
     }
 
-    /// Sends a delivery again, to the endpoint's current URL. One that has failed or waits for a retry is due at once, and keeps its id. One
-    /// that has succeeded is copied under a new id, so that the receiver does not ignore it. Returns the id that is sent.
+    /// Sends a delivery again, to the endpoint's current URL. One that has failed or waits for a retry is due at once,
+    /// and keeps its id. One that has succeeded is copied under a new id, so that the receiver does not ignore it.
+    /// Returns the id that is sent.
     ///
     /// # Errors
     /// - `Forbidden`: the delivery was cancelled.
@@ -230,7 +235,8 @@ impl Customer {
         calls::resend(self.caller(), id).await
     }
 
-    /// Cancels a pending or failed delivery, such as one that blocks an ordered endpoint. The customer cannot undo this.
+    /// Cancels a pending or failed delivery, such as one that blocks an ordered endpoint. The customer cannot undo
+    /// this.
     ///
     /// # Errors
     /// `Conflict`: the delivery has succeeded, or is cancelled already.

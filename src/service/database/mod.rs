@@ -78,7 +78,8 @@ impl Database {
         }
     }
 
-    /// True for a private PostgreSQL, also if another process runs it. The start always migrates it, because no operator does.
+    /// True for a private PostgreSQL, also if another process runs it. The start always migrates it, because no
+    /// operator does.
     pub const fn is_private(&self) -> bool {
         self.is_private
     }

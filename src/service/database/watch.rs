@@ -1,4 +1,5 @@
-//! Watches a migration from another connection, which can see how far an index is built, and whether the session still exists.
+//! Watches a migration from another connection, which can see how far an index is built, and whether the session still
+//! exists.
 
 use std::time::Duration;
 
@@ -10,8 +11,9 @@ use crate::primary::Primary;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Logs the progress of the session `backend`, and returns when the primary no longer has it. A statement of a migration may
-/// take hours, so its own connection cannot tell a long one from a network that has lost the server's last message.
+/// Logs the progress of the session `backend`, and returns when the primary no longer has it. A statement of a
+/// migration may take hours, so its own connection cannot tell a long one from a network that has lost the server's
+/// last message.
 pub(super) async fn watch_migration(primary: &Primary, backend: i32) {
     loop {
         sleep(POLL_INTERVAL).await;

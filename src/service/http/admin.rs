@@ -24,7 +24,8 @@ pub(crate) enum AdminAuthentication {
 }
 
 impl Settings {
-    /// Returns `None` if the page is off. Only the program names a `local` operator, so a host has no page without logins.
+    /// Returns `None` if the page is off. Only the program names a `local` operator, so a host has no page without
+    /// logins.
     pub(crate) fn admin_authentication(
         &self,
         local: Option<&Operator>,

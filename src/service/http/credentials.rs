@@ -102,7 +102,8 @@ impl AdminCredentials {
         Ok(credentials)
     }
 
-    /// Also returns the first bad line. A bad line replaces the earlier ones of its name too, whose passwords may have leaked.
+    /// Also returns the first bad line. A bad line replaces the earlier ones of its name too, whose passwords may have
+    /// leaked.
     fn from_lines(text: &str, parse: impl Fn(&str) -> Option<AdminCredential>) -> (Self, Option<BadLine<'_>>) {
         let mut credentials: Vec<AdminCredential> = Vec::new();
         let mut bad_line = None;

@@ -71,8 +71,8 @@ impl HealthReporter {
         }
     }
 
-    /// Why the process must be restarted, if it must. A database outage does not count, because a restart would lose the
-    /// outcomes that wait for the database. Always `None` during a shutdown.
+    /// Why the process must be restarted, if it must. A database outage does not count, because a restart would lose
+    /// the outcomes that wait for the database. Always `None` during a shutdown.
     fn liveness_problem(&self) -> Option<String> {
         let draining = self.draining.load(Ordering::Relaxed);
         if draining { None } else { find_liveness_problem(&self.subsystem.health().tree) }

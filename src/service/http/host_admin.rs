@@ -1,4 +1,5 @@
-//! The admin page behind the host's own login. Postrider's listener never serves it, because that login does not guard the listener.
+//! The admin page behind the host's own login. Postrider's listener never serves it, because that login does not guard
+//! the listener.
 
 use std::sync::OnceLock;
 

@@ -1,6 +1,7 @@
 //! The logins of the admin page while `serve` runs. A change of their file takes effect at once.
 //!
-//! Only the file as it is now admits anyone. If a fault in it kept the earlier accounts, a removal could fail unnoticed.
+//! Only the file as it is now admits anyone. If a fault in it kept the earlier accounts, a removal could fail
+//! unnoticed.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -54,7 +54,8 @@ async fn forward_request(State(routes): State<ReloadableRouter>, request: Reques
 }
 
 pub(super) fn strip_outer_routing(mut request: Request) -> Request {
-    // The outer router's path parameters would count as the inner one's. Links need the prefix that a host has mounted at.
+    // The outer router's path parameters would count as the inner one's. Links need the prefix that a host has mounted
+    // at.
     if let Some(prefix) = std::mem::take(request.extensions_mut()).remove::<NestedPath>() {
         request.extensions_mut().insert(prefix);
     }

@@ -24,8 +24,8 @@ impl Settings {
         self.limits_with_min_slots(NonZeroUsize::MIN)
     }
 
-    /// The limits of a channel whose senders have at least `slots` slots each. With `--slots-per-sender`, a receiver may
-    /// use half of a process's slots.
+    /// The limits of a channel whose senders have at least `slots` slots each. With `--slots-per-sender`, a receiver
+    /// may use half of a process's slots.
     pub(crate) fn limits_with_min_slots(&self, slots: NonZeroUsize) -> Limits {
         let half = shared_value(&self.slots_per_sender).and_then(|set| NonZeroU32::try_from(set.max(slots)).ok());
         Limits {

@@ -251,7 +251,8 @@ struct TokenIssuer {
 impl TokenIssuer {
     fn new(settings: &Settings) -> Result<Self, Failure> {
         let text = &settings.issuer;
-        // `serve` is for production, and has `postrider dev` beside it. A host runs the same code on a developer's machine.
+        // `serve` is for production, and has `postrider dev` beside it. A host runs the same code on a developer's
+        // machine.
         let is_embedded = settings.naming != SettingNameStyle::Flags;
         let is_local = text.starts_with("http://")
             && (Destination::parse_with(text, &settings.networks.policy()).is_ok()

@@ -29,8 +29,8 @@ pub(crate) fn simple_channel_factory<M: SimpleMessage>(send: SendFn<M>) -> Chann
     })
 }
 
-/// The HTTPS client for the host's own requests. It is made at its first use, because a host that sends only mail may have no root
-/// certificates.
+/// The HTTPS client for the host's own requests. It is made at its first use, because a host that sends only mail may
+/// have no root certificates.
 pub(crate) struct LazyHttpsClient {
     settings: Box<Settings>,
     client: OnceLock<Arc<HttpsClient>>,

@@ -16,8 +16,8 @@ use tempfile::TempDir;
 use super::{HostComponents, Settings, StartupPlan};
 use crate::host::channel::ChannelPolicy;
 
-/// A flag, its variable without `POSTRIDER_`, its value, and all the facts that it changes. `|` separates values that mean
-/// the same. A comma repeats the flag.
+/// A flag, its variable without `POSTRIDER_`, its value, and all the facts that it changes. `|` separates values that
+/// mean the same. A comma repeats the flag.
 #[rustfmt::skip]
 const EXPECTED_PLAN_EFFECTS: &[(&str, &str, &str, &[&str])] = &[
     ("actors-pool-size", "ACTORS_POOL_SIZE", "40", &["pool Some(40)"]),
@@ -66,7 +66,8 @@ const EXPECTED_PLAN_EFFECTS: &[(&str, &str, &str, &[&str])] = &[
     ("webhook-key", "WEBHOOK_KEY", "secret", &["channels: backchannel_logout, email, announcement, ssf_push, ssf_poll, scim, webhook"]),
 ];
 
-/// The settings whose effect no plan shows, by the test in `tests/program` that sees it. Each is a flag and its variable.
+/// The settings whose effect no plan shows, by the test in `tests/program` that sees it. Each is a flag and its
+/// variable.
 #[rustfmt::skip]
 const SETTINGS_BY_PROGRAM_TEST: &[(&str, &str)] = &[
     ("with_accounts_nobody_is_let_in_without_a_password", "admin-credentials=ADMIN_CREDENTIALS listen=LISTEN"),

@@ -1,7 +1,7 @@
 //! Reads the keys that settings name: from a file, or from a variable that holds the key itself.
 //!
-//! The text of a key never becomes the value of a setting, because messages repeat those. The setting gets a name such as
-//! `$POSTRIDER_SEAL_KEY` in place of a path, and this module keeps the text under that name.
+//! The text of a key never becomes the value of a setting, because messages repeat those. The setting gets a name such
+//! as `$POSTRIDER_SEAL_KEY` in place of a path, and this module keeps the text under that name.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -88,7 +88,8 @@ pub struct Key {
 }
 
 impl Key {
-    /// The key in this file, which is read at the start and at each reload. For a signing key, `FILE#KID` also names its id.
+    /// The key in this file, which is read at the start and at each reload. For a signing key, `FILE#KID` also names
+    /// its id.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self { name: path.into(), text: None }
     }
@@ -115,7 +116,8 @@ impl Key {
         key.map_err(|problem| LinkKeyError { path: self.name.clone(), problem })
     }
 
-    /// Reads a key that signs tokens or mail. `env:NAME` is the variable `POSTRIDER_SECRET_NAME`, as for receivers' secrets.
+    /// Reads a key that signs tokens or mail. `env:NAME` is the variable `POSTRIDER_SECRET_NAME`, as for receivers'
+    /// secrets.
     pub(in crate::service) fn read_signing_key(&self) -> Result<SigningKey, SigningKeyError> {
         let Self { name, text } = self;
         let (name, text) = match (text, name.to_str().and_then(|name| name.strip_prefix("env:"))) {

@@ -68,8 +68,8 @@ const TIMING_HEADING: &str = "Timing, sizes and retention";
 #[command(about = None, long_about = None)]
 #[non_exhaustive]
 pub struct Settings {
-    /// The database of your own transactions, as a postgresql:// URL. With several hosts, Postrider follows the primary among
-    /// them. The variable is `DATABASE_URL`.
+    /// The database of your own transactions, as a postgresql:// URL. With several hosts, Postrider follows the primary
+    /// among them. The variable is `DATABASE_URL`.
     #[arg(skip)]
     pub database_url: Option<String>,
 
@@ -146,8 +146,9 @@ pub struct Settings {
     #[arg(help_heading = ADMIN_HEADING)]
     pub admin_credentials: Option<PathBuf>,
 
-    /// The admin accounts themselves, in place of [`admin_credentials`](Self::admin_credentials): the lines of that file,
-    /// separated by line ends or by the two characters `\n`. It has no flag, because other users can read a command line.
+    /// The admin accounts themselves, in place of [`admin_credentials`](Self::admin_credentials): the lines of that
+    /// file, separated by line ends or by the two characters `\n`. It has no flag, because other users can read a
+    /// command line.
     #[arg(skip)]
     pub admin_accounts: Option<String>,
 
@@ -169,14 +170,13 @@ pub struct Settings {
     /// A mail relay: smtps://user:password@host:465, smtp://user:password@host:587 with STARTTLS, or
     /// smtp+plain://127.0.0.1:25. Or a provider's HTTP API: resend://api:KEY@api.resend.com,
     /// postmark://api:TOKEN@api.postmarkapp.com, ses://KEY_ID:SECRET@email.REGION.amazonaws.com or
-    /// mailgun://DOMAIN:KEY@api.mailgun.net. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40, a comma is
-    /// %2C. The password can also be in a file: smtps://user@host?password-file=PATH. For OAuth, as at
+    /// mailgun://DOMAIN:KEY@api.mailgun.net. Percent-encode user and password: / is %2F, ? is %3F, # is %23, @ is %40,
+    /// a comma is %2C. The password can also be in a file: smtps://user@host?password-file=PATH. For OAuth, as at
     /// Microsoft 365: smtp://user:CLIENT_SECRET@host?token-url=URL&client-id=ID&scope=SCOPE. Or a token that another
     /// program renews: smtp://user@host?token-file=PATH. The option bulk=only or bulk=also chooses the relays for bulk
-    /// mail, and per-second=N or per-minute=N sets one relay's rate.
-    /// Repeat the flag for relays to try next; in the environment, separate them by commas.
-    /// Without a relay, this process leaves e-mail to other processes. If no process on this database has ever had a
-    /// relay, e-mail is dropped.
+    /// mail, and per-second=N or per-minute=N sets one relay's rate. Repeat the flag for relays to try next; in the
+    /// environment, separate them by commas. Without a relay, this process leaves e-mail to other processes. If no
+    /// process on this database has ever had a relay, e-mail is dropped.
     #[arg(
         long = "smtp-url",
         env = "POSTRIDER_SMTP_URLS",
@@ -280,8 +280,8 @@ pub struct Settings {
     pub seal_keys: Vec<Key>,
 
     /// A domain that mail may be from, in addition to that of --mail-from. With a selector and the file of a key, its
-    /// mail is signed (DKIM); in place of the file, env:NAME takes the key from the variable POSTRIDER_SECRET_ followed by
-    /// the name. Repeat it for other domains; in the environment, separate them by commas.
+    /// mail is signed (DKIM); in place of the file, env:NAME takes the key from the variable POSTRIDER_SECRET_ followed
+    /// by the name. Repeat it for other domains; in the environment, separate them by commas.
     #[arg(
         long = "mail-domain",
         env = "POSTRIDER_MAIL_DOMAINS",
@@ -311,8 +311,8 @@ pub struct Settings {
     #[arg(help_heading = SSF_HEADING)]
     pub ssf_management: Option<String>,
 
-    /// The file with the key that seals the Authorization headers which receivers give. Repeat it for older keys. In the
-    /// environment, separate files by commas; POSTRIDER_SSF_KEY may hold the key itself.
+    /// The file with the key that seals the Authorization headers which receivers give. Repeat it for older keys. In
+    /// the environment, separate files by commas; POSTRIDER_SSF_KEY may hold the key itself.
     #[arg(long = "ssf-key", env = "POSTRIDER_SSF_KEYS", value_name = "FILE", value_delimiter = ',')]
     #[arg(help_heading = SSF_HEADING)]
     pub ssf_keys: Vec<Key>,
@@ -343,8 +343,8 @@ pub struct Settings {
     #[arg(help_heading = SCIM_HEADING)]
     pub scim_link_by_name: Vec<Uuid>,
 
-    /// Send webhooks to the endpoints of `postrider webhooks list` (channel webhook). The endpoints' secrets are derived
-    /// from the key in this file, which `postrider keys generate-secret FILE` creates.
+    /// Send webhooks to the endpoints of `postrider webhooks list` (channel webhook). The endpoints' secrets are
+    /// derived from the key in this file, which `postrider keys generate-secret FILE` creates.
     ///
     /// Repeat it while one key replaces another. The variable takes files or the keys themselves, separated by commas.
     #[arg(long, env = "POSTRIDER_WEBHOOK_KEY", value_name = "FILE", value_delimiter = ',')]
@@ -388,8 +388,8 @@ pub struct Settings {
     #[arg(help_heading = LIMITS_HEADING)]
     pub hold_after: Vec<(Option<ChannelName>, NonZeroU32)>,
 
-    /// Whether to send. If off, deliveries wait and everything else works. Use it for a restored copy of production, and
-    /// cancel what must not reach real people.
+    /// Whether to send. If off, deliveries wait and everything else works. Use it for a restored copy of production,
+    /// and cancel what must not reach real people.
     #[arg(long, env = "POSTRIDER_SEND", value_name = "on|off", default_value = "on", hide_possible_values = true)]
     #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]
     #[arg(help_heading = EACH_CHANNEL_HEADING)]
@@ -409,8 +409,8 @@ pub struct Settings {
     #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub backoff: Vec<(ChannelName, Backoff)>,
 
-    /// Further HTTP statuses from 400 to 499 to retry for logouts, security events and SCIM, such as 403,404. Set it if a proxy or
-    /// firewall in front of a receiver gives them for a moment. 408, 429 and 5xx are always retried.
+    /// Further HTTP statuses from 400 to 499 to retry for logouts, security events and SCIM, such as 403,404. Set it if
+    /// a proxy or firewall in front of a receiver gives them for a moment. 408, 429 and 5xx are always retried.
     #[arg(long, env = "POSTRIDER_RETRY_STATUSES", value_name = "STATUS", value_delimiter = ',', value_parser = parse_retry_status)]
     #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub retry_statuses: Vec<u16>,

@@ -24,7 +24,8 @@ impl SettingNameStyle {
         failure.map_messages(|text| self.rewrite_flags(text))
     }
 
-    /// Like [`SettingNameStyle::rewrite_failure`], if the host's code has `given` the database, so that the URL setting is not read.
+    /// Like [`SettingNameStyle::rewrite_failure`], if the host's code has `given` the database, so that the URL setting
+    /// is not read.
     pub(crate) fn rewrite_failure_with_database(self, given: Option<&str>, failure: Failure) -> Failure {
         let Some(given) = given.filter(|_| self != Self::Flags) else { return self.rewrite_failure(failure) };
         self.rewrite_failure(failure.map_messages(|text| text.replace("--database-url (DATABASE_URL)", given)))

@@ -9,8 +9,8 @@ use clap::{ArgMatches, Command};
 use crate::keys::text_file::shown;
 use crate::service::settings::redaction;
 
-/// Registers each setting and each path, whatever its source. Other arguments name things such as owners, which may look
-/// like keys and which suggested commands must repeat. Only a URL's password is redacted in those.
+/// Registers each setting and each path, whatever its source. Other arguments name things such as owners, which may
+/// look like keys and which suggested commands must repeat. Only a URL's password is redacted in those.
 pub fn register_for_redaction(command: &Command, matches: &ArgMatches) {
     for argument in command.get_arguments() {
         let is_path = argument.get_value_parser().type_id() == TypeId::of::<PathBuf>();

@@ -46,8 +46,8 @@ fn parse(command: Command, naming: SettingNameStyle) -> Result<Settings, clap::E
 }
 
 impl Settings {
-    /// Reads the variables of [`Postrider::from_env`](super::super::Postrider::from_env), for a host that then changes some
-    /// settings in code.
+    /// Reads the variables of [`Postrider::from_env`](super::super::Postrider::from_env), for a host that then changes
+    /// some settings in code.
     ///
     /// # Errors
     /// A variable has a value that its setting cannot have.

@@ -1,5 +1,5 @@
-//! Names settings that do not count as their writer may have meant. The settings file and the environment share these checks. No
-//! warning repeats a value, which may be a password.
+//! Names settings that do not count as their writer may have meant. The settings file and the environment share these
+//! checks. No warning repeats a value, which may be a password.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,8 @@ fn check_variables(all: &BTreeMap<String, String>, known: &[String]) -> Vec<Stri
     all.iter().filter_map(warning).collect()
 }
 
-/// The variable that `name` is without the prefix, or else the one that shares the longest start of four letters or more with it.
+/// The variable that `name` is without the prefix, or else the one that shares the longest start of four letters or
+/// more with it.
 fn closest_variable<'a>(name: &str, known: &'a [String]) -> Option<&'a String> {
     let shared =
         |candidate: &String| candidate.bytes().zip(name.bytes()).take_while(|(left, right)| left == right).count();

@@ -45,8 +45,8 @@ pub struct HistoryEntry {
     pub receiver: Option<(String, String)>,
 }
 
-/// Reads up to `limit` actions behind `after`, the latest first. Call it outside a transaction: a role that may use only the queue
-/// fails to read the names of receivers, and then gets their ids.
+/// Reads up to `limit` actions behind `after`, the latest first. Call it outside a transaction: a role that may use
+/// only the queue fails to read the names of receivers, and then gets their ids.
 ///
 /// # Errors
 /// The database failed.

@@ -1,7 +1,7 @@
 //! The filters of a bulk action, as the history keeps them.
 //!
-//! The history lasts for years. `erase` finds a person there only by a plain address, so no other value that can name her is
-//! kept. Neither is a URL, because it can hold a secret.
+//! The history lasts for years. `erase` finds a person there only by a plain address, so no other value that can name
+//! her is kept. Neither is a URL, because it can hold a secret.
 
 use serde_json::{Map, Value, json};
 use sqlx::PgConnection;

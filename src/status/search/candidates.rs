@@ -15,7 +15,8 @@ use crate::receivers::Receiver;
 /// A filter and its value.
 pub(super) type CandidateFilter = (Criterion, String);
 
-/// The customers and receivers that some texts name. No index has their names in any letter case, so one scan serves all texts.
+/// The customers and receivers that some texts name. No index has their names in any letter case, so one scan serves
+/// all texts.
 pub(super) struct MatchedNames {
     customers: Vec<String>,
     receivers: Vec<Receiver>,
@@ -128,8 +129,8 @@ async fn filters_for_spelling(
     Ok(found)
 }
 
-/// Whether a recent delivery that `found` leaves out has the text as its subject or key. An account's id, for example, is also the
-/// subject of its logouts.
+/// Whether a recent delivery that `found` leaves out has the text as its subject or key. An account's id, for example,
+/// is also the subject of its logouts.
 async fn is_key_of_other_delivery(
     connection: &mut PgConnection,
     text: &str,

@@ -1,5 +1,5 @@
-//! Says when a search by recipient is partial. Links and announcements store only ids, and only a host's own directory knows
-//! their addresses.
+//! Says when a search by recipient is partial. Links and announcements store only ids, and only a host's own directory
+//! knows their addresses.
 
 use postrider_actors::Status;
 use sqlx::PgConnection;

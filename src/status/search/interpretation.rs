@@ -64,7 +64,8 @@ pub fn interpret<'a>(
             found.dedup_by(|later, other| later.delivery_id() == other.delivery_id());
             return Ok(found);
         }
-        // A search without an index has seen only the latest deliveries, so an interpretation without a match may be right.
+        // A search without an index has seen only the latest deliveries, so an interpretation without a match may be
+        // right.
         if found.is_empty() {
             found.push(not_found.remove(0));
             found.extend(

@@ -1,5 +1,5 @@
-//! Turns the filters of the admin page, the API and the command line into a search of the queue. docs/search.md says what
-//! each one matches.
+//! Turns the filters of the admin page, the API and the command line into a search of the queue. docs/search.md says
+//! what each one matches.
 
 mod audit;
 mod candidates;
@@ -38,8 +38,8 @@ pub enum Criterion {
     Error,
     /// The causes of the last error, such as `smtp_all,smtp_content`. `none` matches an error without one.
     Cause,
-    /// The whole event type, subject, ordering key, dedup key, destination or event id, or the ending of the id. Also two of
-    /// the former with a space between them.
+    /// The whole event type, subject, ordering key, dedup key, destination or event id, or the ending of the id. Also
+    /// two of the former with a space between them.
     Text,
     /// An event type or a template. `invoice.*` matches all that begin so.
     EventType,
@@ -152,8 +152,8 @@ impl Criteria {
         gone: Vec<String>,
     ) -> Result<DeliverySearch, sqlx::Error> {
         let mut search = DeliverySearch::new(self.filter.clone(), self.period);
-        // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would tell
-        // a customer how many deliveries those get.
+        // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would
+        // tell a customer how many deliveries those get.
         let endpoints = match self.texts.get(&Criterion::Customer) {
             Some(customer) => Some([customer_endpoint_ids(connection, customer).await?, gone.clone()].concat()),
             None => None,
@@ -275,7 +275,8 @@ async fn receiver_term(
     Ok(SearchTerm::from_owners(owners.filter(|owner| endpoints.is_none_or(|ids| ids.contains(owner))).collect()))
 }
 
-/// The owners that a text names by itself. Channels of the host register no receivers, and removed ones keep their deliveries.
+/// The owners that a text names by itself. Channels of the host register no receivers, and removed ones keep their
+/// deliveries.
 fn literal_owner_ids(text: &str) -> Vec<String> {
     text.parse::<Uuid>().ok().map(|id| id.to_string()).into_iter().chain([text.to_owned()]).collect()
 }

@@ -1,4 +1,5 @@
-//! Finds receivers that no longer exist. Deliveries outlast a receiver, but only the action of its removal has its name.
+//! Finds receivers that no longer exist. Deliveries outlast a receiver, but only the action of its removal has its
+//! name.
 
 use sqlx::PgConnection;
 

@@ -28,8 +28,9 @@ const CANCELLED_WITH_ORDERING_KEY: Rule = Rule {
     condition: "d.status = 'cancelled' and d.ordering_key is not null",
     check: None,
 };
-/// `replace` cancels only mail that still waits. Mail that had failed or was cancelled by then shows no trace of its successor,
-/// so the check looks for later mail with the same key. A key includes the address, so `deliveries_period_address` finds it.
+/// `replace` cancels only mail that still waits. Mail that had failed or was cancelled by then shows no trace of its
+/// successor, so the check looks for later mail with the same key. A key includes the address, so
+/// `deliveries_period_address` finds it.
 const REPLACED: Rule = Rule {
     name: "replaced",
     title: "Replaced",
@@ -163,7 +164,8 @@ impl FromStr for RetryRisk {
     }
 }
 
-/// The warning for an operator who is about to retry one delivery, if it was replaced or Postrider itself has cancelled it.
+/// The warning for an operator who is about to retry one delivery, if it was replaced or Postrider itself has cancelled
+/// it.
 ///
 /// # Errors
 /// The database failed.

@@ -100,8 +100,8 @@ async fn build_plan(context: &RequestContext, action: BulkAction, scope: Selecti
     Ok(plan_request.plan_matches(&mut connection, &criteria).await?)
 }
 
-/// Stores a plan for the form of an earlier release, which has only the filters, their time and the confirmed number. A script
-/// may send it, and so does a browser during an upgrade.
+/// Stores a plan for the form of an earlier release, which has only the filters, their time and the confirmed number. A
+/// script may send it, and so does a browser during an upgrade.
 async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &ActionRequest) -> Result<Uuid, PageError> {
     let (action, scope) = parse_action(form)?;
     let at: DateTime<Utc> = form.parse_value("at")?.ok_or(PageError::MalformedField("at"))?;

@@ -101,8 +101,8 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     pairs.filter_map(|pair| pair.trim().split_once('=')).find(|(known, _)| *known == name).map(|(_, value)| value)
 }
 
-/// The attribute that keeps a cookie off plain HTTP, if a proxy has received the request over TLS. Each further proxy may append
-/// its own protocol, so the first one is the browser's.
+/// The attribute that keeps a cookie off plain HTTP, if a proxy has received the request over TLS. Each further proxy
+/// may append its own protocol, so the first one is the browser's.
 pub(super) fn secure_attribute(headers: &HeaderMap) -> &'static str {
     let protocols = headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok()).unwrap_or_default();
     let is_tls = protocols.split(',').next().is_some_and(|first| first.trim().eq_ignore_ascii_case("https"));

@@ -55,8 +55,8 @@ pub(super) fn format_named_filter(name: &str, value: &str) -> String {
 }
 
 impl FormFields {
-    /// The filters. The text of the box must have been replaced by its interpretation: it can mean something else later, so an
-    /// action never takes it.
+    /// The filters. The text of the box must have been replaced by its interpretation: it can mean something else
+    /// later, so an action never takes it.
     pub(super) fn parse_criteria(&self) -> Result<Criteria, PageError> {
         if self.get("q").is_some() {
             return Err(PageError::MalformedField("q"));

@@ -1,5 +1,5 @@
-//! Shows the incidents of the overview and of the pages of channels and receivers. Each reason is a row with the button that
-//! acts on exactly its deliveries.
+//! Shows the incidents of the overview and of the pages of channels and receivers. Each reason is a row with the button
+//! that acts on exactly its deliveries.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Indents stored JSON for people. It works on the text, because a parser would round long numbers and refuse deep nesting.
+//! Indents stored JSON for people. It works on the text, because a parser would round long numbers and refuse deep
+//! nesting.
 
 use crate::channels::mail::content::json_text::tokens;
 

@@ -177,8 +177,8 @@ fn delivery_path(interpretation: &Interpretation) -> Option<String> {
     id.map(|(_, id)| format!("/deliveries/{id}"))
 }
 
-/// Moves filters such as `error:503` from the box to the query. A text that is stored, like the ordering key `customer:42`,
-/// stays in the box.
+/// Moves filters such as `error:503` from the box to the query. A text that is stored, like the ordering key
+/// `customer:42`, stays in the box.
 async fn take_named_filters(
     context: &mut RequestContext,
     connection: &mut PgConnection,
@@ -254,8 +254,8 @@ fn filter_labels(
     FILTER_NAMES.into_iter().filter(|name| *name != "status").filter_map(label).collect()
 }
 
-/// Returns the rows, and their counts and links. `fields` has the interpretation of the box in place of its text, so that later
-/// pages, updates and actions mean the same deliveries.
+/// Returns the rows, and their counts and links. `fields` has the interpretation of the box in place of its text, so
+/// that later pages, updates and actions mean the same deliveries.
 async fn load_results(
     context: &RequestContext,
     connection: &mut PgConnection,
@@ -336,8 +336,8 @@ async fn count_by_status(
     Ok(counts)
 }
 
-/// Reads the rows that an open tab shows and `page` lacks, so that the tab can update them too. Also returns the ids of those
-/// that no longer match. Newer rows have only pushed the others to the next page.
+/// Reads the rows that an open tab shows and `page` lacks, so that the tab can update them too. Also returns the ids of
+/// those that no longer match. Newer rows have only pushed the others to the next page.
 async fn load_rows_off_page(
     connection: &mut PgConnection,
     fields: &FormFields,

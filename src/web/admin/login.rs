@@ -103,8 +103,8 @@ impl Login {
 impl LoginState {
     /// The value of [`BROWSER_COOKIE`] for a name, or `None` if there is no such name.
     ///
-    /// A password's hash is the same in every process, and changes with the password. The salt keeps the value from helping to
-    /// guess the password.
+    /// A password's hash is the same in every process, and changes with the password. The salt keeps the value from
+    /// helping to guess the password.
     fn browser_cookie_value(&self, name: &str) -> Option<String> {
         let key =
             self.admin.0.password_hashes.as_ref().map_or_else(|| Some(self.login.secret.clone()), |of| of(name))?;
@@ -172,7 +172,8 @@ async fn log_in(
     let mark = state.browser_cookie_value(&name);
     let trust = state.trust_level(mark.as_deref(), &headers);
     let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };
-    // Anyone can send any text, and people type their password into the field for the name. So the log gets no other text than these.
+    // Anyone can send any text, and people type their password into the field for the name. So the log gets no other
+    // text than these.
     let account = matches!(trust, TrustLevel::KnownBrowser | TrustLevel::KnownName).then_some(name.as_str());
     let address = attempt.address.and_then(parse_address).map(display);
     let visitor = match state.login.throttle.verify(&attempt).await {

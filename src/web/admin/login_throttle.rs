@@ -1,7 +1,8 @@
 //! Limits the guessing of passwords, without letting wrong guesses shut a person out.
 //!
-//! Attempts wait in queues. A queue verifies five at once and then one every two seconds, so wrong ones only delay the right one.
-//! Each name has a queue, and a second one for browsers that have signed in under it before. A stranger cannot enter that one.
+//! Attempts wait in queues. A queue verifies five at once and then one every two seconds, so wrong ones only delay the
+//! right one. Each name has a queue, and a second one for browsers that have signed in under it before. A stranger
+//! cannot enter that one.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -19,8 +20,8 @@ const FAILURE_BURST: u32 = 5;
 const THROTTLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum number of attempts in one queue. The last one waits for about half a minute, which proxies allow.
 const MAX_QUEUE_LEN: usize = 16;
-/// The maximum number of attempts of one client address in one queue, once that queue is half full. Before that, the address is
-/// not limited, because a proxy may show the same one for all clients.
+/// The maximum number of attempts of one client address in one queue, once that queue is half full. Before that, the
+/// address is not limited, because a proxy may show the same one for all clients.
 const MAX_QUEUED_PER_ADDRESS: usize = 2;
 /// Strangers choose any number of names, so those share queues.
 const SHARED_QUEUE_COUNT: u64 = 1024;
@@ -49,7 +50,8 @@ pub(super) struct LoginAttempt<'a> {
     pub(super) name: &'a str,
     pub(super) password: &'a str,
     pub(super) trust: TrustLevel,
-    /// The client's address by the proxy's word. It only shares out the slots of a queue, so a forged one gains no guess.
+    /// The client's address by the proxy's word. It only shares out the slots of a queue, so a forged one gains no
+    /// guess.
     pub(super) address: Option<&'a str>,
 }
 

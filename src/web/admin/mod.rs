@@ -4,8 +4,8 @@
 //!
 //! Needs the feature `http`.
 //!
-//! Most hosts get the page from [`Postrider::admin_routes_for`](crate::Postrider::admin_routes_for), which follows a reload. A host
-//! without a `Postrider` builds it, and identifies each visitor:
+//! Most hosts get the page from [`Postrider::admin_routes_for`](crate::Postrider::admin_routes_for), which follows a
+//! reload. A host without a `Postrider` builds it, and identifies each visitor:
 //!
 //! ```no_run
 //! use axum::http::request::Parts;
@@ -192,14 +192,14 @@ impl Admin {
         self.configure(|inner| inner.subsystem = Some(subsystem))
     }
 
-    /// Judges the addresses in receivers' URLs with the policy of your channels. By default, the page accepts only public
-    /// ones. Call this before you clone or mount the page.
+    /// Judges the addresses in receivers' URLs with the policy of your channels. By default, the page accepts only
+    /// public ones. Call this before you clone or mount the page.
     pub fn with_address_policy(self, policy: AddressPolicy) -> Self {
         self.configure(|inner| inner.policy = policy)
     }
 
-    /// Sets the key of the webhook channel. Without it, the page shows no new secret, rotates none, and stores no headers.
-    /// Call this before you clone or mount the page.
+    /// Sets the key of the webhook channel. Without it, the page shows no new secret, rotates none, and stores no
+    /// headers. Call this before you clone or mount the page.
     pub fn with_webhook_key(self, key: WebhookKey) -> Self {
         self.configure(|inner| inner.webhook_key = Some(key))
     }
@@ -220,22 +220,23 @@ impl Admin {
         self.configure(|inner| inner.has_logout = true)
     }
 
-    /// Asks visitors whom the host does not know for a name and a password, instead of refusing them. For a host without a
-    /// login for its operators. Before the page is cloned or mounted. Nest the page below a path.
+    /// Asks visitors whom the host does not know for a name and a password, instead of refusing them. For a host
+    /// without a login for its operators. Before the page is cloned or mounted. Nest the page below a path.
     ///
-    /// `verify` returns the visitor of a name and a password, or `None`. It may take long, as a good password hash does: it
-    /// runs on a thread for blocking work, one call at a time. After five wrong passwords for a name, the page verifies one
-    /// every two seconds. A browser that has signed in before does not wait behind strangers. Sessions last 12 hours and are
-    /// kept in memory: they end with the process, and a load balancer has to send each visitor to the same process every time.
+    /// `verify` returns the visitor of a name and a password, or `None`. It may take long, as a good password hash
+    /// does: it runs on a thread for blocking work, one call at a time. After five wrong passwords for a name, the page
+    /// verifies one every two seconds. A browser that has signed in before does not wait behind strangers. Sessions
+    /// last 12 hours and are kept in memory: they end with the process, and a load balancer has to send each visitor to
+    /// the same process every time.
     pub fn with_login(self, verify: impl Fn(&str, &str) -> Option<Visitor> + Send + Sync + 'static) -> Self {
         self.configure(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
     }
 
-    /// Tells [`Admin::with_login`] which names exist. `hash_of` returns the stored, salted hash of a name's password, or `None`.
-    /// It must be quick. Call this before you clone or mount the page.
+    /// Tells [`Admin::with_login`] which names exist. `hash_of` returns the stored, salted hash of a name's password,
+    /// or `None`. It must be quick. Call this before you clone or mount the page.
     ///
-    /// Wrong names then delay no login, and every process knows the browsers that have signed in before. Without this, a process
-    /// knows only its own, and a flood of wrong names can keep other browsers out.
+    /// Wrong names then delay no login, and every process knows the browsers that have signed in before. Without this,
+    /// a process knows only its own, and a flood of wrong names can keep other browsers out.
     pub fn with_password_hashes(self, hash_of: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
         self.configure(|inner| inner.password_hashes = Some(Box::new(hash_of)))
     }

@@ -15,7 +15,8 @@ use super::tokens::{Permission, Token};
 use crate::customer::{Caller, ConnectionWithPermit};
 use crate::queue::Operator;
 
-/// Checking and sealing a larger body, and sending it to the server, can take longer than a transaction may usually pause.
+/// Checking and sealing a larger body, and sending it to the server, can take longer than a transaction may usually
+/// pause.
 const LARGE_BODY_BYTES: usize = 512 * 1024;
 const EXTEND_IDLE_TIMEOUT_SQL: &str = "set local idle_in_transaction_session_timeout = '5s'";
 

@@ -142,7 +142,8 @@ struct DeliveryWithPayload {
     /// Why it waits or has ended. Null for a customer's token, because the reason can name operators and settings.
     #[schema(required)]
     reason: Option<Diagnosis>,
-    /// The relay that accepted an e-mail, as a URL without its login. Acceptance does not prove that the e-mail arrived.
+    /// The relay that accepted an e-mail, as a URL without its login. Acceptance does not prove that the e-mail
+    /// arrived.
     relay: Option<String>,
     /// The id that this relay gave the e-mail, if it is a UUID or has the form that Amazon SES uses.
     provider_message_id: Option<String>,
@@ -208,8 +209,8 @@ async fn to_response(
 pub(super) struct DeliveryFilters {
     /// Only those with this status.
     status: Option<DeliveryStatus>,
-    /// Only those that entered their status at this time or later. Also takes a date, a time without an offset (UTC), or a
-    /// duration before now such as `3h`.
+    /// Only those that entered their status at this time or later. Also takes a date, a time without an offset (UTC),
+    /// or a duration before now such as `3h`.
     #[param(value_type = Option<DateTime<Utc>>)]
     since: Option<Moment>,
     /// Only those that entered their status before this time. A date is the beginning of its day.
@@ -264,8 +265,8 @@ pub(super) struct DeliveryPage {
     /// The cursor of the next page. The list ends only when this is null.
     #[schema(required)]
     next: Option<String>,
-    /// Set if the page is short because the search stopped early. Deliveries that were recorded before this time may match
-    /// too, and `next` goes on there.
+    /// Set if the page is short because the search stopped early. Deliveries that were recorded before this time may
+    /// match too, and `next` goes on there.
     #[schema(required)]
     searched_back_to: Option<DateTime<Utc>>,
     /// The channels that are held as a whole.
@@ -274,7 +275,8 @@ pub(super) struct DeliveryPage {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     warning: Option<String>,
-    /// Only if `to` cannot find all mail, because a service keeps the addresses in its own tables: the advice, in words.
+    /// Only if `to` cannot find all mail, because a service keeps the addresses in its own tables: the advice, in
+    /// words.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     not_searched: Option<String>,

@@ -1,5 +1,5 @@
-//! Named schemas for the words of Postrider's own enums. A field keeps its text, and names one of these as `value_type`, so a
-//! wrong word gets the same error as on the command line.
+//! Named schemas for the words of Postrider's own enums. A field keeps its text, and names one of these as
+//! `value_type`, so a wrong word gets the same error as on the command line.
 
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{RefOr, Schema};

@@ -22,7 +22,8 @@ use crate::customer::ACTION_TIMEOUT;
 use crate::receivers::third_party::LockRetries;
 
 pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    // A statement keeps its connection if the client hangs up. In a task of its own, the request keeps its limits as long.
+    // A statement keeps its connection if the client hangs up. In a task of its own, the request keeps its limits as
+    // long.
     let handling = async move { timeout(ACTION_TIMEOUT, authorize_and_run(&api, request, next)).await };
     let mut response = match tokio::spawn(handling.in_current_span()).await {
         Ok(Ok(Ok(response))) => rejection_to_problem(response).await,

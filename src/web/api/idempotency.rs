@@ -1,7 +1,7 @@
 //! Makes a request with an `Idempotency-Key` safe to repeat.
 //!
-//! The key is stored in the transaction of the action. A repeat on any replica waits for that transaction, and then finds its
-//! result. A refused request stores nothing, so its key is still free.
+//! The key is stored in the transaction of the action. A repeat on any replica waits for that transaction, and then
+//! finds its result. A refused request stores nothing, so its key is still free.
 
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use axum::http::StatusCode;
@@ -18,7 +18,8 @@ pub(super) const MAX_KEY_BYTES: usize = 255;
 pub(super) struct IdempotencyKey(Option<(hmac::Tag, hmac::Tag)>);
 
 impl IdempotencyKey {
-    /// The digests are keyed with the token, which the database never sees. A body can hold a password that is easy to guess.
+    /// The digests are keyed with the token, which the database never sees. A body can hold a password that is easy to
+    /// guess.
     pub(super) fn from_request(token: &str, head: &Parts, body: &[u8]) -> Result<Self, ApiError> {
         let Some(key) = head.headers.get(HEADER) else { return Ok(Self(None)) };
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
@@ -30,7 +31,8 @@ impl IdempotencyKey {
         Ok(Self(Some((hmac::sign(&token, key.as_bytes()), hmac::sign(&token, &request)))))
     }
 
-    /// Returns the result of an earlier request with this key. If there is none, act and then call [`Self::store_result`].
+    /// Returns the result of an earlier request with this key. If there is none, act and then call
+    /// [`Self::store_result`].
     pub(super) async fn reserve(&self, transaction: &mut PgConnection) -> Result<Option<String>, ApiError> {
         let Some((key, request)) = &self.0 else { return Ok(None) };
         // The update changes nothing. It makes the statement return the row of the earlier request.

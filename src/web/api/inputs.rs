@@ -1,5 +1,6 @@
-//! Refuses the parameters and bodies that a route does not take. A filter that is ignored would show more than the caller
-//! asked for, such as the rows of other customers. Also refuses a token without the route's permission, and reads periods.
+//! Refuses the parameters and bodies that a route does not take. A filter that is ignored would show more than the
+//! caller asked for, such as the rows of other customers. Also refuses a token without the route's permission, and
+//! reads periods.
 
 use std::sync::Arc;
 

@@ -19,7 +19,8 @@ use crate::model::mutex::IgnorePoison;
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// An event or a mail may have more.
 pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
-/// A body above this size takes memory several times over, and a connection for long. So only two are handled at a time.
+/// A body above this size takes memory several times over, and a connection for long. So only two are handled at a
+/// time.
 const LARGE_BODY_BYTES: usize = 1024 * 1024;
 const MAX_CONCURRENT_LARGE_BODIES: usize = 2;
 /// Each request in flight takes a file descriptor, which the senders and the probes need too.

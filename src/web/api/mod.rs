@@ -1,6 +1,6 @@
-//! The HTTP API: receivers of all kinds, their secrets and deliveries, customers' tokens, and the recording of events and
-//! mail. It calls the same functions as the command line and the admin page.
-//! The reference is the OpenAPI document at `/openapi.json`.
+//! The HTTP API: receivers of all kinds, their secrets and deliveries, customers' tokens, and the recording of events
+//! and mail. It calls the same functions as the command line and the admin page. The reference is the OpenAPI document
+//! at `/openapi.json`.
 //!
 //! Needs the feature `http`.
 //!
@@ -73,8 +73,8 @@ impl Api {
     /// The default of [`with_endpoints_per_customer`](Self::with_endpoints_per_customer).
     pub const ENDPOINTS_PER_CUSTOMER: NonZeroU32 = of_api::DEFAULT_MAX_ENDPOINTS_PER_CUSTOMER;
 
-    /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one from
-    /// the actors. The pool connects at the first request. Call this within a Tokio runtime.
+    /// Creates the API over the database of `options`. It has a pool of four connections, so requests never take one
+    /// from the actors. The pool connects at the first request. Call this within a Tokio runtime.
     pub fn new(options: PgConnectOptions) -> Self {
         Self::following(&options.into())
     }
@@ -88,13 +88,15 @@ impl Api {
         Self { config, seal_key: None, limits: RequestLimiter::new(Self::PER_SECOND) }
     }
 
-    /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers' tokens.
+    /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers'
+    /// tokens.
     pub fn with_address_policy(mut self, policy: AddressPolicy) -> Self {
         Arc::make_mut(&mut self.config).address_policy = policy;
         self
     }
 
-    /// Sets the key of the webhook channel. Without it, the API refuses requests that show or store an endpoint's secrets.
+    /// Sets the key of the webhook channel. Without it, the API refuses requests that show or store an endpoint's
+    /// secrets.
     pub fn with_webhook_key(mut self, key: WebhookKey) -> Self {
         Arc::make_mut(&mut self.config).webhook_key = Some(key);
         self
@@ -105,21 +107,21 @@ impl Api {
         Self { seal_key: Some(key), ..self }
     }
 
-    /// Sets how many requests this process takes from one token in a second. A customer may record as many test messages
-    /// and copies in a minute.
+    /// Sets how many requests this process takes from one token in a second. A customer may record as many test
+    /// messages and copies in a minute.
     pub fn with_rate(self, per_second: NonZeroU32) -> Self {
         Self { limits: RequestLimiter::new(per_second), ..self }
     }
 
-    /// Sets the number of endpoints at which a customer's token can add no more. Each endpoint multiplies the deliveries that
-    /// your transactions record.
+    /// Sets the number of endpoints at which a customer's token can add no more. Each endpoint multiplies the
+    /// deliveries that your transactions record.
     pub fn with_endpoints_per_customer(mut self, endpoints_per_customer: NonZeroU32) -> Self {
         Arc::make_mut(&mut self.config).endpoints_per_customer = endpoints_per_customer;
         self
     }
 
-    /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a customer's
-    /// higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
+    /// Names the webhook channel's [`owner_per_second`](crate::Limits::owner_per_second), so that the API refuses a
+    /// customer's higher rate. Without this, the API stores such a rate, and the channel keeps its limit anyway.
     pub fn with_owner_per_second(mut self, per_second: NonZeroU32) -> Self {
         Arc::make_mut(&mut self.config).owner_per_second = Some(per_second);
         self

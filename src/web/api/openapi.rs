@@ -147,8 +147,8 @@ impl RouteBuilder {
         self.body_schema(schema)
     }
 
-    /// The settings `T` of a new `Added`. The fields in `required` are optional only in a change. Generators cannot merge
-    /// `allOf` with a bare list of required fields, so this is a schema of its own.
+    /// The settings `T` of a new `Added`. The fields in `required` are optional only in a change. Generators cannot
+    /// merge `allOf` with a bare list of required fields, so this is a schema of its own.
     pub(super) fn creation_body<T: ToSchema, Added: ToSchema>(mut self, required: &[&str]) -> Self {
         let mut schema = T::schema();
         if let RefOr::T(Schema::Object(object)) = &mut schema {

@@ -43,7 +43,8 @@ pub(super) struct Page<T> {
 }
 
 impl<T> Page<T> {
-    /// `found` has more than `limit` items if another page follows. That one begins behind the `position` of this one's last.
+    /// `found` has more than `limit` items if another page follows. That one begins behind the `position` of this one's
+    /// last.
     pub(super) fn new<F, P: Serialize>(
         mut found: Vec<F>,
         limit: u32,

@@ -91,7 +91,8 @@ struct Plan {
     action: PlanAction,
     /// The most deliveries that it changes.
     deliveries: usize,
-    /// The plan stopped at a million deliveries or after 15 s, so more may match. Make another plan after this one has run.
+    /// The plan stopped at a million deliveries or after 15 s, so more may match. Make another plan after this one has
+    /// run.
     more: bool,
     parts: Vec<PlanPart>,
     /// The deliveries of the plan for which the action does harm or is final. One can count in several.
@@ -111,7 +112,8 @@ struct PlanPart {
 
 #[derive(Serialize, ToSchema)]
 struct PlanRemark {
-    /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `status`, `large_mail`, `sealed` or `ordered`.
+    /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `status`, `large_mail`, `sealed` or
+    /// `ordered`.
     reason: &'static str,
     deliveries: usize,
     /// The reason in words.

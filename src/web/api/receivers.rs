@@ -105,8 +105,8 @@ async fn load_response<K: ReceiverResource>(
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct NameFilter {
-    /// Only the endpoints of this customer. A customer's token implies it. Other receivers have no customer, and take it for
-    /// `name`.
+    /// Only the endpoints of this customer. A customer's token implies it. Other receivers have no customer, and take
+    /// it for `name`.
     customer: Option<String>,
     /// Only those with this name. The name of an endpoint is its customer.
     name: Option<String>,
@@ -231,7 +231,8 @@ async fn release<K: ReceiverResource>(
 struct TestResult {
     /// The id of the message's delivery.
     delivery: Uuid,
-    /// Whether the receiver accepted it. Null if it still waits: the receiver must fetch it, or no replica has sent it yet.
+    /// Whether the receiver accepted it. Null if it still waits: the receiver must fetch it, or no replica has sent it
+    /// yet.
     #[schema(required)]
     accepted: Option<bool>,
     /// The status code or kind of error.

@@ -18,7 +18,8 @@ use crate::queue::{Operator, interval, log_action};
 const PREFIX: &str = "postrider_";
 /// Follows the prefix of a token that expires.
 const EXPIRING_MARKER: &str = "x_";
-/// Follows the prefix of a token that only sends. Replicas of 0.3.0 do not know this limit, and refuse a text of this form.
+/// Follows the prefix of a token that only sends. Replicas of 0.3.0 do not know this limit, and refuse a text of this
+/// form.
 const SEND_ONLY_MARKER: &str = "s_";
 const RANDOM_BYTES: usize = 32;
 const MAX_NAME_CHARS: usize = 100;
@@ -244,7 +245,8 @@ fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
     }
 }
 
-/// Frees `name` if its token has expired, and deletes some others. Those stay for a day, so that a refusal can name its cause.
+/// Frees `name` if its token has expired, and deletes some others. Those stay for a day, so that a refusal can name its
+/// cause.
 async fn delete_expired(connection: &mut PgConnection, name: &str) -> Result<(), sqlx::Error> {
     sqlx::query(
         "delete from postrider.api_tokens

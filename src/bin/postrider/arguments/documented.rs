@@ -1,4 +1,5 @@
-//! Tests that the program accepts every command in the documentation. tests/program/suggestions.rs runs those in its messages.
+//! Tests that the program accepts every command in the documentation. tests/program/suggestions.rs runs those in its
+//! messages.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fs;

@@ -86,8 +86,8 @@ pub(crate) fn build_command(argv: &[OsString]) -> Command {
         })
 }
 
-/// `test email` takes the settings of `serve` only with `--direct`. Without it, a variable that `serve` would refuse must not fail
-/// the command.
+/// `test email` takes the settings of `serve` only with `--direct`. Without it, a variable that `serve` would refuse
+/// must not fail the command.
 pub(crate) fn with_direct_test_flags(program: Command, argv: &[OsString]) -> Command {
     let is_direct = argv.iter().any(|word| word == "--direct");
     let adapt = |argument: Arg| match argument.get_id().as_str() {
@@ -98,8 +98,8 @@ pub(crate) fn with_direct_test_flags(program: Command, argv: &[OsString]) -> Com
     program.mut_subcommand("test", |test| test.mut_subcommand("email", |email| email.mut_args(adapt)))
 }
 
-/// The list of commands, for a call without arguments. Clap would take a variable such as `DATABASE_URL` for an argument, and
-/// print a bare error instead.
+/// The list of commands, for a call without arguments. Clap would take a variable such as `DATABASE_URL` for an
+/// argument, and print a bare error instead.
 pub(crate) fn usage_if_no_arguments(argv: &[OsString]) -> Option<clap::Error> {
     let without_variables = || build_command(argv).mut_args(|argument| argument.env(None));
     (argv.len() == 1).then(|| without_variables().try_get_matches_from(argv).err()).flatten()

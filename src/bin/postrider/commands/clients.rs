@@ -21,7 +21,8 @@ pub(crate) struct ClientFlags {
     /// A name for people. A new client gets its id.
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
-    /// The algorithm of its ID tokens, which also signs its logout tokens: RS256, ES256 or EdDSA. A new client gets ES256.
+    /// The algorithm of its ID tokens, which also signs its logout tokens: RS256, ES256 or EdDSA. A new client gets
+    /// ES256.
     #[arg(long, value_name = "NAME")]
     algorithm: Option<SigningAlgorithm>,
     /// The jti of a logout token: `delivery` uses the delivery's id in every attempt, `attempt` uses a new jti each

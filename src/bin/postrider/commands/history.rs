@@ -23,7 +23,8 @@ const COLUMNS: [Column; 3] = [
 
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArguments {
-    /// Only deliveries, holds, receivers, announcements, tokens, erasures or sign-ins. Default: all but a portal's sign-ins.
+    /// Only deliveries, holds, receivers, announcements, tokens, erasures or sign-ins. Default: all but a portal's
+    /// sign-ins.
     #[arg(long, value_name = "TOPIC")]
     topic: Option<ActionTopic>,
     /// Only the actions of authors whose name contains this text.

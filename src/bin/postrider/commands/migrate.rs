@@ -15,8 +15,8 @@ pub(crate) struct MigrateCommand {
     /// `postrider migrate` without this flag adds it.
     #[arg(long, env = "POSTRIDER_WITHOUT_IDENTITY", value_parser = BoolishValueParser::new())]
     without_identity: bool,
-    /// Print the SQL for your own migration tool instead, without a database. Run it in one transaction. It applies only
-    /// what the database lacks.
+    /// Print the SQL for your own migration tool instead, without a database. Run it in one transaction. It applies
+    /// only what the database lacks.
     #[arg(long)]
     print_sql: bool,
 }

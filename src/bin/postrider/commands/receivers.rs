@@ -102,7 +102,8 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
         id: String,
         #[command(flatten)]
         given: Box<SettingsArguments<F>>,
-        /// Send its pending and failed deliveries to the new URL too. Without this, each keeps the old one until you retry it.
+        /// Send its pending and failed deliveries to the new URL too. Without this, each keeps the old one until you
+        /// retry it.
         #[arg(long)]
         redirect_waiting: bool,
     },

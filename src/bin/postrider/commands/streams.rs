@@ -66,7 +66,8 @@ pub(crate) struct StreamFlags {
     /// Postrider sends it with each push, and a receiver that fetches events must send it too.
     #[arg(long, value_name = "SECRET")]
     authorization: Option<SecretRef>,
-    /// An event type to send, such as session-revoked; docs/ssf.md lists all. Repeat it for several. A new stream gets all.
+    /// An event type to send, such as session-revoked; docs/ssf.md lists all. Repeat it for several. A new stream gets
+    /// all.
     #[arg(long = "event", value_name = "TYPE")]
     events: Option<Vec<String>>,
     /// How events identify the person: complex, iss_sub or email. A new stream gets complex.

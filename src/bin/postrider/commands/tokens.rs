@@ -36,7 +36,8 @@ pub(crate) enum TokensCommand {
         /// Let the token change nothing and see no secret.
         #[arg(long)]
         read_only: bool,
-        /// Also let the token record `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by commas.
+        /// Also let the token record `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by
+        /// commas.
         #[arg(long, value_name = "PERMISSION", value_delimiter = ',')]
         allow: Vec<Permission>,
         /// Limit the token to recording `events` or `mail`, as named in --allow. The token cannot read or manage

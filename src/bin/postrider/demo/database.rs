@@ -17,7 +17,8 @@ pub(super) fn operator(role: &str) -> Result<Operator> {
     Ok(Operator::new(format!("{DEMO_NAME_PREFIX}{role}")).ok_or("the operator's name is not valid")?)
 }
 
-/// Leaves the next program on this database nothing of the demo's to send, no hold, and no receiver for its own messages.
+/// Leaves the next program on this database nothing of the demo's to send, no hold, and no receiver for its own
+/// messages.
 pub(super) async fn finish(connection: &mut PgConnection) -> Result<()> {
     cancel_pending(connection).await?;
     release_holds(connection, DEMO_NAME_PREFIX).await?;

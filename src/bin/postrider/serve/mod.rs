@@ -86,7 +86,8 @@ pub(super) async fn run(
 
 /// Asks for everything that suits only a process of Postrider's own.
 fn standalone_builder(settings: Settings) -> Builder {
-    // The usual soft limit of 1,024 is for programs that use `select`. If it stays, the channels take fewer slots and say so.
+    // The usual soft limit of 1,024 is for programs that use `select`. If it stays, the channels take fewer slots and
+    // say so.
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let operator = login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"));

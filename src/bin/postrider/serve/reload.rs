@@ -1,4 +1,5 @@
-//! Reads keys, secrets and settings again after SIGHUP, without dropping work. If they are not valid, the old ones stay.
+//! Reads keys, secrets and settings again after SIGHUP, without dropping work. If they are not valid, the old ones
+//! stay.
 
 use clap::{CommandFactory, FromArgMatches};
 use postrider::{Postrider, Settings};

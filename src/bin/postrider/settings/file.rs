@@ -1,6 +1,6 @@
-//! The settings file: lines such as `POSTRIDER_LISTEN=127.0.0.1:8642`, as systemd, Docker and shells take them. Each line
-//! that is meant for Postrider is obeyed, refused or named in a warning. No message repeats a value, which may be a
-//! password.
+//! The settings file: lines such as `POSTRIDER_LISTEN=127.0.0.1:8642`, as systemd, Docker and shells take them. Each
+//! line that is meant for Postrider is obeyed, refused or named in a warning. No message repeats a value, which may be
+//! a password.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
@@ -91,8 +91,8 @@ pub(super) fn apply_as_defaults(
     Ok((command, AppliedSettingsFile { lines, warnings }))
 }
 
-/// Whether a variable has the text of a line. Readers of the file differ in what they do with quotes, backslashes, white
-/// space and comments.
+/// Whether a variable has the text of a line. Readers of the file differ in what they do with quotes, backslashes,
+/// white space and comments.
 fn is_same_value(variable: &str, raw_value: &str) -> bool {
     let bare = |text: &str| text.replace(|c: char| c.is_whitespace() || "\"'\\".contains(c), "");
     [raw_value, strip_comment(raw_value)].into_iter().any(|text| bare(text) == bare(variable))

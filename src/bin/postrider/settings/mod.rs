@@ -28,7 +28,8 @@ pub(crate) struct ParsedArguments {
     pub(crate) matches: ArgMatches,
     /// This setting has no flag, so `matches` lacks it.
     pub(crate) admin_accounts: Option<String>,
-    /// About the settings file and the environment. The caller logs them, because the log starts only after the settings are read.
+    /// About the settings file and the environment. The caller logs them, because the log starts only after the
+    /// settings are read.
     pub(crate) warnings: Vec<String>,
 }
 

@@ -28,8 +28,8 @@ pub(super) struct ScreenLine {
     pub(super) is_problem: bool,
 }
 
-/// Draws `snapshot`, with the rates of attempts since `before`. If the tree is larger than the screen, the healthy actors
-/// of channels are left out first.
+/// Draws `snapshot`, with the rates of attempts since `before`. If the tree is larger than the screen, the healthy
+/// actors of channels are left out first.
 pub(super) fn draw(
     address: &str,
     snapshot: &ServeSnapshot,

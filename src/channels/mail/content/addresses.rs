@@ -1,5 +1,5 @@
-//! E-mails about the addresses of an account. These e-mails name no address. The linked page shows the address to those who may see
-//! it.
+//! E-mails about the addresses of an account. These e-mails name no address. The linked page shows the address to those
+//! who may see it.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};

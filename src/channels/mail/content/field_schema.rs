@@ -1,7 +1,8 @@
 //! The shape that fields must have for an operator's templates: a single value, a list or an object.
 //!
-//! Replicas publish the shape as JSON, so that `postrider.unfit_field` can apply the same rule when a host records a mail. Null
-//! fits every shape, and renders as nothing. Only the fields that a template uses have a shape, so other fields may have any value.
+//! Replicas publish the shape as JSON, so that `postrider.unfit_field` can apply the same rule when a host records a
+//! mail. Null fits every shape, and renders as nothing. Only the fields that a template uses have a shape, so other
+//! fields may have any value.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +48,8 @@ impl FieldSchema {
     /// Notes that a template uses the field at `path` as a `kind`, inside conditions on the fields at `conditions`.
     ///
     /// A member is optional under a condition on itself or on another member of its object, as `date` is in
-    /// `{{#if paid}}{{date}}{{/if}}`. The call cannot evaluate conditions, because it does not see the values of sealed mail.
+    /// `{{#if paid}}{{date}}{{/if}}`. The call cannot evaluate conditions, because it does not see the values of sealed
+    /// mail.
     pub(super) fn note_use(&mut self, path: &[String], kind: Option<FieldKind>, conditions: &[Vec<String>]) {
         let mut node = self;
         for (depth, step) in path.iter().enumerate() {
@@ -59,7 +61,8 @@ impl FieldSchema {
         node.kind = kind.or(node.kind);
     }
 
-    /// The part of `json` that the templates use, with clean texts and [packed](PackedList) lists. `None` if it does not fit.
+    /// The part of `json` that the templates use, with clean texts and [packed](PackedList) lists. `None` if it does
+    /// not fit.
     pub(super) fn extract_used_fields(&self, json: &RawValue) -> Option<Value> {
         match (self.kind, json.get().as_bytes().first()?) {
             (_, b'n') => Some(Value::Null),

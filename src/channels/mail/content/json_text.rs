@@ -6,8 +6,8 @@ use serde::Deserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// Calls `visit` with each member of an object, or with each item of a list and an empty name. Returns `None` for any other
-/// value, and as soon as `visit` does.
+/// Calls `visit` with each member of an object, or with each item of a list and an empty name. Returns `None` for any
+/// other value, and as soon as `visit` does.
 pub(super) fn for_each_child<'a>(
     json: &'a RawValue,
     visit: impl FnMut(String, &'a RawValue) -> Option<()>,

@@ -1,8 +1,8 @@
 //! Lets templates go through a list one item at a time.
 //!
-//! The template engine holds the fields as a tree of values, and copies the tree for each part that a template includes. So a list
-//! is packed: in the tree it is a list with a single string, which has one line of JSON for each item. An empty list stays empty,
-//! so conditions work as usual.
+//! The template engine holds the fields as a tree of values, and copies the tree for each part that a template
+//! includes. So a list is packed: in the tree it is a list with a single string, which has one line of JSON for each
+//! item. An empty list stays empty, so conditions work as usual.
 
 use std::io;
 

@@ -1,13 +1,14 @@
 //! The texts of e-mails: a closed list of typed contents, each with a template in plain text and one in HTML.
 //!
 //! The mailer passes a [`Content`] to a [`Renderer`], which turns it into a subject, a text and an HTML page under a
-//! [`Letterhead`]. The renderer cleans names and device names: control characters and bidirectional characters are removed, and no
-//! subject holds a line break (RFC 5322 2.2.3). An announcement keeps its Unicode direction marks, and the bidirectional isolates
-//! that it closes.
+//! [`Letterhead`]. The renderer cleans names and device names: control characters and bidirectional characters are
+//! removed, and no subject holds a line break (RFC 5322 2.2.3). An announcement keeps its Unicode direction marks, and
+//! the bidirectional isolates that it closes.
 //!
-//! The templates are in `templates/email/` and compiled into the program. [`Renderer::new`] checks each of them against its
-//! content. So a template that names a missing field, or leaves out a field, causes an error in the tests and at start, never when
-//! a message is sent. [`Renderer::from_folder`] overrides the built-in templates with an operator's templates and languages.
+//! The templates are in `templates/email/` and compiled into the program. [`Renderer::new`] checks each of them against
+//! its content. So a template that names a missing field, or leaves out a field, causes an error in the tests and at
+//! start, never when a message is sent. [`Renderer::from_folder`] overrides the built-in templates with an operator's
+//! templates and languages.
 //!
 //! ```
 //! use postrider::channels::mail::content::{Letterhead, PasskeyAdded, Renderer};

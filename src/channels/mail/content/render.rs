@@ -108,8 +108,8 @@ impl Renderer {
         Ok(renderer)
     }
 
-    /// Renders a content in the default language. Equal contents give equal texts in every attempt, and in every process
-    /// with the same templates.
+    /// Renders a content in the default language. Equal contents give equal texts in every attempt, and in every
+    /// process with the same templates.
     ///
     /// # Errors
     /// See [`RenderError`].
@@ -263,8 +263,8 @@ impl TemplateRegistries {
     }
 }
 
-/// The name of the values that every template can use in addition to its content's variables: `service` and `home`, and in
-/// HTML the message's `subject`.
+/// The name of the values that every template can use in addition to its content's variables: `service` and `home`, and
+/// in HTML the message's `subject`.
 pub(super) const LETTERHEAD_VARIABLE: &str = "letter";
 
 fn subject_template_name(name: &str) -> String {

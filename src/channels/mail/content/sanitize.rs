@@ -1,8 +1,8 @@
 //! Cleans text that people wrote, before it is shown to others.
 //!
-//! Unicode's bidirectional controls can reverse the text around them. Names and device names may come from anyone, so all such
-//! controls are removed from them. An administrator's text keeps the controls that Arabic and Hebrew need beside names and numbers,
-//! and that cannot reverse the surrounding text.
+//! Unicode's bidirectional controls can reverse the text around them. Names and device names may come from anyone, so
+//! all such controls are removed from them. An administrator's text keeps the controls that Arabic and Hebrew need
+//! beside names and numbers, and that cannot reverse the surrounding text.
 
 /// Cleans a text of one line. Controls and line breaks become spaces, runs of white space become one space, and
 /// bidirectional controls and invisible separators are removed. So a passkey's name can neither begin a header line
@@ -37,8 +37,8 @@ fn clean_each_line(text: &str, kept: impl Fn(&str) -> Vec<char>) -> String {
     text.lines().map(line).collect::<String>().trim_matches('\n').to_owned()
 }
 
-/// The characters of an administrator's line that are kept. An isolate without a partner in its line is removed: it would
-/// change the direction of the text after it.
+/// The characters of an administrator's line that are kept. An isolate without a partner in its line is removed: it
+/// would change the direction of the text after it.
 fn filter_admin_chars(line: &str) -> Vec<char> {
     let mut open = Vec::new();
     let mut kept = Vec::new();

@@ -28,14 +28,15 @@ pub(super) enum VariableKind {
     Text,
 }
 
-/// A content that can list its variables. Implementations destructure the content, so that the compiler finds a forgotten
-/// field.
+/// A content that can list its variables. Implementations destructure the content, so that the compiler finds a
+/// forgotten field.
 pub(super) trait TemplateData: Sized {
     fn variables(&self) -> TemplateVariables;
     fn samples() -> Vec<Self>;
 }
 
-/// Implements [`TemplateData`] for a content with a handle, a time and a page. It may have one more field, given with its sample.
+/// Implements [`TemplateData`] for a content with a handle, a time and a page. It may have one more field, given with
+/// its sample.
 macro_rules! impl_template_data {
     ($content:ident $(, $word:ident = $sample:literal)?) => {
         impl TemplateData for $content {

@@ -1,5 +1,5 @@
-//! Mail whose content the host chooses: [`Mail`] and `postrider.send_mail` record the mail, and this module builds the message from
-//! it.
+//! Mail whose content the host chooses: [`Mail`] and `postrider.send_mail` record the mail, and this module builds the
+//! message from it.
 
 mod arguments;
 mod parts;
@@ -127,7 +127,8 @@ fn build_message(
         (Some(sealed), None, _) => context.unseal(&stored, decode_base64(sealed)?)?,
         (None, Some(body), _) => body,
         (None, None, Some(mime)) => return context.build_from_mime(decode_base64(mime)?, 0),
-        // An older release retries a delivery without asking whether it was erased. A template's name outlasts the seal.
+        // An older release retries a delivery without asking whether it was erased. A template's name outlasts the
+        // seal.
         (None, None, None) if stored.parts.keys().all(|name| name == "template") => return Err((&ERASED).into()),
         (None, None, None) => {
             return context.build_from_parts(

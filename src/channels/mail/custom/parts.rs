@@ -39,7 +39,8 @@ impl MailParts {
         Self { template: self.template, fields: self.fields.map(FieldValues::redact_values), ..Self::default() }
     }
 
-    /// Applies the rules of `postrider.send_mail`, which cannot look into a seal. Returns the first rule that is broken.
+    /// Applies the rules of `postrider.send_mail`, which cannot look into a seal. Returns the first rule that is
+    /// broken.
     pub(super) fn check(&self) -> Result<(), &'static str> {
         self.check_with_reason().map_err(|(_, rule)| rule)
     }

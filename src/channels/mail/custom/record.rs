@@ -22,8 +22,8 @@ use crate::queue::record::{Refusal, Statement, run_or_raise};
 const MAX_MAIL_BYTES: usize = 16 << 20;
 const TOO_LARGE_MESSAGE: &str = "the message has over 16 MiB, with attachments in base64: send a link to the rest";
 
-/// Any e-mail, with the arguments of `postrider.send_mail`. Recording it needs only a connection: `postrider serve` or a
-/// host with the channel [`Email`](crate::channels::Email) sends it. `Debug` shows no part of it.
+/// Any e-mail, with the arguments of `postrider.send_mail`. Recording it needs only a connection: `postrider serve` or
+/// a host with the channel [`Email`](crate::channels::Email) sends it. `Debug` shows no part of it.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -105,7 +105,8 @@ impl<'a> Mail<'a> {
         Self::from_parts(MailParts { template: Some(name), fields: Some(fields), ..MailParts::default() }, None)
     }
 
-    /// A finished MIME message of at most 16 MiB. It goes to the recipients of [`to`](Self::to), whatever its header says.
+    /// A finished MIME message of at most 16 MiB. It goes to the recipients of [`to`](Self::to), whatever its header
+    /// says.
     ///
     /// ```
     /// use postrider::Mail;
@@ -363,7 +364,8 @@ impl<'a> Mail<'a> {
         texts + files + self.arguments.mime.as_ref().map_or(0, Vec::len)
     }
 
-    /// Seals it for a transaction that ends at any error. A large mail needs less memory this way than in a [`Statement`].
+    /// Seals it for a transaction that ends at any error. A large mail needs less memory this way than in a
+    /// [`Statement`].
     #[cfg(feature = "http")]
     pub(crate) fn into_sealed_arguments(self, key: Option<&SealKey>) -> Result<SendMailArguments, sqlx::Error> {
         self.into_arguments(key).map_err(invalid_argument_error)

@@ -1,5 +1,5 @@
-//! Checks a mail before it is sealed. `postrider.send_mail` cannot read sealed values, so this module applies that function's rules
-//! to them.
+//! Checks a mail before it is sealed. `postrider.send_mail` cannot read sealed values, so this module applies that
+//! function's rules to them.
 //!
 //! The sender applies only [`MailParts::check`], because earlier releases sealed mail without checking the other rules.
 

@@ -35,8 +35,8 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 
 /// The channel: no order, MAX_AGE 24 h.
 ///
-/// Of the [`Directory`] it asks for `verification`, `recovery` and `notification`. A link's recipient is read when it is sent;
-/// a notification is copied when it is recorded.
+/// Of the [`Directory`] it asks for `verification`, `recovery` and `notification`. A link's recipient is read when it
+/// is sent; a notification is copied when it is recorded.
 pub struct Email {
     link_context: Option<LinkContext>,
     mailer: Arc<Mailer>,
@@ -57,8 +57,9 @@ impl Email {
         Self { link_context: Some(LinkContext { directory, links }), mailer: Arc::new(mailer) }
     }
 
-    /// Sends [`Mail`](super::Mail) and notices, and needs no directory, pages or link keys. It records nothing for events.
-    /// Verification and recovery links of the [`Directory`] wait for a process that was set up with [`Email::new`].
+    /// Sends [`Mail`](super::Mail) and notices, and needs no directory, pages or link keys. It records nothing for
+    /// events. Verification and recovery links of the [`Directory`] wait for a process that was set up with
+    /// [`Email::new`].
     pub fn without_links(mailer: Mailer) -> Self {
         Self { link_context: None, mailer: Arc::new(mailer) }
     }

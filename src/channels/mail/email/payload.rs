@@ -31,7 +31,8 @@ pub enum EmailMessage {
         /// The primary address when it was requested.
         address: AddressId,
     },
-    /// A notice that the account's inbox shows too. All of it is copied in the event's transaction; later changes alter nothing.
+    /// A notice that the account's inbox shows too. All of it is copied in the event's transaction; later changes alter
+    /// nothing.
     Notification {
         /// Which notification.
         notification: NotificationId,

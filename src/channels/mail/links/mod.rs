@@ -1,8 +1,8 @@
 //! Builds the links in e-mails from the addresses of the host's pages and from tokens, which are derived from keys.
 //!
-//! The database stores only the SHA-256 digest of a token, so a reader of the database cannot follow a link. The sender derives the
-//! token from a key each time it sends the link. After a change of keys, the sender tries each configured key until the derived
-//! token matches the digest.
+//! The database stores only the SHA-256 digest of a token, so a reader of the database cannot follow a link. The sender
+//! derives the token from a key each time it sends the link. After a change of keys, the sender tries each configured
+//! key until the derived token matches the digest.
 
 mod pages;
 

@@ -1,5 +1,5 @@
-//! Writes the body as a text, as HTML, or as both, and then the attachments. Given both, a mail client shows either the text or the
-//! HTML (RFC 2046 5.1.4).
+//! Writes the body as a text, as HTML, or as both, and then the attachments. Given both, a mail client shows either the
+//! text or the HTML (RFC 2046 5.1.4).
 
 use encodify::base64::MIME;
 use encodify::qp;
@@ -21,8 +21,8 @@ pub(super) enum BodyFormat {
 impl BodyFormat {
     /// Writes the body's own headers, an empty line and its parts, all in lines of at most 76 octets.
     pub(super) fn write(self, draft: &Draft<'_>, files: Vec<Attachment>, output: &mut Vec<u8>) {
-        // Quoted-printable and base64 never contain `=_` (RFC 2045 6.7), and every part uses one of them. So no part can
-        // contain a boundary. It is derived from the delivery, so that each attempt sends the same bytes.
+        // Quoted-printable and base64 never contain `=_` (RFC 2045 6.7), and every part uses one of them. So no part
+        // can contain a boundary. It is derived from the delivery, so that each attempt sends the same bytes.
         let multipart = |kind: &'static str, mark: &str| {
             ContentType::new(kind).attribute("boundary", format!("=_{mark}{}", draft.delivery))
         };

@@ -1,5 +1,5 @@
-//! Python's `email` writes a link or a message id as encoded words if it does not fit in a line of 78 characters. RFC 2047 5
-//! forbids that, and mail clients then find no unsubscribe link or thread. So such a header is decoded again.
+//! Python's `email` writes a link or a message id as encoded words if it does not fit in a line of 78 characters. RFC
+//! 2047 5 forbids that, and mail clients then find no unsubscribe link or thread. So such a header is decoded again.
 
 use mail_parser::parsers::MessageStream;
 

@@ -88,7 +88,8 @@ pub enum ComposeError {
 }
 
 impl ComposeError {
-    /// The reason that is stored with a delivery. Names were checked with their address, so only a subject has a bad text.
+    /// The reason that is stored with a delivery. Names were checked with their address, so only a subject has a bad
+    /// text.
     pub(super) fn to_reason(self) -> Reason {
         Reason::declared(if self == Self::HeaderText { &INVALID_SUBJECT } else { &INVALID_HEADER })
     }

@@ -1,5 +1,6 @@
-//! Prepares a MIME message that the host has composed itself. The content is not changed. Headers that name hidden recipients are
-//! removed, and the headers that every message needs are added. `postrider.sender_of_mime` refuses in SQL what this file refuses.
+//! Prepares a MIME message that the host has composed itself. The content is not changed. Headers that name hidden
+//! recipients are removed, and the headers that every message needs are added. `postrider.sender_of_mime` refuses in
+//! SQL what this file refuses.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +105,8 @@ impl<'a> RawMessage<'a> {
 
     /// Applies the rules of `postrider.send_mail` before a message is sealed.
     pub(in crate::channels::mail) fn checked_sender_headers(bytes: &'a [u8]) -> Result<SenderHeaders, &'static str> {
-        // The sender takes more, because earlier releases sealed it: a CR at the very end, and long lines that it can encode.
+        // The sender takes more, because earlier releases sealed it: a CR at the very end, and long lines that it can
+        // encode.
         let has_bad_line =
             bytes.ends_with(b"\r") || split_lines(without_bom(bytes)).any(|line| line.len() > MAX_LINE_BYTES);
         let read = match Self::parse(bytes) {

@@ -1,4 +1,5 @@
-//! The timing of one attempt: how urgent the mail is, how long a relay may take, and how soon the next attempt may follow.
+//! The timing of one attempt: how urgent the mail is, how long a relay may take, and how soon the next attempt may
+//! follow.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -149,8 +150,8 @@ impl AttemptInfo {
         (self.age.unwrap_or(MAX_RECENT_AGE) / 4).clamp(MIN_THROTTLED_DELAY, MAX_THROTTLED_DELAY)
     }
 
-    /// The minimum wait before a retry. A long one doubles the age, but leaves time for another attempt. Each attempt may be a
-    /// repeat, so only one comes in the last third of the mail's life: just before its end.
+    /// The minimum wait before a retry. A long one doubles the age, but leaves time for another attempt. Each attempt
+    /// may be a repeat, so only one comes in the last third of the mail's life: just before its end.
     pub(crate) fn min_retry_delay(&self, pace: RetryPace, max_backoff: Duration) -> Duration {
         let is_long =
             pace == RetryPace::Late || (pace == RetryPace::Unanswered && (self.is_bulk || self.was_unanswered));

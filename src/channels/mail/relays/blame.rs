@@ -1,16 +1,20 @@
-//! Finds out whether a relay refuses all mail, from refusals that do not say so. It reads no clock, and asks the relay nothing.
+//! Finds out whether a relay refuses all mail, from refusals that do not say so. It reads no clock, and asks the relay
+//! nothing.
 //!
-//! One refusal may be about its recipient or its message. Three in a row are about the relay, if the three mails have neither their
-//! call nor their recipient in common. If the words suggest a dead address, the refusals must also outlast a burst.
+//! One refusal may be about its recipient or its message. Three in a row are about the relay, if the three mails have
+//! neither their call nor their recipient in common. If the words suggest a dead address, the refusals must also
+//! outlast a burst.
 //!
 //! A needless retry costs less than a lost mail, so these doubtful cases keep the mail:
 //!
-//! - OpenSMTPD has the same words for a dead address and for a refusal to relay. There, a third dead address in a row goes to the
-//!   spare, or is retried before it fails.
-//! - If the relay refuses the recipients of one call before it has seen the message, they are retried from the third on.
+//! - OpenSMTPD has the same words for a dead address and for a refusal to relay. There, a third dead address in a row
+//!   goes to the spare, or is retried before it fails.
+//! - If the relay refuses the recipients of one call before it has seen the message, they are retried from the third
+//!   on.
 //! - A second mail to a mailbox that keeps naming a quota may look like the relay's limit.
-//! - A limit may let single messages through. So for two minutes after three refused messages in a row, a refused message is retried
-//!   even after a success. So is a recipient who is refused in unknown words, if the relay had refused all new mail for a minute.
+//! - A limit may let single messages through. So for two minutes after three refused messages in a row, a refused
+//!   message is retried even after a success. So is a recipient who is refused in unknown words, if the relay had
+//!   refused all new mail for a minute.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,8 +33,8 @@ const UNCLEAR_BLAME_WINDOW: Duration = Duration::from_secs(120);
 const DEAD_ADDRESS_BURST_WINDOW: Duration = Duration::from_secs(60);
 /// The words for a dead address are about the relay only after this time. It leaves a code time to reach the spare.
 const DEAD_ADDRESS_BLAME_DELAY: Duration = Duration::from_secs(120);
-/// A streak of such words can outlast an accepted mail to a domain that may be the relay's own, but only for this long after its
-/// latest refusal. Otherwise it would never end if all users share one domain. Time alone ends no streak.
+/// A streak of such words can outlast an accepted mail to a domain that may be the relay's own, but only for this long
+/// after its latest refusal. Otherwise it would never end if all users share one domain. Time alone ends no streak.
 const STREAK_EXPIRY: Duration = Duration::from_secs(600);
 
 /// The refusals since a relay last accepted a mail.
@@ -55,8 +59,9 @@ struct RefusalStreak {
 }
 
 impl RefusalStreak {
-    /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own domain.
-    /// So its streak ends only with mail to the domain that it refused last, to a second domain, or after [`STREAK_EXPIRY`].
+    /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own
+    /// domain. So its streak ends only with mail to the domain that it refused last, to a second domain, or after
+    /// [`STREAK_EXPIRY`].
     fn survives_acceptance(&mut self, accepted: &MailProfile, began: Instant) -> bool {
         let is_other_domain = self.refused_domain.is_some_and(|domain| domain != accepted.domain_hash);
         let may_be_local =

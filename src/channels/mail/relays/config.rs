@@ -23,8 +23,9 @@ pub struct SmtpConfig {
     /// Allows `smtp+plain` relays on other machines. Anyone on the way can then read and change the messages. A login
     /// is never sent this way.
     pub allow_plain_to_any_host: bool,
-    /// The time that a relay has to open a session, and again to ask for the message. 9.5 s by default. Outside a channel it
-    /// is also the limit for the whole call. Keep it below the 10 s that the engine gives an attempt at first.
+    /// The time that a relay has to open a session, and again to ask for the message. 9.5 s by default. Outside a
+    /// channel it is also the limit for the whole call. Keep it below the 10 s that the engine gives an attempt at
+    /// first.
     pub total_timeout: Duration,
     /// The limits for the steps of an attempt, all within the total.
     pub stage_timeouts: StageTimeouts,

@@ -3,8 +3,9 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// A minute's messages are spread over this time. A relay counts a message some time after its turn, because the message may need
-/// a connection and a login first. Without the margin, a late message would be one too many in the next minute.
+/// A minute's messages are spread over this time. A relay counts a message some time after its turn, because the
+/// message may need a connection and a login first. Without the margin, a late message would be one too many in the
+/// next minute.
 const MINUTE_WITH_MARGIN: Duration = Duration::from_secs(65);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -221,8 +221,8 @@ impl RelayConnector {
         self.send_ehlo(new_client(secured), deadline).await
     }
 
-    /// Logs in by XOAUTH2 with a token. With a password, uses AUTH PLAIN if it is offered, and otherwise LOGIN (RFC 4954
-    /// 4). [`Reason::Protocol`] if the relay does not offer what is needed.
+    /// Logs in by XOAUTH2 with a token. With a password, uses AUTH PLAIN if it is offered, and otherwise LOGIN (RFC
+    /// 4954 4). [`Reason::Protocol`] if the relay does not offer what is needed.
     pub(super) async fn log_in(
         &self,
         connection: &mut SmtpConnection,

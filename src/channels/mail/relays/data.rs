@@ -16,8 +16,8 @@ const WRITE_BLOCK_BYTES: usize = 64 * 1024;
 const BLOCK_WRITE_TIMEOUT: Duration = Duration::from_secs(180);
 
 impl SmtpConnection {
-    /// Sends the message with its final dot, and doubles each dot at the start of a line (RFC 5321 4.5.2). A message that
-    /// fits one block goes out in one write. The commands in `next` travel behind the dot.
+    /// Sends the message with its final dot, and doubles each dot at the start of a line (RFC 5321 4.5.2). A message
+    /// that fits one block goes out in one write. The commands in `next` travel behind the dot.
     pub(super) async fn write_data(
         &mut self,
         bytes: &[u8],

@@ -61,7 +61,8 @@ impl<'a> AttemptDeadline<'a> {
         self.deadlines.locked().attempt - reserved_for_message
     }
 
-    /// Fails if the message may not begin. One that is late waits for an extension first, which only the database can deny.
+    /// Fails if the message may not begin. One that is late waits for an extension first, which only the database can
+    /// deny.
     pub(super) async fn ensure_time_to_send(&self) -> Result<(), Reason> {
         if Instant::now() <= self.latest_send_start() || self.extend_if_due().await {
             return Ok(());
@@ -75,7 +76,8 @@ impl<'a> AttemptDeadline<'a> {
         if self.context.info().can_extend { until } else { until.min(self.latest_send_start()) }
     }
 
-    /// Runs a step that writes the message or reads its reply. The step gets `time`, as far as the attempt can be extended.
+    /// Runs a step that writes the message or reads its reply. The step gets `time`, as far as the attempt can be
+    /// extended.
     pub(super) async fn run_with_timeout<T>(&self, time: Duration, step: impl Future<Output = T>) -> Result<T, Reason> {
         self.deadlines.locked().step = Instant::now() + time;
         let mut step = pin!(step);
@@ -98,8 +100,8 @@ impl<'a> AttemptDeadline<'a> {
         deadlines.attempt.min(deadlines.step)
     }
 
-    /// Extends the attempt again and again, so that no step loses its time to an earlier one. Each step has its own limit. This never
-    /// returns; the caller drops it when the attempt ends.
+    /// Extends the attempt again and again, so that no step loses its time to an earlier one. Each step has its own
+    /// limit. This never returns; the caller drops it when the attempt ends.
     pub(super) async fn keep_extending<T>(&self) -> T {
         let wait_after_failure = self.base_timeout / 5;
         loop {

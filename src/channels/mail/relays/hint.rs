@@ -1,5 +1,6 @@
-//! Reads a hint from the words of a reply or from its enhanced status code (RFC 3463). A hint lets Postrider react at the first
-//! refusal. Without a hint, Postrider judges a refusal by the SMTP step at which it came, and by the relay's replies to other mail.
+//! Reads a hint from the words of a reply or from its enhanced status code (RFC 3463). A hint lets Postrider react at
+//! the first refusal. Without a hint, Postrider judges a refusal by the SMTP step at which it came, and by the relay's
+//! replies to other mail.
 
 use std::ops::RangeInclusive;
 

@@ -1,5 +1,6 @@
-//! Decides what becomes of a refused mail. A refusal before RCPT is the relay's. A later one is the mail's, unless its words or
-//! the refusals of other mail show that it is the relay's. Only a refusal that is the relay's sends the mail to the next relay.
+//! Decides what becomes of a refused mail. A refusal before RCPT is the relay's. A later one is the mail's, unless its
+//! words or the refusals of other mail show that it is the relay's. Only a refusal that is the relay's sends the mail
+//! to the next relay.
 
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
@@ -45,7 +46,8 @@ pub(super) struct RelaySendError {
     pub(super) hint: Option<RefusalHint>,
     /// An operator sees this beside the reason.
     pub(super) cause: Option<ErrorCause>,
-    /// The session ended before the message. A kept connection may only have been idle for too long, or have carried enough.
+    /// The session ended before the message. A kept connection may only have been idle for too long, or have carried
+    /// enough.
     pub(super) is_stale: bool,
     /// The relay has just refused other mail in this way too.
     pub(super) affects_other_mail: bool,
@@ -163,7 +165,8 @@ impl RelaySendError {
         self.step > SmtpStep::Mail && matches!(self.hint, Some(RefusalHint::NoMailbox | RefusalHint::MailboxFull))
     }
 
-    /// Whether the message is too large for the relay, or needs an extension. The size is a parameter of MAIL (RFC 1870 6.1).
+    /// Whether the message is too large for the relay, or needs an extension. The size is a parameter of MAIL (RFC 1870
+    /// 6.1).
     pub(super) fn is_unsupported_message(&self) -> bool {
         self.hint.map_or(self.step == SmtpStep::Mail && self.code() == Some(552), |hint| {
             hint == RefusalHint::UnsupportedMessage
@@ -237,8 +240,8 @@ impl RelaySendError {
     }
 }
 
-/// Judges a refusal or a failure by its basic code alone (RFC 5321 4.2.1, 4.2.4.2; RFC 4954 6 for 530, 534 and 535, which
-/// are about the login). [`Smtp`](super::Smtp) also weighs the step, and the replies to other mail.
+/// Judges a refusal or a failure by its basic code alone (RFC 5321 4.2.1, 4.2.4.2; RFC 4954 6 for 530, 534 and 535,
+/// which are about the login). [`Smtp`](super::Smtp) also weighs the step, and the replies to other mail.
 ///
 /// A 5xx at MAIL or later fails, except for those three codes. Everything else may pass by itself and is retried: a
 /// 4xx, a timeout, a connection, TLS or protocol error, and any refusal before MAIL.

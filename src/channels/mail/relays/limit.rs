@@ -1,7 +1,8 @@
 //! Recognises a relay's limit at its first refusal. If the words are unknown, urgent mail follows the plain rule.
 //!
-//! A reply code alone does not identify a limit: SES answers 454 for its rate limit, for its quota and for a fault. So the text of
-//! a reply is compared with known phrases, and then discarded. tests/data/smtp_limits.csv has the replies and their sources.
+//! A reply code alone does not identify a limit: SES answers 454 for its rate limit, for its quota and for a fault. So
+//! the text of a reply is compared with known phrases, and then discarded. tests/data/smtp_limits.csv has the replies
+//! and their sources.
 
 use postrider_actors::ErrorKind;
 

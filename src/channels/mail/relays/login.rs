@@ -1,5 +1,5 @@
-//! The login at a relay: a password, or an access token (XOAUTH2). Either may be in a file, which is read for each login.
-//! Postrider can also fetch the token.
+//! The login at a relay: a password, or an access token (XOAUTH2). Either may be in a file, which is read for each
+//! login. Postrider can also fetch the token.
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
-//! Hands messages to relays by SMTP (RFC 5321) or through a provider's HTTP API, and judges their replies. The mailer calls it
-//! for each attempt.
+//! Hands messages to relays by SMTP (RFC 5321) or through a provider's HTTP API, and judges their replies. The mailer
+//! calls it for each attempt.
 //!
-//! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the relays)
-//! -> for each relay a `relay_attempt`: `line` and `budget` (whose turn it is) -> `pool` (a kept connection) or
+//! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the
+//! relays) -> for each relay a `relay_attempt`: `line` and `budget` (whose turn it is) -> `pool` (a kept connection) or
 //! `connection` (look-up, connect, TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT,
 //! DATA) and `data` (the message) -> `blame` and `judge`. `guard` sits between mail-send and the relay and lets only
 //! whole, bounded, well-formed replies through. For a provider, `api` takes the place of `connection` and

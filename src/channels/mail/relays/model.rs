@@ -1,5 +1,6 @@
-//! A model of a relay, whose behaviour is scripted by arbitrary input bytes. The model knows the correct outcome of each message,
-//! and checks that the client matches every reply to its own command and message. A seeded test runs it, and so does `fuzz/`.
+//! A model of a relay, whose behaviour is scripted by arbitrary input bytes. The model knows the correct outcome of
+//! each message, and checks that the client matches every reply to its own command and message. A seeded test runs it,
+//! and so does `fuzz/`.
 #![allow(clippy::unwrap_used)]
 
 use std::cell::Cell;

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 use super::config::ConnectionLimits;
 use crate::model::mutex::IgnorePoison;
 
-/// The idle connections of each relay. A connection is either here or in use by a single transaction. A transaction that
-/// is dropped drops its connection too.
+/// The idle connections of each relay. A connection is either here or in use by a single transaction. A transaction
+/// that is dropped drops its connection too.
 pub(super) struct Pool<C> {
     pub(super) limits: ConnectionLimits,
     idle: Vec<Mutex<Vec<IdleConnection<C>>>>,
@@ -69,7 +69,8 @@ impl<C> Pool<C> {
         self.lock_idle(relay).len()
     }
 
-    /// Takes out the `count` connections that have been idle longest, and all that are past a limit. The caller closes them.
+    /// Takes out the `count` connections that have been idle longest, and all that are past a limit. The caller closes
+    /// them.
     pub(super) fn evict(&self, relay: usize, count: usize) -> Vec<C> {
         let mut nth = 0;
         let is_unwanted = |idle: &mut IdleConnection<C>| {

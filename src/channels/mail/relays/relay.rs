@@ -99,8 +99,8 @@ impl Relay {
     /// be left out too: it is then 465, 587 or 25.
     ///
     /// The password can be in a file instead: `smtps://user@relay.example?password-file=/run/secrets/smtp`. With
-    /// `?token-file=PATH`, the file holds an OAuth 2.0 access token, and the login is by XOAUTH2. Both files are read for
-    /// each login.
+    /// `?token-file=PATH`, the file holds an OAuth 2.0 access token, and the login is by XOAUTH2. Both files are read
+    /// for each login.
     ///
     /// With `?token-url=URL&client-id=ID&scope=SCOPE`, Postrider fetches the tokens by OAuth client credentials. The
     /// client secret takes the password's place, and `scope` is optional.

@@ -31,7 +31,8 @@ use crate::telemetry::metrics::{self, RelayList};
 /// The longest that an attempt waits for admission. It waits even at a long stop, because a backlog would otherwise be
 /// claimed, rendered and deferred at full speed.
 const MAX_ADMISSION_WAIT: Duration = Duration::from_millis(3500);
-/// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away (`smtp_accept_queue_per_connection`).
+/// Exim leaves the later messages of a connection for its next queue run, up to 30 minutes away
+/// (`smtp_accept_queue_per_connection`).
 const MAX_MESSAGES_PER_EXIM_SESSION: u32 = 10;
 /// Postfix slows a session down from its tenth error on, and a refusal in a group of commands counts as up to three.
 /// fail2ban also bans a client for such errors.
@@ -65,7 +66,8 @@ pub(super) enum RelayOutcome {
     Deferred(Reason, Option<ErrorCause>, Duration),
     /// The relay was not asked, because a login has failed with this error. The next may begin after this time.
     LoginPaused(RelaySendError, Duration),
-    /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other relay.
+    /// The refusal may be a limit or the mail's own. So the mail comes back after this time, and goes to no other
+    /// relay.
     DeferredWithoutFailover(Reason, Duration),
 }
 

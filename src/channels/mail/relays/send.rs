@@ -109,9 +109,9 @@ impl Smtp {
         Self { rate: ConfiguredRate { per_second, ..self.rate }, bulk_per_day, ..self }
     }
 
-    /// Lets the channels of all replicas together send each relay at most `per_minute` messages in any minute, evenly spaced.
-    /// If [`with_limits`](Self::with_limits) states a rate too, the slower one counts. A direct call of [`send`](Self::send) is
-    /// not limited.
+    /// Lets the channels of all replicas together send each relay at most `per_minute` messages in any minute, evenly
+    /// spaced. If [`with_limits`](Self::with_limits) states a rate too, the slower one counts. A direct call of
+    /// [`send`](Self::send) is not limited.
     pub fn with_limit_per_minute(self, per_minute: Option<NonZeroU32>) -> Self {
         Self { rate: ConfiguredRate { per_minute, ..self.rate }, ..self }
     }
@@ -139,10 +139,10 @@ impl Smtp {
 
     /// Sends a message once. Dropping the future ends the attempt and closes its connection.
     ///
-    /// The relays are tried in order until one accepts the message, may have accepted it, or refuses this very message. If none
-    /// did, the reason is the first one that an operator has to fix (the login, TLS), or else that of the relay tried first.
-    /// The message fails only at a permanent refusal of its own, or if it fits no relay. It is deferred if a relay is at a
-    /// limit, or if none had a connection free or took the login lately.
+    /// The relays are tried in order until one accepts the message, may have accepted it, or refuses this very message.
+    /// If none did, the reason is the first one that an operator has to fix (the login, TLS), or else that of the relay
+    /// tried first. The message fails only at a permanent refusal of its own, or if it fits no relay. It is deferred if
+    /// a relay is at a limit, or if none had a connection free or took the login lately.
     pub async fn send(&self, message: &Message) -> Outcome {
         self.send_with_context(message, &FixedDeadlineContext).await
     }

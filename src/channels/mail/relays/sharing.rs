@@ -1,8 +1,9 @@
-//! Exchanges requests with the other replicas, for a connection or for priority at a relay. Closes connections of this replica if
-//! another replica needs them.
+//! Exchanges requests with the other replicas, for a connection or for priority at a relay. Closes connections of this
+//! replica if another replica needs them.
 //!
-//! A replica that sends nothing may still occupy all of a relay's connections, so a background task does this work. The task ends
-//! when the last connection closes, or at an error. The next attempt starts the task again, and no attempt waits for the task.
+//! A replica that sends nothing may still occupy all of a relay's connections, so a background task does this work. The
+//! task ends when the last connection closes, or at an error. The next attempt starts the task again, and no attempt
+//! waits for the task.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};

@@ -17,8 +17,9 @@ use crate::model::error_kinds::{NO_8BITMIME, TOO_LARGE};
 use crate::model::receipt::ProviderMessageId;
 
 impl SmtpConnection {
-    /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest of the
-    /// attempt's time, and then what can be added to it, because a message whose reply comes too late is sent again.
+    /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest
+    /// of the attempt's time, and then what can be added to it, because a message whose reply comes too late is sent
+    /// again.
     ///
     /// The commands from `next_commands` travel behind the content. It is called just before that is written.
     pub(super) async fn send_message(
@@ -124,8 +125,8 @@ impl SmtpConnection {
         Ok(parameters)
     }
 
-    /// Whether the connection can carry another message: both sides know that the last transaction is over, and no bytes
-    /// are outstanding.
+    /// Whether the connection can carry another message: both sides know that the last transaction is over, and no
+    /// bytes are outstanding.
     pub(super) fn is_reusable(&self) -> bool {
         matches!(self.state, TransactionState::Ready | TransactionState::Refused) && self.client.stream.is_idle()
     }

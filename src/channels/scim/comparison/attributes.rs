@@ -1,7 +1,7 @@
 //! Compares the attributes that Postrider manages with those that a destination shows.
 //!
-//! Destinations drop attributes that they do not support, and sending those again would never help. So an absent attribute
-//! differs only if another resource shows it, which is known once the whole list has been read.
+//! Destinations drop attributes that they do not support, and sending those again would never help. So an absent
+//! attribute differs only if another resource shows it, which is known once the whole list has been read.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -85,8 +85,8 @@ impl AttributeComparer {
         })
     }
 
-    /// One entry for each wrong value, and one with its path for each absent value. Values that other clients have added
-    /// beside the managed ones do not count, such as `name.middleName`.
+    /// One entry for each wrong value, and one with its path for each absent value. Values that other clients have
+    /// added beside the managed ones do not count, such as `name.middleName`.
     fn compare_attribute(
         &mut self,
         subject: Subject,

@@ -1,8 +1,8 @@
 //! Compares what a destination really has with the host's accounts and groups, and repairs the differences.
 //!
-//! A comparison only reads. The host and the deliveries go on meanwhile, so it may be out of date when it ends. The repair
-//! therefore sends nothing that the comparison has seen: it marks links [dirty](super::dirty) and records deliveries,
-//! which read the host's state in their turn.
+//! A comparison only reads. The host and the deliveries go on meanwhile, so it may be out of date when it ends. The
+//! repair therefore sends nothing that the comparison has seen: it marks links [dirty](super::dirty) and records
+//! deliveries, which read the host's state in their turn.
 
 mod attributes;
 mod comparer;
@@ -25,14 +25,15 @@ use crate::identity::directory::ids::DestinationId;
 use crate::queue::Operator;
 
 impl Scim {
-    /// Reads all users and groups of a destination, also of a held one, and compares them with the directory's. It changes
-    /// nothing, here or there; [`repair`](Self::repair) does.
+    /// Reads all users and groups of a destination, also of a held one, and compares them with the directory's. It
+    /// changes nothing, here or there; [`repair`](Self::repair) does.
     ///
     /// With `takeover_by`, it also plans to link the users and groups that carry another provider's `externalId`.
     ///
-    /// It sends one request at a time, within [`Limits::owner_per_second`](crate::model::limits::Limits::owner_per_second),
-    /// and waits as long as the destination asks. Pass a `connection` that is in no transaction, because this can take
-    /// minutes. `progress` is called after each page and each group.
+    /// It sends one request at a time, within
+    /// [`Limits::owner_per_second`](crate::model::limits::Limits::owner_per_second), and waits as long as the
+    /// destination asks. Pass a `connection` that is in no transaction, because this can take minutes. `progress` is
+    /// called after each page and each group.
     ///
     /// # Errors
     /// See [`CompareError`].

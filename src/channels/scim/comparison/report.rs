@@ -159,7 +159,8 @@ pub enum Action {
     Link,
     /// Links a resource that has another provider's `externalId`, and updates it.
     TakeOver,
-    /// Leaves a resource with the subject's name alone, which a takeover would link. The destination may refuse the subject.
+    /// Leaves a resource with the subject's name alone, which a takeover would link. The destination may refuse the
+    /// subject.
     Foreign,
     /// Leaves a resource with the subject's name or link alone, because nothing proves that it is the subject's.
     /// Without a link, the destination may refuse the subject. A link is kept, but nothing is sent by it until there is

@@ -102,8 +102,8 @@ impl Provisioner<'_> {
         Ok(found)
     }
 
-    /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A group
-    /// can be too large for any attempt.
+    /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A
+    /// group can be too large for any attempt.
     async fn read_resource(&mut self, update: &mut Update, has_sent: bool) -> StepResult<Read> {
         self.peer.allow_time_for_proof();
         let progress = &mut update.link.revocation;

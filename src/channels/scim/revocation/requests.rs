@@ -146,8 +146,8 @@ impl Provisioner<'_> {
         let mut success = None;
         while let Some((first, response)) = self.send_next_batch(update).await? {
             let has_worked = answers.iter().any(|answer| matches!(answer, Answer::Accepted | Answer::NotFound));
-            // A repair also removes users who may never have been members, and some destinations refuse that. If members
-            // are hidden, a plain 400 to the filter itself looks the same, and the manual says so.
+            // A repair also removes users who may never have been members, and some destinations refuse that. If
+            // members are hidden, a plain 400 to the filter itself looks the same, and the manual says so.
             let is_guess = !update.link.members.contains(&first);
             let sent = match response.outcome() {
                 Outcome::Succeeded => accept(update, revocation, response),

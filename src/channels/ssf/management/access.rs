@@ -92,8 +92,8 @@ pub(super) async fn authorize(
     Ok(AuthorizedClient { id: client_id, author })
 }
 
-/// Checks that the request's access token is that of the stream's own receiver. The token is judged before the stream, so no
-/// answer tells which streams exist.
+/// Checks that the request's access token is that of the stream's own receiver. The token is judged before the stream,
+/// so no answer tells which streams exist.
 pub(in crate::channels::ssf) async fn authorize_poll(
     tokens: &dyn AccessTokens,
     pool: &PgPool,

@@ -1,5 +1,5 @@
-//! The changes that a receiver makes to its streams. Each runs in the request's transaction, and records the receiver as its
-//! author. Those that cancel a backlog are prepared before that transaction.
+//! The changes that a receiver makes to its streams. Each runs in the request's transaction, and records the receiver
+//! as its author. Those that cancel a backlog are prepared before that transaction.
 
 use postrider_actors::Reason;
 use serde_json::{Value, json};
@@ -227,7 +227,8 @@ fn parse_status_request(body: &RequestFields) -> Result<(String, StreamStatus, O
     Ok((id, status.map_err(|_| StreamRequestError::invalid("status must be enabled, paused or disabled"))?, reason))
 }
 
-/// An operator's pause, disable or hold would mean nothing if the receiver could undo it, or start over with a new stream.
+/// An operator's pause, disable or hold would mean nothing if the receiver could undo it, or start over with a new
+/// stream.
 fn ensure_not_stopped(stream: &ClientStream) -> Result<(), StreamRequestError> {
     if stream.is_stopped { Err(StreamRequestError::StoppedByOperator) } else { Ok(()) }
 }

@@ -27,8 +27,8 @@ const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(10);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Accepts the JWTs of one issuer for one audience. It finds the keys through the issuer's metadata (OpenID Connect
-/// Discovery 1.0, or RFC 8414) and keeps them for five minutes. Expiry is judged by this machine's clock, with a minute of
-/// leeway.
+/// Discovery 1.0, or RFC 8414) and keeps them for five minutes. Expiry is judged by this machine's clock, with a minute
+/// of leeway.
 pub struct IssuerTokens {
     client: HttpsClient,
     issuer: String,

@@ -31,8 +31,8 @@ const MAX_BODY_BYTES: usize = 32 * 1024;
 
 type ManagementState = State<Arc<Management>>;
 
-/// Routes `/.well-known/ssf-configuration` and the paths below `/ssf`, including those for polling. Merge it at the root of
-/// a site. Receivers look for the metadata at the issuer's host.
+/// Routes `/.well-known/ssf-configuration` and the paths below `/ssf`, including those for polling. Merge it at the
+/// root of a site. Receivers look for the metadata at the issuer's host.
 pub fn router(management: Management) -> Router {
     let polling = poll::router(Poll(Arc::clone(&management.poll.0), Some(Arc::clone(&management.tokens))));
     Router::new()
@@ -121,7 +121,8 @@ async fn handle_change(
     StreamRequestError::with_timeout(Box::pin(async {
         let client = authorize(&*management.tokens, &headers, Scope::Manage).await?;
         let guard = management.client_locks.lock(&client.id).await;
-        // A statement keeps its connection if the receiver hangs up. In a task of its own, the request keeps its lock as long.
+        // A statement keeps its connection if the receiver hangs up. In a task of its own, the request keeps its lock
+        // as long.
         let changing = tokio::spawn(StreamRequestError::with_timeout(async move {
             let _guard = guard;
             let mut retries = LockRetries::default();

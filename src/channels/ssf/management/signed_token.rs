@@ -1,7 +1,7 @@
 //! Checks the signature and the registered claims of a JWT (RFC 7515, 7519).
 //!
-//! `jsonwebtoken::decode` uses one backend for the whole process, and panics if Cargo's features select none or two. That
-//! choice is the host's, so jsonwebtoken only parses here. The tests compare the verdicts with those of `decode`.
+//! `jsonwebtoken::decode` uses one backend for the whole process, and panics if Cargo's features select none or two.
+//! That choice is the host's, so jsonwebtoken only parses here. The tests compare the verdicts with those of `decode`.
 
 use aws_lc_rs::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use base64::Engine;
@@ -55,7 +55,8 @@ impl StringOrList {
     }
 }
 
-/// Returns the claims of a token that `key` has signed. The caller has checked that the key is for the token's algorithm.
+/// Returns the claims of a token that `key` has signed. The caller has checked that the key is for the token's
+/// algorithm.
 pub(super) fn verify_claims<C: DeserializeOwned>(
     token: &str,
     key: &DecodingKey,

@@ -1,4 +1,5 @@
-//! Reads what the reasons of all deliveries depend on: the time, the channels, their replicas and their latest successes.
+//! Reads what the reasons of all deliveries depend on: the time, the channels, their replicas and their latest
+//! successes.
 
 use std::collections::HashMap;
 
@@ -55,8 +56,8 @@ impl DiagnosisContext {
         Ok(Self { now, recent_since, is_standby, channels, replicas, reports, successes: HashMap::new() })
     }
 
-    /// A success with an error was not sent. Cleanup keeps failures for longer than successes, so a channel without a stored success
-    /// is judged only by its last day.
+    /// A success with an error was not sent. Cleanup keeps failures for longer than successes, so a channel without a
+    /// stored success is judged only by its last day.
     pub(super) async fn read_successes(&mut self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
         let successes = sqlx::query_as(
             "select s.counted_since, s.count, s.last_at, s.last_of_owner, s.owners
@@ -102,7 +103,8 @@ impl DiagnosisContext {
     }
 
     /// Says why nothing can be sent, even if no delivery waits: a database that refuses writes also keeps the host
-    /// from recording. A replica that was shut down in order leaves no report, but an earlier crash leaves one for a day.
+    /// from recording. A replica that was shut down in order leaves no report, but an earlier crash leaves one for a
+    /// day.
     pub(crate) fn why_stopped(&self) -> Option<String> {
         let unserved = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| self.why_unserved(channel));
         let mut faults = unserved.filter(|why| why.cause == UnservedCause::DatabaseFault).map(|why| why.message);

@@ -1,5 +1,5 @@
-//! Runs `facts.sql`, which reads a [`SampleKind`] of deliveries and adds up those that are alike. The statement looks nothing up for a
-//! delivery without an ordering key, so it costs about as much as the pages that the sample lies on.
+//! Runs `facts.sql`, which reads a [`SampleKind`] of deliveries and adds up those that are alike. The statement looks
+//! nothing up for a delivery without an ordering key, so it costs about as much as the pages that the sample lies on.
 
 use std::collections::HashSet;
 
@@ -55,7 +55,8 @@ pub(super) async fn read_for_owner(
     Ok(all)
 }
 
-/// Reads the deliveries that may have problems: reset links that have ended unsent, pending deliveries, and failed ones.
+/// Reads the deliveries that may have problems: reset links that have ended unsent, pending deliveries, and failed
+/// ones.
 pub(super) async fn read_problem_candidates(
     connection: &mut PgConnection,
     context: &DiagnosisContext,
@@ -88,8 +89,8 @@ pub(super) async fn read_replaced(
     read_sample(connection, context, SampleKind::Replaced, &channels, small).await
 }
 
-/// Reads the `first` sample of each channel. It can miss some problems if a channel has more deliveries than fit, so such a channel
-/// also gets the `further` samples, which are small.
+/// Reads the `first` sample of each channel. It can miss some problems if a channel has more deliveries than fit, so
+/// such a channel also gets the `further` samples, which are small.
 async fn read_by_status(
     connection: &mut PgConnection,
     context: &DiagnosisContext,

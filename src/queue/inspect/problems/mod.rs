@@ -30,8 +30,8 @@ const MAX_SEPARATE_OWNERS: usize = 5;
 /// The subject of test messages. No account has this name, so a test logout ends no session.
 pub const TEST_SUBJECT: &str = "postrider-test";
 
-/// Lists the problems, those that hold up most first. In each channel, it reads the oldest 10,000 pending deliveries, the latest
-/// 10,000 failed ones, and samples of the others.
+/// Lists the problems, those that hold up most first. In each channel, it reads the oldest 10,000 pending deliveries,
+/// the latest 10,000 failed ones, and samples of the others.
 ///
 /// # Errors
 /// The database failed.
@@ -162,8 +162,8 @@ impl QueueSnapshot {
         self.merge_problems(MAX_SEPARATE_OWNERS, false)
     }
 
-    /// Adds up the problems of each owner, and those that more than `max_owners` share. A fault of the relay or of the replicas is
-    /// no owner's own.
+    /// Adds up the problems of each owner, and those that more than `max_owners` share. A fault of the relay or of the
+    /// replicas is no owner's own.
     pub(crate) fn merge_problems(&self, max_owners: usize, keeps_old_apart: bool) -> Vec<Problem> {
         let mut alike: BTreeMap<_, BTreeMap<_, Vec<&Problem>>> = BTreeMap::new();
         for part in &self.unmerged_problems {

@@ -203,8 +203,8 @@ impl Problem {
         self.is_old && self.blocked == 0 && self.diagnosis.severity != Severity::Critical
     }
 
-    /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if no part
-    /// can be retried and all were read, because the command would take all of them.
+    /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if
+    /// no part can be retried and all were read, because the command would take all of them.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
         let first = *parts.iter().min_by_key(|part| {

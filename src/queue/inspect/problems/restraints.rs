@@ -7,8 +7,8 @@ use sqlx::PgConnection;
 use crate::model::diagnosis::OwnerRestrictions;
 use crate::queue::sql::{last_attempt, last_attempt_cause, was_asked_to_wait};
 
-/// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins thousands of
-/// people without a lookup for each.
+/// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins
+/// thousands of people without a lookup for each.
 pub(super) async fn read_restraints(
     connection: &mut PgConnection,
     owners: HashSet<(&String, &String)>,

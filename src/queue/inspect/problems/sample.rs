@@ -1,9 +1,9 @@
-//! The queries that choose the deliveries for `facts.sql`. Each runs once for a channel `c`, and shares that statement's parameters:
-//! `$9` is the size of the sample, `$10` the ids, `$11` the status and `$12` the owner.
+//! The queries that choose the deliveries for `facts.sql`. Each runs once for a channel `c`, and shares that
+//! statement's parameters: `$9` is the size of the sample, `$10` the ids, `$11` the status and `$12` the owner.
 //!
 //! The planner must not read and sort a whole backlog that it takes for small. So the queries have two
-//! [planner hints](crate::queue::connection::plans): `concat` rules out the wrong indexes, and `limit (select $9)` favours the plan
-//! that starts fastest.
+//! [planner hints](crate::queue::connection::plans): `concat` rules out the wrong indexes, and `limit (select $9)`
+//! favours the plan that starts fastest.
 
 use crate::model::diagnosis::MAX_NORMAL_REPLY_TIME;
 use crate::queue::sql::last_attempt;
@@ -23,7 +23,8 @@ pub(super) enum SampleKind {
     ByOwner,
     Latest,
     Oldest,
-    /// A reset link that ends before it is delivered counts as a success, but the fault that it met still shows an outage.
+    /// A reset link that ends before it is delivered counts as a success, but the fault that it met still shows an
+    /// outage.
     EndedLinks,
     /// The first deliveries that were replaced after the channel's last success. Each row looks as if it still
     /// waited for its retry, so that the usual rule decides whether it has a fault.

@@ -24,8 +24,8 @@ impl IdRange {
         (highest >= self.lowest).then_some(Self { highest, ..self })
     }
 
-    /// The part above `id`, if there is any. It begins at a whole millisecond if it can, so that a cursor is only a time
-    /// and shows nothing of a delivery that the caller may not see.
+    /// The part above `id`, if there is any. It begins at a whole millisecond if it can, so that a cursor is only a
+    /// time and shows nothing of a delivery that the caller may not see.
     pub(super) fn above(self, id: Uuid) -> Option<Self> {
         let next_millisecond = (id.as_u128() | ((1 << RANDOM_BITS) - 1)).checked_add(1);
         let beginnings = [next_millisecond, id.as_u128().checked_add(1)].into_iter().flatten().map(Uuid::from_u128);

@@ -1,8 +1,9 @@
 //! The search for deliveries. Lists, counts and operations on many deliveries all use it.
 //!
-//! Lists are sorted by id, the newest first. An id never changes, so a cursor neither skips nor repeats a delivery whose status
-//! changes. A page is read in a few steps, each over a lower range of ids. A step asks one [`ScanStrategy`] for the
-//! lowest id that a bounded number of reads can reach. One statement then finds all matches down to that id.
+//! Lists are sorted by id, the newest first. An id never changes, so a cursor neither skips nor repeats a delivery
+//! whose status changes. A page is read in a few steps, each over a lower range of ids. A step asks one
+//! [`ScanStrategy`] for the lowest id that a bounded number of reads can reach. One statement then finds all matches
+//! down to that id.
 
 mod ids;
 mod statement;
@@ -46,8 +47,8 @@ pub struct SearchPage {
     pub rows: Vec<DeliveryRow>,
     /// The cursor of the next page. The list ends only if there is none.
     pub next: Option<Uuid>,
-    /// Set if the page is short because the search stopped early. Deliveries that were recorded before this time may match
-    /// too, and the next page goes on there.
+    /// Set if the page is short because the search stopped early. Deliveries that were recorded before this time may
+    /// match too, and the next page goes on there.
     pub back_to: Option<DateTime<Utc>>,
 }
 
@@ -86,7 +87,8 @@ impl DeliverySearch {
         Self { only_id: Some(id), ..self }
     }
 
-    /// Lists up to `limit` deliveries behind the cursor `after`, which is the [`SearchPage::next`] of the previous page.
+    /// Lists up to `limit` deliveries behind the cursor `after`, which is the [`SearchPage::next`] of the previous
+    /// page.
     ///
     /// # Errors
     /// The database failed.
@@ -108,8 +110,8 @@ impl DeliverySearch {
         Ok(SearchPage { rows, next, back_to: stopped_at.filter(|_| is_short).map(timestamp_of) })
     }
 
-    /// The first page, for callers that ask for no other. If the search stops early, this adds older deliveries that have
-    /// not succeeded. Those are few enough to look through, and they are the ones that operators must see.
+    /// The first page, for callers that ask for no other. If the search stops early, this adds older deliveries that
+    /// have not succeeded. Those are few enough to look through, and they are the ones that operators must see.
     ///
     /// # Errors
     /// The database failed.

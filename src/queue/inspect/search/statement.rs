@@ -10,7 +10,8 @@
 //! | `$12` to `$14` | the statement's own [`ArrayParameters`] |
 //! | from `$15` | the values of each term |
 //!
-//! In these statements, `<> 'succeeded'`, `is true` and `offset 0` are [planner hints](crate::queue::connection::plans).
+//! In these statements, `<> 'succeeded'`, `is true` and `offset 0` are
+//! [planner hints](crate::queue::connection::plans).
 
 use chrono::{DateTime, Utc};
 use postrider_actors::Status;
@@ -62,8 +63,8 @@ impl<'a> SearchQuery<'a> {
         format!("({}) is true", self.condition)
     }
 
-    /// Finds up to `limit` matches with one of `statuses` that can still change, the longest in their status first. It reads
-    /// as many deliveries as that takes.
+    /// Finds up to `limit` matches with one of `statuses` that can still change, the longest in their status first. It
+    /// reads as many deliveries as that takes.
     pub(in crate::queue) async fn find_changeable(
         mut self,
         connection: &mut PgConnection,
@@ -90,8 +91,9 @@ impl<'a> SearchQuery<'a> {
             .collect()
     }
 
-    /// Finds the next `limit` matches that have had this status since `until` or longer, the longest first. Returns their ids,
-    /// the value of the expression `marks` for each, and the last one's time. That time and id are the next `after`.
+    /// Finds the next `limit` matches that have had this status since `until` or longer, the longest first. Returns
+    /// their ids, the value of the expression `marks` for each, and the last one's time. That time and id are the next
+    /// `after`.
     pub(in crate::queue) async fn find_with_rule_bits(
         &self,
         connection: &mut PgConnection,

@@ -1,6 +1,8 @@
-//! The strategies by which a search scans the ids, newest first. `statement.rs` lists the parameters and the planner hints.
+//! The strategies by which a search scans the ids, newest first. `statement.rs` lists the parameters and the planner
+//! hints.
 //!
-//! The operator's filters decide a part of each statement. Each gap in a statement takes a whole condition, table or subquery.
+//! The operator's filters decide a part of each statement. Each gap in a statement takes a whole condition, table or
+//! subquery.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider_actors::Status;
@@ -19,7 +21,8 @@ const MAX_CLOCK_SKEW: TimeDelta = TimeDelta::minutes(1);
 const SUCCEEDED_BY_OWNER_INDEX: SearchIndex =
     SearchIndex { key: "d.owner", predicate: "(d.status = 'succeeded') is true" };
 
-/// A step reads this many times its budget of pending and failed deliveries. Those of one outage lie together, so each costs little.
+/// A step reads this many times its budget of pending and failed deliveries. Those of one outage lie together, so each
+/// costs little.
 const UNFINISHED_BUDGET_FACTOR: u32 = 10;
 
 #[derive(Clone, Copy)]
@@ -33,8 +36,8 @@ pub(super) enum ScanStrategy<'a> {
 }
 
 impl ScanStrategy<'_> {
-    /// Finds up to `wanted` matches at the top of `ids`, among about `budget` deliveries. Returns `None` if this strategy cannot
-    /// cover any id with so few reads.
+    /// Finds up to `wanted` matches at the top of `ids`, among about `budget` deliveries. Returns `None` if this
+    /// strategy cannot cover any id with so few reads.
     pub(super) async fn run_step(
         self,
         connection: &mut PgConnection,
@@ -121,8 +124,9 @@ impl ScanStep<'_> {
         self.read_matches_above(beyond.into_iter().max(), &matches, arrays).await
     }
 
-    /// The index is sorted by the time of the status, so this reads the latest entries and sorts them. No delivery enters a
-    /// status before it is recorded. So the ids of the entries that are left are older than the last time that was read.
+    /// The index is sorted by the time of the status, so this reads the latest entries and sorts them. No delivery
+    /// enters a status before it is recorded. So the ids of the entries that are left are older than the last time that
+    /// was read.
     async fn scan_by_status(mut self) -> Result<Option<ScanResult>, sqlx::Error> {
         let has_few_unfinished = self.has_few_unfinished().await?;
         let SearchQuery { channels, statuses, .. } = self.query;
@@ -180,8 +184,8 @@ impl ScanStep<'_> {
         self.read_matches_above(beyond, &matches, (&channels, &statuses, &read_to)).await
     }
 
-    /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget. Each of the
-    /// two has an index.
+    /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget.
+    /// Each of the two has an index.
     async fn has_few_unfinished(&mut self) -> Result<bool, sqlx::Error> {
         let filter = &self.query.search.filter;
         if filter.error.is_none() && filter.ordering_key.is_none() {
@@ -210,8 +214,8 @@ impl ScanStep<'_> {
     }
 }
 
-/// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this index
-/// has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
+/// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this
+/// index has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
 fn index_scan_sql(SearchIndex { key, predicate }: &SearchIndex, keys: &str, fits: &str, limit: &str) -> String {
     let column = format!("postrider.index_key(id => d.id, key => {key})");
     format!(

@@ -98,8 +98,8 @@ pub(super) const CLAIMABLE_OUT_OF_ORDER_SQL: &str = "
      group by judged.channel, judged.kind";
 
 /// Looks at the deliveries that succeeded last, and finds those that overtook an unfinished one of their key. A
-/// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal. A move
-/// can give old deliveries such low ordinals too, so a success before a move proves nothing.
+/// forgotten key begins anew, so a delivery that was created later does not count as earlier, whatever its ordinal. A
+/// move can give old deliveries such low ordinals too, so a success before a move proves nothing.
 pub(super) const SUCCEEDED_OUT_OF_ORDER_SQL: &str = "
     select judged.channel, judged.kind, pg_catalog.count(*) as found,
            coalesce((pg_catalog.array_agg(judged.id) filter (where judged.id is not null))[1:$3], '{}') as examples

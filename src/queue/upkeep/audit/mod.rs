@@ -1,7 +1,7 @@
 //! Audits the live database: looks for guarantees that are broken.
 //!
-//! An audit is one short transaction on one snapshot, which writes nothing and locks no row. So it judges what was true at one
-//! moment, however busy the queue is. Each check reads an index, and stops at the limit that the policy sets.
+//! An audit is one short transaction on one snapshot, which writes nothing and locks no row. So it judges what was true
+//! at one moment, however busy the queue is. Each check reads an index, and stops at the limit that the policy sets.
 
 mod checks;
 mod keys;
@@ -90,7 +90,8 @@ pub async fn audit(
     audit_in_transaction(transaction, policy, timeout).await
 }
 
-/// Like [`audit`], for a session of the actors. An audit locks nothing that a login needs, so their short limit for a pause is lifted.
+/// Like [`audit`], for a session of the actors. An audit locks nothing that a login needs, so their short limit for a
+/// pause is lifted.
 pub(in crate::queue) async fn audit_with_long_idle_timeout(
     connection: &mut PgConnection,
     policy: &AuditPolicy,

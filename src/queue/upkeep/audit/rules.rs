@@ -1,6 +1,6 @@
-//! Checks that the schema still has the constraints and indexes that Postrider relies on: a finished row holds no claim token, no
-//! attempt is counted twice, and no id exists twice. As long as the constraints and indexes exist, the audit need not check any row
-//! for these rules.
+//! Checks that the schema still has the constraints and indexes that Postrider relies on: a finished row holds no claim
+//! token, no attempt is counted twice, and no id exists twice. As long as the constraints and indexes exist, the audit
+//! need not check any row for these rules.
 
 use postrider_actors::FindingKind;
 use sqlx::PgConnection;

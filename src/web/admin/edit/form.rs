@@ -1,7 +1,7 @@
 //! The inputs of a receiver's form, and the values that an operator typed into them.
 //!
-//! The form repeats each stored value in a hidden field. Only the inputs that differ from it are saved, so a change that
-//! another operator or a customer made meanwhile stays.
+//! The form repeats each stored value in a hidden field. Only the inputs that differ from it are saved, so a change
+//! that another operator or a customer made meanwhile stays.
 
 use std::fmt::Display;
 use std::str::FromStr;

@@ -1,7 +1,8 @@
-//! Adds, changes and removes receivers, through the functions that the API and the command line use. A file for each kind
-//! only converts between its settings and the inputs of the form.
+//! Adds, changes and removes receivers, through the functions that the API and the command line use. A file for each
+//! kind only converts between its settings and the inputs of the form.
 //!
-//! Each transaction waits only briefly for a lock and then starts over, so that no host waits long for the locks that it has.
+//! Each transaction waits only briefly for a lock and then starts over, so that no host waits long for the locks that
+//! it has.
 
 mod client;
 mod destination;
@@ -219,7 +220,8 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
     context.redirect(Ok(page_path(&receiver, &fields)))
 }
 
-/// Adds or changes the receiver in one transaction, and returns it as it is afterwards. Returns no effects if nothing differs.
+/// Adds or changes the receiver in one transaction, and returns it as it is afterwards. Returns no effects if nothing
+/// differs.
 async fn save_receiver<K: EditableReceiver>(
     request: &ActionRequest,
     form: &ReceiverForm,

@@ -1,4 +1,5 @@
-//! Rotates an endpoint's secret, and shows a new secret once: as the response to the form that made it. No link leads to it.
+//! Rotates an endpoint's secret, and shows a new secret once: as the response to the form that made it. No link leads
+//! to it.
 
 use axum::response::Response;
 use serde_json::json;

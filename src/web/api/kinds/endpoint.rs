@@ -16,12 +16,12 @@ use crate::web::api::inputs::whole_number;
 #[serde(deny_unknown_fields)]
 #[schema(as = EndpointSettings)]
 pub(in crate::web::api) struct Given {
-    /// The name that your service sends events with. A new endpoint needs it, unless the token is a customer's, which can
-    /// name no other. If it changes, the endpoint's deliveries go with it.
+    /// The name that your service sends events with. A new endpoint needs it, unless the token is a customer's, which
+    /// can name no other. If it changes, the endpoint's deliveries go with it.
     #[schema(examples("acme"))]
     customer: Option<String>,
-    /// An https URL. A customer's token may use 2,048 characters, cannot reach private networks, and must give the headers
-    /// and the credentials again if the host or the port changes.
+    /// An https URL. A customer's token may use 2,048 characters, cannot reach private networks, and must give the
+    /// headers and the credentials again if the host or the port changes.
     #[schema(examples("https://hooks.example.com/in"))]
     url: Option<String>,
     /// The types of events that it wants: `invoice.paid`, `invoice.*` for all that begin so, or `*`, the default. A
@@ -36,7 +36,8 @@ pub(in crate::web::api) struct Given {
     /// limit, and returns to it with 0.
     #[serde(default, deserialize_with = "whole_number")]
     per_second: Option<u32>,
-    /// Headers for each message, by name. Null removes one, and others stay. Credentials are in the header `authorization`.
+    /// Headers for each message, by name. Null removes one, and others stay. Credentials are in the header
+    /// `authorization`.
     #[schema(write_only)]
     headers: Option<EndpointHeaders>,
     basic: Option<BasicLogin>,

@@ -23,7 +23,8 @@ pub(in crate::web::api) struct Given {
     url: Option<String>,
     /// The receiver fetches its tokens. This never changes.
     poll: Option<bool>,
-    /// The name of the secret for the Authorization header: `file:NAME` or `env:NAME`. A stream that is polled needs it.
+    /// The name of the secret for the Authorization header: `file:NAME` or `env:NAME`. A stream that is polled needs
+    /// it.
     authorization: Option<String>,
     /// The event types to send, such as `session-revoked`. Default: all.
     #[schema(value_type = Option<Vec<SecurityEvent>>)]

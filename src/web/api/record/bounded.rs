@@ -1,4 +1,5 @@
-//! Stops reading a list or an object at its limit. Millions of short items would take many times the memory of the body.
+//! Stops reading a list or an object at its limit. Millions of short items would take many times the memory of the
+//! body.
 
 use std::collections::BTreeMap;
 use std::fmt;

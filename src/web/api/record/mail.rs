@@ -51,8 +51,8 @@ pub(super) struct NewMail {
     sender: Option<String>,
     reply_to: Option<String>,
     headers: Option<MailHeaders>,
-    /// Whether the server encrypts the content before the database sees it. Default: if it has a seal key. Pass true for a
-    /// mail with a token or a code: a server without a key then refuses it.
+    /// Whether the server encrypts the content before the database sees it. Default: if it has a seal key. Pass true
+    /// for a mail with a token or a code: a server without a key then refuses it.
     seal: Option<bool>,
     /// It goes through the channel `announcement`, so that it holds back no other mail.
     bulk: Option<bool>,
@@ -188,7 +188,8 @@ pub(super) async fn record(
 ) -> AcceptedResponse<RecordedMail> {
     let key = context.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
     let lacks_key = new.seal == Some(true) && key.is_none();
-    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier response, whatever this replica finds.
+    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier response, whatever this replica
+    // finds.
     let own_key = key.cloned();
     let bytes = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let encode = move || {

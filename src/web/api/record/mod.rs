@@ -1,5 +1,5 @@
-//! Records events and mail for callers without access to the database. The SQL functions do the work, in a transaction of the
-//! API's own.
+//! Records events and mail for callers without access to the database. The SQL functions do the work, in a transaction
+//! of the API's own.
 
 mod bounded;
 mod event;
@@ -58,8 +58,8 @@ pub(super) fn max_body_bytes(path: &str, permissions: &[Permission]) -> Option<u
 
 type AcceptedResponse<T> = Result<(StatusCode, Json<T>), ApiError>;
 
-/// The transaction of one recording. Its lock timeout is short, because it can lock ordering keys and dedup keys that the host's
-/// transactions need too.
+/// The transaction of one recording. Its lock timeout is short, because it can lock ordering keys and dedup keys that
+/// the host's transactions need too.
 struct RecordTransaction<'a> {
     context: &'a ApiContext,
     transaction: ConnectionWithPermit<Transaction<'static, Postgres>>,

@@ -14,8 +14,8 @@ use crate::or_fail::OrFail;
 use crate::shell::escape_controls;
 use crate::suggestions::{append_database_flags, database_flags};
 
-/// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this one
-/// waits for, are indented.
+/// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this
+/// one waits for, are indented.
 pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Result<String, Failure> {
     let explained =
         read_explanation(&mut *connection, id, &built_in()).await.map_err(query_failure("explaining the delivery"))?;

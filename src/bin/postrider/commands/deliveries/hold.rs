@@ -1,5 +1,5 @@
-//! `postrider deliveries hold`, `release` and `held`: stop sending to an owner or in a channel, start again, and list the
-//! held owners.
+//! `postrider deliveries hold`, `release` and `held`: stop sending to an owner or in a channel, start again, and list
+//! the held owners.
 
 use clap::Args;
 use postrider::channels::holds::{self, Notice};
@@ -83,7 +83,8 @@ pub(super) async fn hold(
     Ok(String::new())
 }
 
-/// Lists the receivers that share `name`. The action applies to all of them, because scripts of earlier releases rely on that.
+/// Lists the receivers that share `name`. The action applies to all of them, because scripts of earlier releases rely
+/// on that.
 async fn warn_if_ambiguous(connection: &mut PgConnection, channel: &ChannelName, name: &str) -> Result<(), Failure> {
     let named =
         receivers_named(connection, Some(channel), name).await.map_err(query_failure("looking for the owner"))?;
@@ -349,8 +350,8 @@ pub(super) async fn list_held(
     Ok(table.render_to_fit())
 }
 
-/// Says on stderr which channels are held, or whether the `only` one is. A list or a result would otherwise let an operator
-/// think that its deliveries go out.
+/// Says on stderr which channels are held, or whether the `only` one is. A list or a result would otherwise let an
+/// operator think that its deliveries go out.
 pub(crate) async fn report_held_channels(connection: &mut PgConnection, only: Option<&str>) -> Result<(), Failure> {
     let covers =
         |notice: &Notice, only: &str| notice.channel.as_deref().map_or(holds::is_mail(only), |held| held == only);

@@ -51,7 +51,8 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long)]
         json: bool,
     },
-    /// List what is wrong now: receivers that do not accept deliveries, failures and holds, with the command that helps.
+    /// List what is wrong now: receivers that do not accept deliveries, failures and holds, with the command that
+    /// helps.
     Summary {
         /// Print a JSON array instead of text. docs/cli.md lists its fields.
         #[arg(long)]
@@ -114,7 +115,8 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and do not expire meanwhile.
+    /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and do not expire
+    /// meanwhile.
     Hold {
         #[command(flatten)]
         whose: HoldTargetArguments,

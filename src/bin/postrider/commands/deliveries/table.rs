@@ -65,8 +65,8 @@ impl<const N: usize> Table<N> {
         text
     }
 
-    /// Spreads the columns over the lines of a row. If they cannot shrink enough for one line, that line takes those that
-    /// fit whole, and the others go to the next.
+    /// Spreads the columns over the lines of a row. If they cannot shrink enough for one line, that line takes those
+    /// that fit whole, and the others go to the next.
     fn lay_out(&self, mut rest: LineLayout, width: usize) -> Vec<LineLayout> {
         let mut lines = Vec::new();
         let mut max_width = width;

@@ -36,8 +36,8 @@ pub(crate) struct DestinationFlags {
     /// token-url=URL&client-id=ID&scope=SCOPE&client-secret=SECRET. A new destination needs it.
     #[arg(long, value_name = "SECRET")]
     authorization: Option<SecretRef>,
-    /// The HTTP method that changes accounts and groups there. auto uses the one that the destination declares, and tries
-    /// the other if that one is refused.
+    /// The HTTP method that changes accounts and groups there. auto uses the one that the destination declares, and
+    /// tries the other if that one is refused.
     #[arg(long, value_name = "auto|patch|put", hide_possible_values = true)]
     method: Option<ChangeMethodArgument>,
 }

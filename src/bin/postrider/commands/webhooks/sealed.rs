@@ -1,4 +1,5 @@
-//! The flags for an endpoint's own headers and secret. They name files, because other users can see a command's arguments.
+//! The flags for an endpoint's own headers and secret. They name files, because other users can see a command's
+//! arguments.
 
 use std::path::{Path, PathBuf};
 

@@ -38,7 +38,8 @@ const GITIGNORE_CONTENTS: &str = "# Made by `postrider dev`. The keys in this fo
 pub(super) struct DevFolder(PathBuf);
 
 impl DevFolder {
-    /// Creates the folder and the keys that it lacks. Refuses a folder with other files, because git would ignore them too.
+    /// Creates the folder and the keys that it lacks. Refuses a folder with other files, because git would ignore them
+    /// too.
     pub(super) fn open(path: &Path) -> Result<Self, Failure> {
         let unusable = |error: io::Error| write_failure(path, &error);
         fs::create_dir_all(path).map_err(unusable)?;

@@ -1,5 +1,5 @@
-//! `postrider dev`: `serve` with keys of its own, a mailbox as its relay and an inbox in the browser. It sends nothing off
-//! this machine.
+//! `postrider dev`: `serve` with keys of its own, a mailbox as its relay and an inbox in the browser. It sends nothing
+//! off this machine.
 
 mod address;
 mod entry;

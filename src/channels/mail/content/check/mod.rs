@@ -1,5 +1,6 @@
-//! Checks each template against the fields of its content, without rendering it. The template engine's strict mode finds neither a
-//! missing name inside a condition nor a field that is never shown. So [`Renderer::new`](super::Renderer::new) runs this check.
+//! Checks each template against the fields of its content, without rendering it. The template engine's strict mode
+//! finds neither a missing name inside a condition nor a field that is never shown. So
+//! [`Renderer::new`](super::Renderer::new) runs this check.
 
 mod html_scanner;
 mod scope;
@@ -104,13 +105,14 @@ fn parse_partials(sources: &TemplateSources<'_>, format: TemplateFormat) -> Resu
     Ok(partials)
 }
 
-/// The variables of each content. All samples of a content have the same variables with other values, so one sample is enough.
+/// The variables of each content. All samples of a content have the same variables with other values, so one sample is
+/// enough.
 pub(super) fn variables_by_content() -> BTreeMap<&'static str, TemplateVariables> {
     Content::samples().iter().map(|sample| (sample.name(), sample.variables())).collect()
 }
 
-/// Checks that one format of a built-in e-mail shows every variable, in HTML each link also as a target. Returns the files
-/// that it includes.
+/// Checks that one format of a built-in e-mail shows every variable, in HTML each link also as a target. Returns the
+/// files that it includes.
 fn check_built_in_template(
     name: &str,
     variables: &TemplateVariables,

@@ -12,8 +12,8 @@ use crate::channels::mail::content::variables::{TemplateFormat, TemplateVariable
 #[derive(Debug, Clone)]
 pub(super) struct Binding {
     pub(super) shape: BindingShape,
-    /// The variable that counts as shown if this value is shown. A partial's argument and a list item have the variable that
-    /// they come from.
+    /// The variable that counts as shown if this value is shown. A partial's argument and a list item have the variable
+    /// that they come from.
     pub(super) variable: String,
     /// Whether the value may be missing.
     pub(super) optional: bool,

@@ -48,8 +48,8 @@ pub(super) struct UsedVariables {
 }
 
 impl UsedVariables {
-    /// The variables that are shown in both branches of a condition: `present` if `variable` is there, `absent` if it is not.
-    /// `variable` itself needs to be shown only in `present`.
+    /// The variables that are shown in both branches of a condition: `present` if `variable` is there, `absent` if it
+    /// is not. `variable` itself needs to be shown only in `present`.
     fn merge_branches(present: &Self, absent: &Self, variable: Option<&String>) -> Self {
         let either = |present: &BTreeSet<String>, absent: &BTreeSet<String>| {
             let tested = variable.filter(|variable| present.contains(*variable)).into_iter();
@@ -222,7 +222,8 @@ impl<'a> TemplateWalker<'a> {
         }
     }
 
-    /// Walks both branches of a condition: the one for a variable that is there, and the one for a variable that is missing.
+    /// Walks both branches of a condition: the one for a variable that is there, and the one for a variable that is
+    /// missing.
     fn walk_branches(
         &mut self,
         [(present, inside), (absent, at)]: [(Option<&Template>, WalkPosition<'_>); 2],

@@ -23,7 +23,8 @@ pub(super) fn is_english(tag: &str) -> bool {
 
 /// The best tag of a list as in `Accept-Language` (RFC 9110 12.5.4) that has templates.
 ///
-/// `default` is the language of the default templates. If it is unknown, they may be in the reader's first language, so only that counts.
+/// `default` is the language of the default templates. If it is unknown, they may be in the reader's first language, so
+/// only that counts.
 pub(super) fn preferred_tag<'a>(list: &'a str, folders: &[&str], default: Option<&str>) -> &'a str {
     let weighted = list.split(',').take(MAX_ACCEPTED_LANGUAGES).filter_map(|entry| {
         let (tag, weight) = entry.split_once(';').unwrap_or((entry, "q=1"));

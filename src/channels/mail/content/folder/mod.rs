@@ -96,8 +96,8 @@ impl TemplateFolder {
         Ok(read)
     }
 
-    /// Names the parts that a language takes from the default one, and the operator's e-mails that it lacks. `translatable` are
-    /// the sources of the words in its `mails`.
+    /// Names the parts that a language takes from the default one, and the operator's e-mails that it lacks.
+    /// `translatable` are the sources of the words in its `mails`.
     fn warn_untranslated(
         &self,
         language: &str,

@@ -1,7 +1,8 @@
 //! Takes a MIME message apart for an API that accepts only fields, such as a subject, a text and a list of files.
 //!
-//! Such an API builds a new message. So a message is refused here if its reader would see something else afterwards. The crate
-//! mail-parser reads only the headers, because it would convert attached texts to UTF-8, and guess at malformed parts.
+//! Such an API builds a new message. So a message is refused here if its reader would see something else afterwards.
+//! The crate mail-parser reads only the headers, because it would convert attached texts to UTF-8, and guess at
+//! malformed parts.
 
 mod content;
 mod file;
@@ -20,7 +21,8 @@ use super::fields::{self, HeaderField};
 use super::header_text::escape_quoted;
 use crate::identity::email_address::EmailAddress;
 
-/// The provider writes these itself. An API would mail everybody in `To` and `Cc`, and a new message breaks any signature.
+/// The provider writes these itself. An API would mail everybody in `To` and `Cc`, and a new message breaks any
+/// signature.
 #[rustfmt::skip]
 const REPLACED_HEADERS: &[&str] = &[
     "to", "cc", "bcc", "date", "received", "return-path", "dkim-signature",

@@ -1,7 +1,7 @@
 //! Encodes a finished message in short lines of 7 bits (RFC 6152 3, RFC 6376 5.3). A reader sees the same content.
 //!
-//! Only the parts that need it change. Content that is signed or malformed stays as it is, so the result may still have 8 bits. The
-//! crate mail-parser would decode and copy every body, so it is given only the headers.
+//! Only the parts that need it change. Content that is signed or malformed stays as it is, so the result may still have
+//! 8 bits. The crate mail-parser would decode and copy every body, so it is given only the headers.
 
 mod header;
 #[cfg(test)]

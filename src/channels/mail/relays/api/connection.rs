@@ -163,7 +163,8 @@ impl ApiConnection {
         if is_quoted || (message.to().needs_smtputf8() && !provider.accepts_utf8_addresses()) {
             return Err(ProviderRefusal::UnsupportedAddress);
         }
-        // A server may close the connection in the middle of a request that is too large, which would look like a lost response.
+        // A server may close the connection in the middle of a request that is too large, which would look like a lost
+        // response.
         if message.bytes().len() > provider.max_message_bytes() {
             self.log_too_large(message);
             return Err(ProviderRefusal::TooLarge);

@@ -1,5 +1,5 @@
-//! The trait of a provider, and the requests and responses that it works with. These have no `Debug`, because they hold keys and
-//! content.
+//! The trait of a provider, and the requests and responses that it works with. These have no `Debug`, because they hold
+//! keys and content.
 
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;

@@ -1,7 +1,8 @@
 //! Translates a provider's refusal into the SMTP reply that the rules for relays would treat in the same way.
 //!
-//! The rules must never see an HTTP status: they would fail a 503 for good, and take a 401 for the recipient's fault. Operators
-//! must never see the SMTP reply, because no server has sent it. They get a kind of error with the real status.
+//! The rules must never see an HTTP status: they would fail a 503 for good, and take a 401 for the recipient's fault.
+//! Operators must never see the SMTP reply, because no server has sent it. They get a kind of error with the real
+//! status.
 
 use postrider_actors::{Reason, ReplyCode};
 

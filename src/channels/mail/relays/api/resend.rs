@@ -47,8 +47,8 @@ struct ResendAttachment<'a> {
 }
 
 impl<'a> ResendAttachment<'a> {
-    /// Resend is reported to accept a mail and then drop it, if a file's extension contradicts its type. Without a type,
-    /// Resend derives one from the extension.
+    /// Resend is reported to accept a mail and then drop it, if a file's extension contradicts its type. Without a
+    /// type, Resend derives one from the extension.
     fn from_file(file: &'a AttachedFile<'_>) -> Self {
         Self {
             filename: file.name_with_extension(),

@@ -102,7 +102,8 @@ impl Provider for Ses {
             "TooManyRequestsException" | "ThrottlingException" if says("quota") => ProviderRefusal::Quota,
             "TooManyRequestsException" | "ThrottlingException" => ProviderRefusal::Rate,
             "LimitExceededException" => ProviderRefusal::Quota,
-            // SES does not say which address it means. It is usually the recipient's, and no retry would change any of them.
+            // SES does not say which address it means. It is usually the recipient's, and no retry would change any of
+            // them.
             "BadRequestException" if says("Illegal address") || says("Invalid domain name") => {
                 ProviderRefusal::Recipient
             }

@@ -1,5 +1,5 @@
-//! Signs a request to Amazon SES by AWS Signature Version 4, with a static key. The crate aws-sigv4 would bring a second crypto
-//! provider.
+//! Signs a request to Amazon SES by AWS Signature Version 4, with a static key. The crate aws-sigv4 would bring a
+//! second crypto provider.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;

@@ -1,5 +1,5 @@
-//! Decides which attempt may use a relay next, and passes each result to the parts that learn from it. It reads no clock and does no
-//! I/O.
+//! Decides which attempt may use a relay next, and passes each result to the parts that learn from it. It reads no
+//! clock and does no I/O.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use crate::model::error_kinds::RELAY_BUSY;
 
 /// Urgent mail that has waited for this long is stalled.
 const URGENT_STALL_THRESHOLD: Duration = Duration::from_secs(1);
-/// A 4xx in unknown words counts as a limit when so many bulk mails in a row have got it. Fewer may be to one greylisting domain.
+/// A 4xx in unknown words counts as a limit when so many bulk mails in a row have got it. Fewer may be to one
+/// greylisting domain.
 const BULK_DEFERRALS_BEFORE_THROTTLE: usize = 16;
 /// The time until a refused urgent mail is back: after a deferral and the next poll, and after the first backoff.
 const PRIORITY_WINDOW_AFTER_DEFERRAL: Duration = Duration::from_millis(1500);
@@ -222,7 +223,8 @@ impl AdmissionControl {
         }
     }
 
-    /// Urgent mail uses no attempt for its first try or for a probe. In a backoff, it would miss the relay's next share.
+    /// Urgent mail uses no attempt for its first try or for a probe. In a backoff, it would miss the relay's next
+    /// share.
     fn handle_sender_limit(&mut self, mail: &MailProfile, error: RelaySendError, now: Instant) -> RefusalAction {
         let is_probe = self.throttle.is_some_and(|throttle| throttle.is_quota_reserved_for(mail));
         self.apply_throttle(mail, error, now);
@@ -237,8 +239,8 @@ impl AdmissionControl {
         }
     }
 
-    /// Returns the wait of a mail that goes back to the queue for at most `max_wait`. If the relay's next share is kept for this
-    /// mail, it comes back for the next probe, and bulk mail gives way until then.
+    /// Returns the wait of a mail that goes back to the queue for at most `max_wait`. If the relay's next share is kept
+    /// for this mail, it comes back for the next probe, and bulk mail gives way until then.
     pub(crate) fn defer(&mut self, ticket: &Ticket, max_wait: Duration, now: Instant) -> Duration {
         let mail = &ticket.mail;
         let Some(throttle) = self.throttle.filter(|throttle| throttle.is_quota_reserved_for(mail)) else {

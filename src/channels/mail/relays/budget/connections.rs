@@ -1,8 +1,8 @@
 //! Counts the connections in use at one relay, and learns how many the relay allows.
 //!
-//! Only one attempt opens the first connection. Once a connection works, their number can keep doubling. If the relay refuses a new
-//! connection while others work, their number becomes the *ceiling*, and mail queues for them. The ceiling rises with time,
-//! ever faster, until the relay refuses a connection again.
+//! Only one attempt opens the first connection. Once a connection works, their number can keep doubling. If the relay
+//! refuses a new connection while others work, their number becomes the *ceiling*, and mail queues for them. The
+//! ceiling rises with time, ever faster, until the relay refuses a connection again.
 
 use std::time::Duration;
 

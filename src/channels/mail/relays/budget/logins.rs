@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use crate::channels::mail::relays::judge::RelaySendError;
 
-/// The wait after the second refused login in a row. It doubles with each further one. The first may be an expired token.
+/// The wait after the second refused login in a row. It doubles with each further one. The first may be an expired
+/// token.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
 /// A 4xx that names no limit locks no account, and the wait must not outlast a code.

@@ -104,8 +104,8 @@ impl Drop for LoanGuard<'_> {
 }
 
 impl TicketGuard<'_> {
-    /// Waits for the attempt's turn. Returns [`AdmissionDecision::Wait`] if that does not come by `until`, or if the relay is stopped and
-    /// another is ready. `idle` counts the kept connections that the attempt could take.
+    /// Waits for the attempt's turn. Returns [`AdmissionDecision::Wait`] if that does not come by `until`, or if the
+    /// relay is stopped and another is ready. `idle` counts the kept connections that the attempt could take.
     pub(super) async fn wait_for_admission(&mut self, until: Instant, idle: impl Fn() -> usize) -> AdmissionDecision {
         let Self { budget, ticket } = self;
         loop {

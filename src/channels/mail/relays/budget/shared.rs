@@ -21,7 +21,8 @@ use crate::queue::Reads;
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With more time between two turns, urgent mail often goes back to the queue before its turn comes.
 const SLOW_RATE_INTERVAL: Duration = Duration::from_secs(1);
-/// The time until urgent mail that got no turn asks again. It covers a wait at another relay, the deferral and the next poll.
+/// The time until urgent mail that got no turn asks again. It covers a wait at another relay, the deferral and the next
+/// poll.
 const URGENT_RESERVATION_WINDOW: Duration = Duration::from_secs(10);
 const MIN_RESERVE_RETRY_INTERVAL: Duration = Duration::from_millis(75);
 
@@ -73,8 +74,8 @@ impl SharedBudget {
 
     /// Waits for one of the turns, which are `interval` apart. False if there is none before `until`.
     ///
-    /// More urgent mail may book a turn further ahead, so it leaves none to other mail while it waits. At a slow rate, it also keeps
-    /// the turns from other mail while it is back in the queue.
+    /// More urgent mail may book a turn further ahead, so it leaves none to other mail while it waits. At a slow rate,
+    /// it also keeps the turns from other mail while it is back in the queue.
     pub(crate) async fn wait_for_turn(
         &self,
         reads: &Reads,

@@ -1,8 +1,8 @@
 //! Slows mail down after a relay has refused some at a limit.
 //!
-//! Mail pauses for a second. Then single mails probe the relay, at growing intervals, until it accepts one. Mail then goes on
-//! with at most half as many at once, and that number doubles every two seconds after the last refusal.
-//! No rate is measured, so none can outlast the limit.
+//! Mail pauses for a second. Then single mails probe the relay, at growing intervals, until it accepts one. Mail then
+//! goes on with at most half as many at once, and that number doubles every two seconds after the last refusal. No rate
+//! is measured, so none can outlast the limit.
 
 use std::time::Duration;
 
@@ -66,7 +66,8 @@ impl Throttle {
         !mail.is_urgent() || self.error.is_sender_limit()
     }
 
-    /// Whether mail is paused at a named limit on messages, and this mail gets the relay's next share before bulk mail does.
+    /// Whether mail is paused at a named limit on messages, and this mail gets the relay's next share before bulk mail
+    /// does.
     pub(super) fn is_quota_reserved_for(&self, mail: &MailProfile) -> bool {
         let counts_messages =
             matches!(self.error.limit(), Some(RelayLimit::Rate | RelayLimit::UnknownRate | RelayLimit::Quota));

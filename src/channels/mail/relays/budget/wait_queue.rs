@@ -55,7 +55,8 @@ impl WaitQueue {
         self.waiting.is_empty()
     }
 
-    /// The next of the attempts that `may_begin`. An earlier urgent mail to the same recipient takes the place of a later one.
+    /// The next of the attempts that `may_begin`. An earlier urgent mail to the same recipient takes the place of a
+    /// later one.
     pub(super) fn next_eligible(&self, may_begin: impl Fn(&&Ticket) -> bool) -> Option<&Ticket> {
         let ready = self.waiting.values().filter(&may_begin);
         ready.map(|ticket| self.first_urgent_to(ticket.mail.recipient_hash).unwrap_or(ticket)).find(&may_begin)
