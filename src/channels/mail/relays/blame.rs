@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::attempt::MailProfile;
 use super::hint::RefusalHint;
 use super::judge::{Blame, RelaySendError, SmtpStep};
+use super::timing::MailProfile;
 
 const MIN_INDEPENDENT_REFUSALS: usize = 3;
 /// A limit that slides lets single messages through, and a refusal to relay lets local mail through.

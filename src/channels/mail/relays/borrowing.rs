@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::time::Instant;
 
-use super::attempt::AttemptContext;
 use super::budget::RelayBudget;
 use super::send::Smtp;
+use super::timing::AttemptContext;
 
 /// The slots limit the memory, so a larger message keeps its own.
 const MAX_BORROWING_BYTES: usize = 256 * 1024;

@@ -86,8 +86,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::channels::mail::relays::attempt::{AttemptContext, FixedDeadlineContext};
     use crate::channels::mail::relays::connection::connection_from_stream;
+    use crate::channels::mail::relays::timing::{AttemptContext, FixedDeadlineContext};
 
     const INITIAL_TIMEOUT: Duration = Duration::from_secs(9);
     const DEADLINE_EXTENSION: Duration = Duration::from_secs(180);

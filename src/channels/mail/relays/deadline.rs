@@ -10,7 +10,7 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::attempt::AttemptContext;
+use super::timing::AttemptContext;
 use crate::model::mutex::IgnorePoison;
 
 pub(super) struct AttemptDeadline<'a> {

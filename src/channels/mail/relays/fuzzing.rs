@@ -9,7 +9,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use super::api::DeniedTrackingOverrides;
-use super::attempt::FixedDeadlineContext;
 use super::config::StageTimeouts;
 use super::connection::{RelayConnector, SmtpConnection, Stream, TransactionState};
 use super::deadline::AttemptDeadline;
@@ -17,6 +16,7 @@ use super::envelope::EnvelopeTimeouts;
 use super::judge::{Blame, RefusalVerdict};
 pub use super::model::check_matching;
 use super::resolver::Resolver;
+use super::timing::FixedDeadlineContext;
 use crate::channels::mail::Message;
 use crate::outbound::NameFiles;
 

@@ -5,10 +5,10 @@
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use super::attempt::RetryPace;
 use super::guard::SmtpStreamError;
 use super::hint::RefusalHint;
 use super::limit::RelayLimit;
+use super::timing::RetryPace;
 use crate::model::cause::{ErrorCause, FaultScope};
 use crate::model::diagnosis::AttemptError;
 use crate::outbound::connect::is_tls_error;

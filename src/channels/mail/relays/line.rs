@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::attempt::Priority;
 use super::envelope::Envelope;
+use super::timing::Priority;
 use crate::model::mutex::IgnorePoison;
 
 /// A connection leads only if the relay has accepted the envelope and the content of its last mail, each within this

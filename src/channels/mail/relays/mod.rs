@@ -11,7 +11,6 @@
 //! [`smtp`](super::smtp) has the public items and the guarantees.
 
 mod api;
-mod attempt;
 mod blame;
 mod borrowing;
 mod budget;
@@ -44,13 +43,13 @@ mod session;
 mod sharing;
 #[cfg(test)]
 mod simulation;
+mod timing;
 mod token_login;
 mod transaction;
 mod wire;
 
 #[cfg(feature = "embed")]
 pub(crate) use self::api::{KeyStatus, example_url};
-pub(crate) use self::attempt::{AttemptContext, AttemptInfo, ChannelSlots, LARGE_MESSAGE_BYTES, RetryPace};
 pub(crate) use self::budget::OWN_BULK_CONNECTIONS;
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
 pub use self::judge::{Stage, judge};
@@ -59,3 +58,4 @@ pub(crate) use self::options::{BulkOption, find_option_error};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
 pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;
+pub(crate) use self::timing::{AttemptContext, AttemptInfo, ChannelSlots, LARGE_MESSAGE_BYTES, RetryPace};

@@ -10,11 +10,11 @@ use postrider_actors::{DeliveryId, Reason};
 use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 
-use super::attempt::FixedDeadlineContext;
 use super::connection::connection_from_stream;
 use super::deadline::AttemptDeadline;
 use super::envelope::EnvelopeTimeouts;
 use super::judge::classify_unexpected_reply;
+use super::timing::FixedDeadlineContext;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use crate::model::cause::ErrorCause;
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
-use super::attempt::MailProfile;
 use super::budget::{AdmissionDecision, RefusalAction, RelayBudget, TicketGuard};
 use super::connection::SmtpConnection;
 use super::deadline::AttemptDeadline;
@@ -20,6 +19,7 @@ use super::relay_order::DEMOTION_PERIOD;
 use super::send::Smtp;
 use super::session::RelaySession;
 use super::sharing::ConnectionLine;
+use super::timing::MailProfile;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::{BULK_LIMIT, RELAY_BUSY};

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::api::{DeniedTrackingOverrides, KeyStatus};
-use super::attempt::{AttemptContext, FixedDeadlineContext};
 use super::borrowing::LoanRole;
 use super::config::{SmtpConfig, SmtpSetupError};
 use super::configured_rate::ConfiguredRate;
@@ -24,6 +23,7 @@ use super::relay_order::RelayOrder;
 use super::resolver::Resolver;
 use super::session::RelaySession;
 use super::sharing::{ReplicaCoordinator, budget_names};
+use super::timing::{AttemptContext, FixedDeadlineContext};
 use super::token_login::TokenLogin;
 use super::wire;
 use crate::channels::mail::Message;

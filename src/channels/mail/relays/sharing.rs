@@ -11,13 +11,13 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::attempt::ChannelSlots;
 use super::budget::{REPLICA_POLL_INTERVAL, RelayBudget};
 use super::config::ConnectionLimits;
 use super::line::Line;
 use super::pool::{Pool, PooledConnection};
 use super::relay::Relay;
 use super::session::RelaySession;
+use super::timing::ChannelSlots;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::Reads;
 

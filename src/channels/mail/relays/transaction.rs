@@ -5,13 +5,13 @@ use postrider_actors::{Reason, ReplyCode};
 use smtp_proto::{EXT_8BIT_MIME, EXT_PIPELINING, EXT_SIZE, EXT_SMTP_UTF8};
 use tokio::time::Instant;
 
-use super::attempt::RetryPace;
 use super::connection::{SmtpConnection, TransactionState};
 use super::deadline::AttemptDeadline;
 use super::envelope::{DATA_COMMAND, Envelope, EnvelopeTimeouts};
 use super::hint::RefusalHint;
 use super::judge::{RelaySendError, SmtpStep, is_session_failure};
 use super::line::MAX_QUICK_REPLY;
+use super::timing::RetryPace;
 use crate::channels::mail::Message;
 use crate::model::error_kinds::{NO_8BITMIME, TOO_LARGE};
 use crate::model::receipt::ProviderMessageId;

@@ -12,10 +12,10 @@ use super::logins::LoginBackoff;
 use super::requests::{MIN_REQUEST_LIFETIME, ReplicaRequestTracker, ReplicaRequests};
 use super::throttle::Throttle;
 use super::wait_queue::{ConnectionPermit, Ticket, WaitQueue};
-use crate::channels::mail::relays::attempt::{MailProfile, Priority};
 use crate::channels::mail::relays::hint::RefusalHint;
 use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
 use crate::channels::mail::relays::limit::RelayLimit;
+use crate::channels::mail::relays::timing::{MailProfile, Priority};
 use crate::model::error_kinds::RELAY_BUSY;
 
 /// Urgent mail that has waited for this long is stalled.

@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::requests::ReplicaRequests;
-use crate::channels::mail::relays::attempt::Priority;
+use crate::channels::mail::relays::timing::Priority;
 use crate::queue::Reads;
 
 /// The time for one statement. Urgent mail then goes on without its result.

@@ -9,10 +9,10 @@ use super::admission::{AdmissionControl, AdmissionDecision, RefusalAction};
 use super::requests::ReplicaRequests;
 use super::wait_queue::Ticket;
 use super::{OWN_BULK_CONNECTIONS, REPLICA_POLL_INTERVAL};
-use crate::channels::mail::relays::attempt::{MailProfile, Priority};
 use crate::channels::mail::relays::hint::RefusalHint;
 use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, classify_unexpected_reply};
 use crate::channels::mail::relays::limit::RelayLimit;
+use crate::channels::mail::relays::timing::{MailProfile, Priority};
 
 const TICK: Duration = Duration::from_millis(10);
 /// The time to open a connection, and that to send a message.

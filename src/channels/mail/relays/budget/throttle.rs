@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::relays::attempt::MailProfile;
 use crate::channels::mail::relays::judge::RelaySendError;
 use crate::channels::mail::relays::limit::RelayLimit;
+use crate::channels::mail::relays::timing::MailProfile;
 
 /// The pause after a refusal, and the shortest time between probes. Most rates are counted by the second.
 const MIN_PAUSE: Duration = Duration::from_secs(1);

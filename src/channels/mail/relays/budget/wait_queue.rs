@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::relays::attempt::{MailProfile, Priority};
+use crate::channels::mail::relays::timing::{MailProfile, Priority};
 
 /// An attempt's position in the wait queue.
 #[derive(Debug, Clone, Copy)]

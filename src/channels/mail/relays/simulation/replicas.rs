@@ -9,8 +9,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::channels::mail::Message;
-use crate::channels::mail::relays::attempt::AttemptContext;
 use crate::channels::mail::relays::budget::REPLICA_POLL_INTERVAL;
+use crate::channels::mail::relays::timing::AttemptContext;
 use crate::channels::mail::relays::{Relay, Smtp, SmtpConfig};
 
 /// A row of `postrider.relay_budgets`.
