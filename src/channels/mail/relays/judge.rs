@@ -5,9 +5,9 @@
 use mail_send::Error;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
-use super::guard::SmtpStreamError;
 use super::hint::RefusalHint;
 use super::limit::RelayLimit;
+use super::smtp::guard::SmtpStreamError;
 use super::timing::RetryPace;
 use crate::model::cause::{ErrorCause, FaultScope};
 use crate::model::diagnosis::AttemptError;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::envelope::Envelope;
+use super::smtp::envelope::Envelope;
 use super::timing::Priority;
 use crate::model::mutex::IgnorePoison;
 
@@ -249,7 +249,7 @@ mod tests {
 
     use super::Priority::{Backlog, Fresh, Large, Recent};
     use super::*;
-    use crate::channels::mail::relays::model::numbered_message;
+    use crate::channels::mail::relays::smtp::model::numbered_message;
 
     const TIME_IN_LINE: Duration = Duration::from_secs(4);
 

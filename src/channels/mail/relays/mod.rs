@@ -2,11 +2,8 @@
 //! calls it for each attempt.
 //!
 //! One attempt passes through these steps: `wire` (a last check of the message) -> `relay_order` (the order of the
-//! relays) -> for each relay a `relay_attempt`: `line` and `budget` (whose turn it is) -> `pool` (a kept connection) or
-//! `connection` (look-up, connect, TLS, EHLO, AUTH, through mail-send) -> `transaction`, with `envelope` (MAIL, RCPT,
-//! DATA) and `data` (the message) -> `blame` and `judge`. `guard` sits between mail-send and the relay and lets only
-//! whole, bounded, well-formed replies through. For a provider, `api` takes the place of `connection` and
-//! `transaction`.
+//! relays) -> for each relay a `relay_attempt`: `line` and `budget` (whose turn it is) -> `pool` (a kept connection) ->
+//! the client, which is `smtp` or a provider's `api` -> `blame` and `judge`.
 //!
 //! [`smtp`](super::smtp) has the public items and the guarantees.
 
@@ -16,36 +13,26 @@ mod borrowing;
 mod budget;
 mod config;
 mod configured_rate;
-mod connection;
-mod data;
 mod deadline;
-mod envelope;
-#[cfg(fuzzing)]
-pub mod fuzzing;
-mod guard;
 mod hint;
 mod judge;
 mod limit;
 mod line;
 mod login;
-#[cfg(any(test, fuzzing))]
-mod model;
 mod names;
 mod options;
 mod pool;
 mod relay;
 mod relay_attempt;
 mod relay_order;
-mod reply;
 mod resolver;
 mod send;
 mod session;
 mod sharing;
 #[cfg(test)]
 mod simulation;
+mod smtp;
 mod timing;
-mod token_login;
-mod transaction;
 mod wire;
 
 #[cfg(feature = "embed")]
@@ -56,6 +43,8 @@ pub use self::judge::{Stage, judge};
 #[cfg(feature = "embed")]
 pub(crate) use self::options::{BulkOption, find_option_error};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};
-pub use self::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub use self::send::Smtp;
+#[cfg(fuzzing)]
+pub use self::smtp::fuzzing;
+pub use self::smtp::reply::{MAX_REPLY_BYTES, MAX_REPLY_LINES};
 pub(crate) use self::timing::{AttemptContext, AttemptInfo, ChannelSlots, LARGE_MESSAGE_BYTES, RetryPace};

@@ -7,9 +7,7 @@ use postrider_actors::Reason;
 use tokio::time::{Instant, timeout_at};
 
 use super::budget::{AdmissionDecision, RefusalAction, RelayBudget, TicketGuard};
-use super::connection::SmtpConnection;
 use super::deadline::AttemptDeadline;
-use super::envelope::{Envelope, EnvelopeTimeouts};
 use super::hint::RefusalHint;
 use super::judge::{Blame, RefusalVerdict, RelaySendError, SmtpStep, is_session_failure};
 use super::limit::RelayLimit;
@@ -19,6 +17,8 @@ use super::relay_order::DEMOTION_PERIOD;
 use super::send::Smtp;
 use super::session::RelaySession;
 use super::sharing::ConnectionLine;
+use super::smtp::connection::SmtpConnection;
+use super::smtp::envelope::{Envelope, EnvelopeTimeouts};
 use super::timing::MailProfile;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;

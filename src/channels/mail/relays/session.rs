@@ -3,11 +3,11 @@
 use tokio::time::Instant;
 
 use super::api::{ApiConnection, KeyStatus};
-use super::connection::{RelayConnector, SmtpConnection};
 use super::deadline::AttemptDeadline;
-use super::envelope::EnvelopeTimeouts;
 use super::judge::RelaySendError;
 use super::relay::Relay;
+use super::smtp::connection::{RelayConnector, SmtpConnection};
+use super::smtp::envelope::EnvelopeTimeouts;
 use crate::channels::mail::Message;
 use crate::model::receipt::ProviderMessageId;
 use crate::outbound::set_last_code;

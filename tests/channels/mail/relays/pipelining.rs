@@ -1,4 +1,4 @@
-//! Commands in groups (RFC 2920). The model in src/channels/mail/relays/model.rs tries many more sequences of replies.
+//! Commands in groups (RFC 2920). The model in src/channels/mail/relays/smtp/model.rs tries many more sequences of replies.
 
 use postrider::channels::mail::smtp::Smtp;
 use postrider_actors::{Outcome, Reason};

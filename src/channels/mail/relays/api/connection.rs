@@ -13,10 +13,10 @@ use super::provider::{KeyStatus, OutgoingMail, ProviderAccount, ProviderRequest,
 use super::refusal::ProviderRefusal;
 use crate::channels::mail::Message;
 use crate::channels::mail::message::decomposed::UnsupportedError;
-use crate::channels::mail::relays::connection::{RelayConnector, read_credentials};
 use crate::channels::mail::relays::deadline::AttemptDeadline;
 use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
 use crate::channels::mail::relays::relay::Relay;
+use crate::channels::mail::relays::smtp::connection::{RelayConnector, read_credentials};
 use crate::channels::mail::relays::timing::RetryPace;
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::model::receipt::ProviderMessageId;

@@ -17,8 +17,9 @@ use super::relays::{MailObservation, SimulatedRelays, Transaction};
 use super::replicas::{self, Replica};
 use super::world::{MailKind, SessionStep, World};
 use crate::channels::mail::Message;
+use crate::channels::mail::relays::OWN_BULK_CONNECTIONS;
+use crate::channels::mail::relays::smtp::model;
 use crate::channels::mail::relays::timing::{AttemptContext, AttemptInfo, ChannelSlots, RetryPace};
-use crate::channels::mail::relays::{OWN_BULK_CONNECTIONS, model};
 use crate::model::outage::EndedAttempt;
 use crate::model::seeded_rng::SeededRng;
 

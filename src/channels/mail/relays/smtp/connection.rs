@@ -10,40 +10,40 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use super::api::DeniedTrackingOverrides;
-use super::config::StageTimeouts;
 use super::guard::GuardedStream;
-use super::judge::{RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply};
-use super::relay::{Relay, Security};
-use super::resolver::Resolver;
 use super::token_login::TokenLogin;
+use crate::channels::mail::relays::api::DeniedTrackingOverrides;
+use crate::channels::mail::relays::config::StageTimeouts;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply};
+use crate::channels::mail::relays::relay::{Relay, Security};
+use crate::channels::mail::relays::resolver::Resolver;
 use crate::keys::text_file;
 use crate::model::cause::ErrorCause;
 use crate::outbound::connect::{dial, handshake};
 use crate::outbound::last_cause;
 
 /// A TCP stream, with or without TLS.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-pub(super) type Client<S> = SmtpClient<GuardedStream<S>>;
+pub(crate) type Client<S> = SmtpClient<GuardedStream<S>>;
 /// A client, and the relay's reply to its EHLO.
 type GreetedClient<S> = (Client<S>, EhloResponse<String>);
 
 /// A session that is past EHLO, TLS and AUTH.
-pub(super) struct SmtpConnection {
-    pub(super) client: Client<Box<dyn Stream>>,
+pub(crate) struct SmtpConnection {
+    pub(crate) client: Client<Box<dyn Stream>>,
     /// The extensions that the relay offers. With TLS, only the list that it gave under TLS counts (RFC 3207 4.2).
-    pub(super) extensions: EhloResponse<String>,
-    pub(super) state: TransactionState,
+    pub(crate) extensions: EhloResponse<String>,
+    pub(crate) state: TransactionState,
     /// The relay has accepted the last message without a delay.
-    pub(super) was_quick: bool,
+    pub(crate) was_quick: bool,
 }
 
 /// How the last transaction has left a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TransactionState {
+pub(crate) enum TransactionState {
     /// There was none, or the relay accepted its message.
     Ready,
     /// The relay refused it, and may remember its sender until RSET (RFC 5321 4.1.1.5).
@@ -55,18 +55,18 @@ pub(super) enum TransactionState {
 }
 
 /// The settings and tools that every new connection needs.
-pub(super) struct RelayConnector {
-    pub(super) resolver: Resolver,
+pub(crate) struct RelayConnector {
+    pub(crate) resolver: Resolver,
     /// `None` if no relay uses TLS.
-    pub(super) tls_connector: Option<TlsConnector>,
-    pub(super) helo: String,
-    pub(super) stage_timeouts: StageTimeouts,
-    pub(super) denied_overrides: DeniedTrackingOverrides,
-    pub(super) token_logins: Vec<TokenLogin>,
+    pub(crate) tls_connector: Option<TlsConnector>,
+    pub(crate) helo: String,
+    pub(crate) stage_timeouts: StageTimeouts,
+    pub(crate) denied_overrides: DeniedTrackingOverrides,
+    pub(crate) token_logins: Vec<TokenLogin>,
 }
 
 /// Runs one step within its own limit and the attempt's.
-pub(super) async fn with_stage_timeout<T>(
+pub(crate) async fn with_stage_timeout<T>(
     deadline: Instant,
     stage: Duration,
     step: impl Future<Output = Result<T, Reason>>,
@@ -75,7 +75,7 @@ pub(super) async fn with_stage_timeout<T>(
 }
 
 /// The relay's credentials as they are now, if it has any.
-pub(super) fn read_credentials(relay: &Relay) -> Result<Option<Credentials<String>>, RelaySendError> {
+pub(crate) fn read_credentials(relay: &Relay) -> Result<Option<Credentials<String>>, RelaySendError> {
     let Some(login) = relay.login() else { return Ok(None) };
     login.read_credentials().map(Some).map_err(|error| {
         let file = login.secret_file().map(|file| text_file::shown(file).display().to_string());
@@ -87,7 +87,7 @@ pub(super) fn read_credentials(relay: &Relay) -> Result<Option<Credentials<Strin
 impl RelayConnector {
     /// Connects and sets up a session. If a step fails, the connection is dropped without QUIT. Until then no part of a
     /// message has gone out, and a login only over TLS or to this machine.
-    pub(super) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<SmtpConnection, RelaySendError> {
+    pub(crate) async fn open(&self, relay: &Relay, deadline: Instant) -> Result<SmtpConnection, RelaySendError> {
         match self.token_logins.iter().find(|login| login.relay == *relay) {
             // Boxed, because its state is large, and most relays have no use for it.
             Some(login) => Box::pin(login.open(self, deadline)).await,
@@ -96,7 +96,7 @@ impl RelayConnector {
     }
 
     /// Like [`open`](Self::open). Without a `token`, it logs in with the relay's own credentials, if there are any.
-    pub(super) async fn open_with(
+    pub(crate) async fn open_with(
         &self,
         relay: &Relay,
         token: Option<Credentials<String>>,
@@ -126,7 +126,7 @@ impl RelayConnector {
         deadline: Instant,
     ) -> Result<GreetedClient<Box<dyn Stream>>, RelaySendError> {
         #[cfg(test)]
-        if let Some(simulated) = super::simulation::connect(relay.port()) {
+        if let Some(simulated) = crate::channels::mail::relays::simulation::connect(relay.port()) {
             return self.read_greeting_and_ehlo(Box::new(simulated) as Box<dyn Stream>, deadline).await;
         }
         let tcp = self
@@ -142,13 +142,13 @@ impl RelayConnector {
         }
     }
 
-    pub(super) async fn connect_tcp(&self, relay: &Relay, deadline: Instant) -> Result<TcpStream, Reason> {
+    pub(crate) async fn connect_tcp(&self, relay: &Relay, deadline: Instant) -> Result<TcpStream, Reason> {
         let deadline = deadline.min(Instant::now() + self.stage_timeouts.connect);
         let addresses = timeout_at(deadline, self.resolver.resolve(relay)).await.unwrap_or(Err(Reason::Dns))?;
         dial(&addresses, deadline).await
     }
 
-    pub(super) async fn handshake_tls(
+    pub(crate) async fn handshake_tls(
         &self,
         relay: &Relay,
         tcp: TcpStream,
@@ -171,7 +171,7 @@ impl RelayConnector {
     }
 
     /// Reads the greeting of a new connection and says EHLO.
-    pub(super) async fn read_greeting_and_ehlo<S: Stream>(
+    pub(crate) async fn read_greeting_and_ehlo<S: Stream>(
         &self,
         stream: S,
         deadline: Instant,
@@ -223,7 +223,7 @@ impl RelayConnector {
 
     /// Logs in by XOAUTH2 with a token. With a password, uses AUTH PLAIN if it is offered, and otherwise LOGIN (RFC
     /// 4954 4). [`Reason::Protocol`] if the relay does not offer what is needed.
-    pub(super) async fn log_in(
+    pub(crate) async fn log_in(
         &self,
         connection: &mut SmtpConnection,
         credentials: &Credentials<String>,
@@ -249,7 +249,7 @@ impl RelayConnector {
 impl SmtpConnection {
     /// Ends the session in order (RFC 5321 4.1.1.10) without waiting: a QUIT that cannot be written at once is dropped,
     /// and the reply is never read.
-    pub(super) async fn quit(mut self) {
+    pub(crate) async fn quit(mut self) {
         let goodbye = async {
             self.client.stream.write_all(b"QUIT\r\n").await?;
             self.client.stream.flush().await?;
@@ -287,7 +287,7 @@ where
 
 /// A session over any stream, after an EHLO that offered `capabilities`.
 #[cfg(any(test, fuzzing))]
-pub(super) fn connection_from_stream(stream: impl Stream + 'static, capabilities: u32) -> SmtpConnection {
+pub(crate) fn connection_from_stream(stream: impl Stream + 'static, capabilities: u32) -> SmtpConnection {
     let extensions = EhloResponse { capabilities, ..EhloResponse::new(String::new()) };
     SmtpConnection {
         client: new_client(GuardedStream::after_start_tls(Box::new(stream))),

@@ -12,26 +12,28 @@ use tokio::time::Instant;
 
 use super::connection::{SmtpConnection, TransactionState, with_stage_timeout};
 use super::data;
-use super::judge::{RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply, is_session_failure};
+use crate::channels::mail::relays::judge::{
+    RelaySendError, SmtpStep, classify_smtp_error, classify_unexpected_reply, is_session_failure,
+};
 use crate::channels::mail::{EmailAddress, Message};
 
 /// The only reply to DATA that allows the message (RFC 5321 4.1.1.4).
 const START_MAIL_INPUT_CODE: u16 = 354;
 
-pub(super) const DATA_COMMAND: &str = "DATA\r\n";
+pub(crate) const DATA_COMMAND: &str = "DATA\r\n";
 
 /// All that the commands say about a message.
 #[derive(Clone)]
-pub(super) struct Envelope {
-    pub(super) from: EmailAddress,
-    pub(super) to: EmailAddress,
-    pub(super) size: usize,
-    pub(super) is_8bit: bool,
-    pub(super) needs_smtputf8: bool,
+pub(crate) struct Envelope {
+    pub(crate) from: EmailAddress,
+    pub(crate) to: EmailAddress,
+    pub(crate) size: usize,
+    pub(crate) is_8bit: bool,
+    pub(crate) needs_smtputf8: bool,
 }
 
 impl Envelope {
-    pub(super) fn of(message: &Message) -> Self {
+    pub(crate) fn of(message: &Message) -> Self {
         Self {
             from: message.from().clone(),
             to: message.to().clone(),
@@ -41,7 +43,7 @@ impl Envelope {
         }
     }
 
-    pub(super) fn has_same_recipient(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_recipient(&self, other: &Self) -> bool {
         self.to == other.to
     }
 }
@@ -70,15 +72,15 @@ impl SmtpVerb {
 
 /// The time for the commands: a limit for the first reply, one for each other, and one for all.
 #[derive(Clone, Copy)]
-pub(super) struct EnvelopeTimeouts {
-    pub(super) first_reply: Duration,
-    pub(super) reply: Duration,
-    pub(super) deadline: Instant,
+pub(crate) struct EnvelopeTimeouts {
+    pub(crate) first_reply: Duration,
+    pub(crate) reply: Duration,
+    pub(crate) deadline: Instant,
 }
 
 impl SmtpConnection {
     /// Gets the relay to ask for the message. `mail` and `rcpt` are whole lines. The first refusal counts.
-    pub(super) async fn send_envelope(
+    pub(crate) async fn send_envelope(
         &mut self,
         mail: &str,
         rcpt: &str,

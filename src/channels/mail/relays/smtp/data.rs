@@ -6,8 +6,8 @@ use postrider_actors::{Reason, ReplyCode};
 use tokio::io::AsyncWriteExt;
 
 use super::connection::SmtpConnection;
-use super::deadline::AttemptDeadline;
-use super::judge::{classify_io_error, classify_smtp_error, classify_unexpected_reply};
+use crate::channels::mail::relays::deadline::AttemptDeadline;
+use crate::channels::mail::relays::judge::{classify_io_error, classify_smtp_error, classify_unexpected_reply};
 use crate::model::receipt::ProviderMessageId;
 use crate::outbound::set_last_code;
 
@@ -18,7 +18,7 @@ const BLOCK_WRITE_TIMEOUT: Duration = Duration::from_secs(180);
 impl SmtpConnection {
     /// Sends the message with its final dot, and doubles each dot at the start of a line (RFC 5321 4.5.2). A message
     /// that fits one block goes out in one write. The commands in `next` travel behind the dot.
-    pub(super) async fn write_data(
+    pub(crate) async fn write_data(
         &mut self,
         bytes: &[u8],
         next: &str,
@@ -53,7 +53,7 @@ impl SmtpConnection {
 
     /// Waits for the reply to the final dot. Any 2xx accepts the message (RFC 5321 4.2.1).
     /// Providers end that reply with their id.
-    pub(super) async fn read_final_reply(
+    pub(crate) async fn read_final_reply(
         &mut self,
         deadline: &AttemptDeadline<'_>,
     ) -> Result<Option<ProviderMessageId>, Reason> {
@@ -69,7 +69,7 @@ impl SmtpConnection {
 }
 
 /// The size of a message as SIZE counts it (RFC 1870 5).
-pub(super) fn message_size(bytes: &[u8]) -> usize {
+pub(crate) fn message_size(bytes: &[u8]) -> usize {
     without_last_line_end(bytes).len() + "\r\n".len()
 }
 
@@ -86,7 +86,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::channels::mail::relays::connection::connection_from_stream;
+    use crate::channels::mail::relays::smtp::connection::connection_from_stream;
     use crate::channels::mail::relays::timing::{AttemptContext, FixedDeadlineContext};
 
     const INITIAL_TIMEOUT: Duration = Duration::from_secs(9);

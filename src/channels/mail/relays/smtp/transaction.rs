@@ -6,13 +6,13 @@ use smtp_proto::{EXT_8BIT_MIME, EXT_PIPELINING, EXT_SIZE, EXT_SMTP_UTF8};
 use tokio::time::Instant;
 
 use super::connection::{SmtpConnection, TransactionState};
-use super::deadline::AttemptDeadline;
 use super::envelope::{DATA_COMMAND, Envelope, EnvelopeTimeouts};
-use super::hint::RefusalHint;
-use super::judge::{RelaySendError, SmtpStep, is_session_failure};
-use super::line::MAX_QUICK_REPLY;
-use super::timing::RetryPace;
 use crate::channels::mail::Message;
+use crate::channels::mail::relays::deadline::AttemptDeadline;
+use crate::channels::mail::relays::hint::RefusalHint;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, is_session_failure};
+use crate::channels::mail::relays::line::MAX_QUICK_REPLY;
+use crate::channels::mail::relays::timing::RetryPace;
 use crate::model::error_kinds::{NO_8BITMIME, TOO_LARGE};
 use crate::model::receipt::ProviderMessageId;
 
@@ -22,7 +22,7 @@ impl SmtpConnection {
     /// again.
     ///
     /// The commands from `next_commands` travel behind the content. It is called just before that is written.
-    pub(super) async fn send_message(
+    pub(crate) async fn send_message(
         &mut self,
         message: &Message,
         timeouts: EnvelopeTimeouts,
@@ -65,12 +65,12 @@ impl SmtpConnection {
     }
 
     /// Whether the next message may have another one's envelope behind it.
-    pub(super) fn can_lead(&self) -> bool {
+    pub(crate) fn can_lead(&self) -> bool {
         self.was_quick && self.extensions.has_capability(EXT_PIPELINING)
     }
 
     /// The commands of an envelope as one group. `None` if the relay cannot accept the message as it is.
-    pub(super) fn command_group(&self, envelope: &Envelope) -> Option<String> {
+    pub(crate) fn command_group(&self, envelope: &Envelope) -> Option<String> {
         // Asking for the commands would log the size once for each leader.
         if self.is_too_large(envelope) {
             return None;
@@ -127,7 +127,7 @@ impl SmtpConnection {
 
     /// Whether the connection can carry another message: both sides know that the last transaction is over, and no
     /// bytes are outstanding.
-    pub(super) fn is_reusable(&self) -> bool {
+    pub(crate) fn is_reusable(&self) -> bool {
         matches!(self.state, TransactionState::Ready | TransactionState::Refused) && self.client.stream.is_idle()
     }
 }

@@ -11,10 +11,10 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 
 use super::connection::connection_from_stream;
-use super::deadline::AttemptDeadline;
 use super::envelope::EnvelopeTimeouts;
-use super::judge::classify_unexpected_reply;
-use super::timing::FixedDeadlineContext;
+use crate::channels::mail::relays::deadline::AttemptDeadline;
+use crate::channels::mail::relays::judge::classify_unexpected_reply;
+use crate::channels::mail::relays::timing::FixedDeadlineContext;
 use crate::channels::mail::{Draft, EmailAddress, Mailbox, Message, compose};
 use crate::model::cause::ErrorCause;
 
@@ -92,11 +92,11 @@ pub async fn check_matching(choices: &[u8]) {
     }
 }
 
-pub(super) fn numbered_message(number: usize) -> Message {
+pub(crate) fn numbered_message(number: usize) -> Message {
     numbered_message_at(number, "mail.example")
 }
 
-pub(super) fn numbered_message_at(number: usize, domain: &str) -> Message {
+pub(crate) fn numbered_message_at(number: usize, domain: &str) -> Message {
     let address = |name: &str| EmailAddress::parse(&format!("{name}-{number}@{domain}")).unwrap();
     let draft = Draft {
         delivery: DeliveryId::from_uuid(uuid::Uuid::nil()),

@@ -10,18 +10,18 @@ use tokio::time::Instant;
 use url::Position;
 
 use super::connection::{RelayConnector, SmtpConnection};
-use super::judge::{RelaySendError, SmtpStep, classify_unexpected_reply};
-use super::login::{ClientSecret, RelayLogin};
-use super::relay::Relay;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep, classify_unexpected_reply};
+use crate::channels::mail::relays::login::{ClientSecret, RelayLogin};
+use crate::channels::mail::relays::relay::Relay;
 use crate::keys::secrets::read_line;
 use crate::model::cause::ErrorCause;
 use crate::outbound::connection::{HttpConnection, RequestError};
 use crate::outbound::oauth::{self, ClientAuthentication, IssuedToken, TokenError, TokenSource};
 use crate::outbound::set_last_code;
 
-pub(super) struct TokenLogin {
-    pub(super) relay: Relay,
-    pub(super) issuer: Relay,
+pub(crate) struct TokenLogin {
+    pub(crate) relay: Relay,
+    pub(crate) issuer: Relay,
     user: String,
     secret: ClientSecret,
     tokens: TokenSource,
@@ -29,7 +29,7 @@ pub(super) struct TokenLogin {
 
 impl TokenLogin {
     /// `None` if the relay has another kind of login.
-    pub(super) fn new(relay: &Relay) -> Option<Self> {
+    pub(crate) fn new(relay: &Relay) -> Option<Self> {
         let RelayLogin::OAuthClient { user, options, secret } = relay.login()? else { return None };
         Some(Self {
             relay: relay.clone(),
@@ -45,7 +45,7 @@ impl TokenLogin {
     ///
     /// Microsoft 365 delays a refusal by 5 to 7 s, so the time may end before it comes. That token is forgotten too,
     /// and the next attempt has its whole time for one login.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         connector: &RelayConnector,
         deadline: Instant,

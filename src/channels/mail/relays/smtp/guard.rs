@@ -7,14 +7,14 @@ use std::task::{Context, Poll, ready};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::hint::RefusalHint;
-use super::judge::{RelaySendError, SmtpStep};
 use super::reply::{MalformedReplyError, ReplyReader};
+use crate::channels::mail::relays::hint::RefusalHint;
+use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
 use crate::outbound::refusal_log;
 
 /// The error that ended the session. It is the inner error of the I/O error that the guard returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum SmtpStreamError {
+pub(crate) enum SmtpStreamError {
     /// Bytes that are not a reply, or that answer no command.
     #[error("the relay's answer is not valid SMTP")]
     Protocol,
@@ -27,7 +27,7 @@ pub(super) enum SmtpStreamError {
 }
 
 impl SmtpStreamError {
-    pub(super) fn reason(self) -> Reason {
+    pub(crate) fn reason(self) -> Reason {
         match self {
             Self::Protocol => Reason::Protocol,
             Self::Closed => Reason::Connection,
@@ -58,7 +58,7 @@ enum NextSpeaker {
 
 /// Allows one reply to each command. If the relay sends more before the next command, the reply still counts but the
 /// next write fails, so that the extra bytes are never read as the reply to that command.
-pub(super) struct GuardedStream<S> {
+pub(crate) struct GuardedStream<S> {
     stream: S,
     next_speaker: NextSpeaker,
     reader: ReplyReader,
@@ -71,12 +71,12 @@ pub(super) struct GuardedStream<S> {
     /// The start of the last reply as the relay sent it, for the log of refusals.
     text: Vec<u8>,
     /// A reply has shown that the relay is Exim.
-    pub(super) is_exim: bool,
+    pub(crate) is_exim: bool,
 }
 
 impl<S> GuardedStream<S> {
     /// A new connection, on which the relay speaks first.
-    pub(super) fn awaiting_greeting(stream: S) -> Self {
+    pub(crate) fn awaiting_greeting(stream: S) -> Self {
         let reader = ReplyReader::default();
         let input = Vec::new();
         let output = Vec::new();
@@ -93,24 +93,24 @@ impl<S> GuardedStream<S> {
     }
 
     /// A connection whose TLS has just been set up after STARTTLS, on which the client speaks first.
-    pub(super) fn after_start_tls(stream: S) -> Self {
+    pub(crate) fn after_start_tls(stream: S) -> Self {
         Self { next_speaker: NextSpeaker::Client, ..Self::awaiting_greeting(stream) }
     }
 
     /// Whether no bytes of the relay are left and no reply is outstanding.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.next_speaker == NextSpeaker::Client && self.input.is_empty() && self.output.is_empty()
     }
 
     /// Lets the next read take the reply to the next command of a group that was written at once.
-    pub(super) fn expect_next_reply(&mut self) {
+    pub(crate) fn expect_next_reply(&mut self) {
         self.next_speaker = NextSpeaker::Relay;
         self.hint = None;
         self.text.clear();
     }
 
     /// The failure of `step`, with the hint of the reply to the last command. Logs the text of a refusal.
-    pub(super) fn report_failure(&self, step: SmtpStep, reason: Reason) -> RelaySendError {
+    pub(crate) fn report_failure(&self, step: SmtpStep, reason: Reason) -> RelaySendError {
         if matches!(reason, Reason::Code(_)) {
             refusal_log::write(step_name(step), &self.text);
         }
@@ -121,7 +121,7 @@ impl<S> GuardedStream<S> {
     ///
     /// # Errors
     /// [`SmtpStreamError::Protocol`] if bytes in clear follow the reply (RFC 3207 4.2).
-    pub(super) fn into_inner(self) -> Result<S, SmtpStreamError> {
+    pub(crate) fn into_inner(self) -> Result<S, SmtpStreamError> {
         if self.is_idle() { Ok(self.stream) } else { Err(SmtpStreamError::Protocol) }
     }
 

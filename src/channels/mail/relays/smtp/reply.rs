@@ -2,7 +2,7 @@
 
 use postrider_actors::ReplyCode;
 
-use super::hint::{EnhancedStatus, RefusalHint, WeakHintScanner};
+use crate::channels::mail::relays::hint::{EnhancedStatus, RefusalHint, WeakHintScanner};
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -21,22 +21,22 @@ const CODES_WITH_KEPT_TEXT: [u16; 2] = [250, 334];
 
 /// The bytes are not a reply: no code from 200 to 599, codes that differ between lines, or over a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct MalformedReplyError;
+pub(crate) struct MalformedReplyError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct SmtpReply {
-    pub(super) code: ReplyCode,
+pub(crate) struct SmtpReply {
+    pub(crate) code: ReplyCode,
     /// By its words, or else by its first enhanced status code. A dead address stays dead, whatever words it has.
-    pub(super) hint: Option<RefusalHint>,
-    pub(super) is_from_exim: bool,
+    pub(crate) hint: Option<RefusalHint>,
+    pub(crate) is_from_exim: bool,
     /// The reply in the form that mail-send reads: CRLF after each line, a space after the last code, only printable
     /// ASCII. The text is dropped unless a client must read it.
-    pub(super) wire: Vec<u8>,
+    pub(crate) wire: Vec<u8>,
 }
 
 /// Reads one reply. A bare LF also ends a line, and the text may be any bytes.
 #[derive(Default)]
-pub(super) struct ReplyReader {
+pub(crate) struct ReplyReader {
     code: Option<u16>,
     status: Option<EnhancedStatus>,
     text_hint: Option<RefusalHint>,
@@ -57,7 +57,7 @@ struct ReplyLine {
 
 impl ReplyReader {
     /// Takes the next byte. Returns the reply once its last line has ended.
-    pub(super) fn push(&mut self, byte: u8) -> Result<Option<SmtpReply>, MalformedReplyError> {
+    pub(crate) fn push(&mut self, byte: u8) -> Result<Option<SmtpReply>, MalformedReplyError> {
         self.bytes += 1;
         if self.bytes > MAX_REPLY_BYTES {
             return Err(MalformedReplyError);

@@ -8,16 +8,16 @@ use smtp_proto::EXT_PIPELINING;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
-use super::api::DeniedTrackingOverrides;
-use super::config::StageTimeouts;
 use super::connection::{RelayConnector, SmtpConnection, Stream, TransactionState};
-use super::deadline::AttemptDeadline;
 use super::envelope::EnvelopeTimeouts;
-use super::judge::{Blame, RefusalVerdict};
 pub use super::model::check_matching;
-use super::resolver::Resolver;
-use super::timing::FixedDeadlineContext;
 use crate::channels::mail::Message;
+use crate::channels::mail::relays::api::DeniedTrackingOverrides;
+use crate::channels::mail::relays::config::StageTimeouts;
+use crate::channels::mail::relays::deadline::AttemptDeadline;
+use crate::channels::mail::relays::judge::{Blame, RefusalVerdict};
+use crate::channels::mail::relays::resolver::Resolver;
+use crate::channels::mail::relays::timing::FixedDeadlineContext;
 use crate::outbound::NameFiles;
 
 /// A client without a network.
