@@ -25,6 +25,7 @@ mod outcome;
 mod owners;
 pub mod pooler;
 mod problem_watch;
+mod reads;
 pub(crate) mod record;
 mod replicas;
 mod rows;
@@ -70,10 +71,6 @@ pub(crate) use self::connection::privileges::check_privileges;
 pub use self::connection::privileges::{MissingRights, check_function_privileges, check_rights};
 pub(crate) use self::connection::purpose::CallPriority;
 use self::connection::purpose::{CallPurpose, ConnectionUse};
-pub(crate) use self::connection::reads::{
-    MAX_READ_CONNECTIONS, READ_RETRY_DELAY, defer_after_read_error, read_timeout_error,
-};
-pub use self::connection::reads::{Reading, Reads};
 use self::connection::retry_on_deadlock::retry_on_deadlock;
 pub(crate) use self::connection::row_security;
 #[cfg(feature = "embed")]
@@ -164,6 +161,8 @@ pub(crate) use self::owners::holds::{delete_owner_state, exempt_test_from_hold, 
 pub(crate) use self::owners::holds::{hold_with_kind, is_held_with_customer, lock_hold};
 pub(crate) use self::owners::probes::make_next_probe;
 use self::problem_watch::ProblemWatch;
+pub(crate) use self::reads::{MAX_READ_CONNECTIONS, READ_RETRY_DELAY, defer_after_read_error, read_timeout_error};
+pub use self::reads::{Reading, Reads};
 use self::replicas::heartbeat::Membership;
 pub(crate) use self::replicas::heartbeat::{was_ever_served, was_ever_served_from};
 pub(crate) use self::replicas::others as other_senders;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use postrider_actors::{ClaimToken, Lease};
 
 use crate::model::mutex::IgnorePoison;
-use crate::queue::connection::reads::Reads;
+use crate::queue::reads::Reads;
 
 /// The details that the last direct lease has returned, each with the time at which that statement was sent.
 #[derive(Debug, Default)]

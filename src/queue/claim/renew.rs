@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{Lease, QueueError, RunningAttempt};
 use tokio::time::Instant;
 
-use crate::queue::connection::reads::Reads;
+use crate::queue::reads::Reads;
 use crate::queue::rows::interval;
 use crate::queue::scheduler::ClaimedRowFacts;
 

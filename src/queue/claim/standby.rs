@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::model::mutex::IgnorePoison;
+use crate::queue::connection::confirmation_error::ConfirmationError;
 use crate::queue::connection::pool::Pool;
 use crate::queue::connection::purpose::CallPurpose;
 use crate::queue::queue_error;
@@ -30,17 +31,6 @@ const CONFIRMING_COMMIT_SQL: &str =
 /// waits for its standby.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const ERROR_CONTEXT: &str = "waiting for the standby";
-
-/// Why a claim was not confirmed.
-#[derive(Debug, thiserror::Error)]
-pub(in crate::queue) enum ConfirmationError {
-    #[error(
-        "no standby in synchronous_standby_names confirmed a commit in time: look at pg_stat_replication as a role with pg_monitor, and start the standby if it is missing"
-    )]
-    StandbyAway,
-    #[error("the primary was lost or replaced before its standby confirmed a commit")]
-    PrimaryLost,
-}
 
 /// Clones share one commit.
 #[derive(Debug, Clone)]
@@ -146,11 +136,5 @@ impl StandbyConfirmer {
         self.state.locked().waits_since.get_or_insert_with(Instant::now);
         let result = sqlx::raw_sql(CONFIRMING_COMMIT_SQL).execute(guard.get()?).await;
         guard.finish(result).map(|_| backend.server)
-    }
-}
-
-impl ConfirmationError {
-    fn into_queue_error(self, during: &'static str) -> QueueError {
-        QueueError::Unreachable { during, source: Box::new(self) }
     }
 }

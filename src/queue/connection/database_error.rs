@@ -8,7 +8,7 @@ use sqlx::postgres::PgDatabaseError;
 
 use crate::model::directory::NotImplementedError;
 use crate::primary::{NoPrimary, NotPrimaryError};
-use crate::queue::claim::standby::ConfirmationError;
+use crate::queue::connection::confirmation_error::ConfirmationError;
 use crate::queue::connection::session::ServerIsStandbyError;
 use crate::telemetry::metrics::count_database_error;
 

@@ -5,6 +5,7 @@
 pub(super) mod acquire;
 pub(super) mod admission;
 pub(super) mod backend;
+pub(super) mod confirmation_error;
 mod counter;
 pub(super) mod database_error;
 pub(super) mod guard;
@@ -13,7 +14,6 @@ pub(super) mod plans;
 pub(super) mod pool;
 pub(super) mod privileges;
 pub(super) mod purpose;
-pub(super) mod reads;
 pub(super) mod retry_on_deadlock;
 pub(crate) mod row_security;
 pub(super) mod session;

@@ -52,7 +52,7 @@ pub struct Connections {
 pub(in crate::queue) struct Pool {
     pub(in crate::queue) opener: PgPool,
     /// The opener is a host's pool, so each call borrows a connection from it, with the settings that it has.
-    pub(super) uses_hosts_pool: bool,
+    pub(in crate::queue) uses_hosts_pool: bool,
     /// The primary that the opener follows.
     primary: Option<Primary>,
     admission: AdmissionControl,

@@ -84,7 +84,7 @@ impl CallPurpose {
         Self { skips_ping, ..self }
     }
 
-    pub(super) fn with_plan_cache_mode(self, plans: PlanCacheMode) -> Self {
+    pub(in crate::queue) fn with_plan_cache_mode(self, plans: PlanCacheMode) -> Self {
         Self { setup: SessionSetup { plans, ..self.setup }, ..self }
     }
 

@@ -4,12 +4,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use postrider_actors::QueueError;
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::privileges::MissingRights;
-use super::reads::Reads;
 use crate::model::mutex::IgnorePoison;
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -109,27 +107,5 @@ pub(crate) fn warn_throttled(hidden: &MissingRights) {
     if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
         *warned_at = Some(Instant::now());
         tracing::warn!("some deliveries and cleanup may wait, because {hidden}");
-    }
-}
-
-impl Reads {
-    /// Checks `tables` before and after the read, because a policy or a row may change just then.
-    pub(crate) async fn with_visibility_checks<T>(
-        &self,
-        tables: &[&str],
-        read: impl Future<Output = Result<T, QueueError>>,
-    ) -> Result<T, QueueError> {
-        self.require_visible(tables).await?;
-        let found = read.await?;
-        self.require_visible(tables).await.map(|()| found)
-    }
-
-    /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
-    pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
-        let found =
-            self.with_connection(async |connection| check_hidden_rows(connection, tables, RowAccess::Read).await);
-        let Some(hidden) = found.await? else { return Ok(()) };
-        warn_throttled(&hidden);
-        Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })
     }
 }

@@ -9,9 +9,9 @@ use sqlx_core::transaction::TransactionManager;
 use crate::queue::claim::standby::StandbyConfirmer;
 use crate::queue::connection::idle_transaction::EXTEND_IDLE_TIMEOUT_SQL;
 use crate::queue::connection::purpose::CallPurpose;
-use crate::queue::connection::reads::{Reading, Reads};
 use crate::queue::outcome::transaction_guard;
 use crate::queue::queue_error;
+use crate::queue::reads::{Reading, Reads};
 
 impl Reads {
     /// Begins a transaction that holds the lease: no claim and no operator can change the delivery before it ends.

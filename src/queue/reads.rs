@@ -13,6 +13,7 @@ use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::PlanCacheMode;
 use crate::queue::connection::pool::Pool;
 use crate::queue::connection::purpose::CallPurpose;
+use crate::queue::connection::row_security::{RowAccess, check_hidden_rows, warn_throttled};
 use crate::queue::{PgQueue, queue_error};
 
 /// The most connections of the actors' pool that all transports together may hold at once.
@@ -92,6 +93,26 @@ impl Reads {
             CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check().with_plan_cache_mode(PlanCacheMode::Generic),
         )
         .await
+    }
+
+    /// Checks `tables` before and after the read, because a policy or a row may change just then.
+    pub(crate) async fn with_visibility_checks<T>(
+        &self,
+        tables: &[&str],
+        read: impl Future<Output = Result<T, QueueError>>,
+    ) -> Result<T, QueueError> {
+        self.require_visible(tables).await?;
+        let found = read.await?;
+        self.require_visible(tables).await.map(|()| found)
+    }
+
+    /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
+    pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
+        let found =
+            self.with_connection(async |connection| check_hidden_rows(connection, tables, RowAccess::Read).await);
+        let Some(hidden) = found.await? else { return Ok(()) };
+        warn_throttled(&hidden);
+        Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })
     }
 
     pub(in crate::queue) async fn acquire(&self, purpose: CallPurpose) -> Result<Reading, QueueError> {
