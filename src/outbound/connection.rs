@@ -55,6 +55,7 @@ impl HttpConnection {
         }
         self.is_used = true;
         let connection = self.inner.take().ok_or(RequestError::Unsent)?;
+
         // The caller may try another server afterwards, so this request must not count as the attempt's last.
         let (exchanged, _) = track_last_request(connection.exchange(request)).await;
         let StreamingResponse { response, mut connection } = exchanged.map_err(|error| match error {

@@ -95,6 +95,7 @@ impl Destination {
             url::ParseError::InvalidPort => DestinationError::Port,
             _ => DestinationError::BadHost,
         })?;
+
         let host = match url.host() {
             Some(Host::Domain(name)) => Host::Domain(check_dns_name(name, policy)?.to_owned()),
             Some(Host::Ipv4(v4)) => {
@@ -110,10 +111,12 @@ impl Destination {
             }
             None => return Err(DestinationError::BadHost),
         };
+
         let is_plain_http = url.scheme() == "http";
         if is_plain_http && !is_loopback_host(&host) {
             return Err(DestinationError::Scheme);
         }
+
         let port = url.port_or_known_default().ok_or(DestinationError::Port)?;
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         let target = format!("{}{query}", url.path());

@@ -34,6 +34,7 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
             source: pem::Error::Io(io::Error::new(io::ErrorKind::InvalidData, error)),
         });
     }
+
     let refused = |error: io::Error| TlsSetupError::ExtraRoots { path: shown(path), source: pem::Error::Io(error) };
     let bytes = read_bytes(path, MAX_FILE_BYTES).map_err(|problem| {
         let kind = if let TextProblem::Unreadable(kind) = problem { kind } else { io::ErrorKind::InvalidData };
@@ -42,9 +43,11 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
     if bytes.starts_with(&DER_PREFIX) {
         return Ok(vec![bytes.into()]);
     }
+
     let unusable = |problem| refused(io::Error::new(io::ErrorKind::InvalidData, problem));
     let found = parse_sections(&decode_lossy(&bytes))
         .map_err(|MalformedSectionError { line }| unusable(PemSectionError::Damaged(line)))?;
+
     let mut roots = Vec::new();
     for (line, section) in found {
         match section.tag() {
@@ -60,5 +63,6 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
             }
         }
     }
+
     if roots.is_empty() { Err(TlsSetupError::NoExtraRoots { path: path.to_owned() }) } else { Ok(roots) }
 }

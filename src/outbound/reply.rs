@@ -80,11 +80,13 @@ impl Reply {
     ) -> Result<Self, Reason> {
         let (head, body) = streaming.response.into_parts();
         let status = ReplyCode::new(head.status.as_u16()).ok_or(Reason::Protocol)?;
+
         let lines = head.headers.get_all(RETRY_AFTER).into_iter().map(HeaderValue::as_bytes);
         // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
         let sent = head.headers.get(DATE).and_then(|date| parse_http_date(date.to_str().ok()?, Utc::now()));
         let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
         let announced_limit = announced_limit(&head.headers);
+
         Ok(Self {
             status,
             retry_after,

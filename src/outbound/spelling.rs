@@ -16,6 +16,7 @@ pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationErr
     if raw.contains(is_forbidden) || raw.starts_with(' ') || raw.ends_with(' ') {
         return Err(DestinationError::BadChar);
     }
+
     let (scheme, rest) = raw.split_once(':').ok_or(DestinationError::NotAbsolute)?;
     if !is_scheme(scheme) {
         return Err(DestinationError::NotAbsolute);
@@ -23,6 +24,7 @@ pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationErr
     if !(scheme.eq_ignore_ascii_case("https") || allows_http && scheme.eq_ignore_ascii_case("http")) {
         return Err(DestinationError::Scheme);
     }
+
     let rest = rest.strip_prefix("//").ok_or(DestinationError::BadSyntax)?;
     let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     if authority.is_empty() {
@@ -38,6 +40,7 @@ pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationErr
         return Err(DestinationError::Userinfo);
     }
     let host = parse_host(authority)?;
+
     if tail.contains('#') {
         return Err(DestinationError::Fragment);
     }

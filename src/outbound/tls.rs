@@ -49,11 +49,13 @@ pub(crate) fn client_config(extra_roots: Option<&Path>) -> Result<ClientConfig, 
         )
         .into());
     }
+
     let provider = Arc::new(aws_lc_rs::default_provider());
     // Use rustls' own verifier, because rustls-platform-verifier logs the names in a peer's certificate as errors.
     let by_roots = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build();
     let by_roots = by_roots.map_err(|error| rustls::Error::General(error.to_string()))?;
     let verifier = CertificateVerifier { by_roots, pinned, provider: Arc::clone(&provider) };
+
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()

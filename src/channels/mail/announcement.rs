@@ -216,6 +216,7 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
     // RFC 8058 3.1 knows https alone; pages on this machine may have none.
     let one_click = unsubscribe.clone().filter(|link| link.starts_with("https://"));
     let page = if mail.is_in_inbox() { links.pages.notification(mail.notification) } else { String::new() };
+
     // Even a short text takes most of a millisecond to render, and announcements come by thousands.
     let bytes = mail.text.len().max(super::mailer::MIN_THREADED_BUILD_BYTES);
     let content =

@@ -64,6 +64,7 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     .bind(MARKER_FIELD)
     .fetch_all(&mut *connection)
     .await?;
+
     let replicas = replicas(connection).await?;
     let needed = |(id, channel, deliveries): (String, String, i64)| {
         let is_at_hand = replicas.any_has_setting(&channel, "--seal-key", &id);

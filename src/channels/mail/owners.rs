@@ -64,6 +64,7 @@ async fn find_owners_of_spelling(
     .bind(crate::queue::TEST_SUBJECT)
     .fetch_all(&mut *connection)
     .await?;
+
     if can_read_accounts(connection).await? {
         let of_addresses: Vec<String> = sqlx::query_scalar(
             "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(account => null, address => e.address)])::text

@@ -222,6 +222,7 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
         }
         Ok::<_, QueueError>(prepared)
     };
+
     let outcome = match prepare.await {
         Ok(PreparedMail::Letter(letter)) => {
             let link_expires_at =

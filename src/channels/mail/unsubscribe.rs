@@ -100,6 +100,7 @@ async fn opt_out(
             "<p>The request was incomplete. Open the link in the e-mail again and press the button.</p>",
         );
     }
+
     let account = token.ok().and_then(|Path(token)| unsubscribe.keys.read_unsubscribe_token(&token));
     if let Some(account) = account {
         let unsubscribing = async {
@@ -119,6 +120,7 @@ async fn opt_out(
             }
         }
     }
+
     render_page(StatusCode::OK, "Done", "<p>You no longer receive announcements by e-mail.</p>")
 }
 

@@ -78,6 +78,7 @@ impl NameServers {
         let mut running: Vec<QueryFuture<'_>> = Vec::new();
         let mut error = DnsQueryError::Timeout;
         let mut was_silent = false;
+
         loop {
             let turn = turns.next();
             if let Some(server) = turn {
@@ -85,6 +86,7 @@ impl NameServers {
             } else if running.is_empty() {
                 return Err(error);
             }
+
             let wait = if turn.is_some() { NEXT_SERVER_DELAY } else { TOTAL_TIMEOUT };
             match timeout(wait, next_completed(&mut running)).await {
                 Ok((server, Ok(records))) => {

@@ -57,6 +57,7 @@ impl TokenSource {
                 timeout_at(deadline, self.fetch_lock.lock()).await.map_err(|_| TokenError::Unavailable)?
             }
         };
+
         let began = Instant::now();
         // Another caller may have fetched meanwhile.
         let deadline = match self.decide() {
@@ -64,6 +65,7 @@ impl TokenSource {
             CacheDecision::Renew(_) => deadline.min(began + RENEWAL_TIMEOUT),
             CacheDecision::Fetch => deadline,
         };
+
         // The history of an attempt must not show the issuer's status or certificate as the receiver's.
         let (fetched, request) = track_last_request(fetch_by_either_method(&mut authentication, deadline, fetch)).await;
         match fetched {

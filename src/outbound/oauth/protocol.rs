@@ -87,6 +87,7 @@ pub(crate) fn build_request(
     ]);
     let mut form = form_urlencoded::Serializer::new(String::new());
     form.append_pair("grant_type", "client_credentials");
+
     match authentication {
         ClientAuthentication::Form => {
             form.append_pair("client_id", &options.client_id);
@@ -99,6 +100,7 @@ pub(crate) fn build_request(
             headers.insert(AUTHORIZATION, header);
         }
     }
+
     if let Some(scope) = &options.scope {
         form.append_pair("scope", scope);
     }

@@ -79,6 +79,7 @@ pub(super) async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Re
     let Some(stored) = StoredMail::from_payload(&lease.delivery.payload) else {
         return Ok(PreparedMail::Message(Err(BuildMessageError::UnreadablePayload)));
     };
+
     let (_, row) = reads.expiry_and_facts(lease, None);
     let body = match stored.body {
         None => None,
@@ -91,6 +92,7 @@ pub(super) async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Re
     if stored.body.is_some() && body.is_none() {
         return Ok(PreparedMail::Message(Err((&ERASED).into())));
     }
+
     let stored_bytes = lease.delivery.payload.len() + body.as_ref().map_or(0, Vec::len);
     // A template can turn a few fields into a large mail.
     let bytes =
@@ -122,6 +124,7 @@ fn build_message(
         sender: stored.sender.as_deref().map(parse_mailbox).transpose()?,
         to: parse_mailbox(&stored.address)?.address,
     };
+
     let content = match (&stored.sealed, body, &stored.mime) {
         (Some(_), Some(body), _) => context.unseal(&stored, body)?,
         (Some(sealed), None, _) => context.unseal(&stored, decode_base64(sealed)?)?,
@@ -136,6 +139,7 @@ fn build_message(
             );
         }
     };
+
     match content.split_first() {
         Some((&MIME_CONTENT_TAG, _)) => context.build_from_mime(content, 1),
         Some((&JSON_CONTENT_TAG, json)) => {
@@ -182,6 +186,7 @@ impl MessageContext<'_> {
         let from = self.sender.as_ref().unwrap_or(&self.mailer.from);
         self.mailer.check_sender_domain(&from.address)?;
         let reply_to = non_empty(&parts.reply_to).map(parse_mailbox).transpose()?;
+
         let MailParts { subject, text, html, headers, template, fields, language, attachments, .. } = parts;
         let Rendered { subject, text, html } = match template {
             Some(name) => {
@@ -198,6 +203,7 @@ impl MessageContext<'_> {
                 html: html.unwrap_or_default(),
             },
         };
+
         let draft = Draft {
             delivery: self.delivery,
             date: self.recorded_at + self.delay,
@@ -209,6 +215,7 @@ impl MessageContext<'_> {
             html: &html,
             unsubscribe: None,
         };
+
         let headers = headers.unwrap_or_default();
         let headers = extra_headers::encode_all(&headers).ok_or(&INVALID_HEADER)?;
         let message =

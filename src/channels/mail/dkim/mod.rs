@@ -133,6 +133,7 @@ impl DkimSigner {
         let (fields, body) = fields::split_message(message.bytes());
         let mut body_hash = Context::new(&SHA256);
         relaxed::canonicalize_body(body, |line| body_hash.update(line));
+
         // If a finished message repeats a header, verifiers begin with the last one (RFC 6376 5.4.2).
         let signed = SIGNED_HEADERS
             .iter()
@@ -146,6 +147,7 @@ impl DkimSigner {
             names.push(name);
             input.extend(relaxed::canonicalize_header(field));
         }
+
         // This is already in canonical form: it has single spaces, and is folded only at them.
         let unsigned = format!(
             "v=1; a={}-sha256; c=relaxed/relaxed; d={}; s={}; h={}; bh={}; b=",
@@ -155,6 +157,7 @@ impl DkimSigner {
             names.join(": "),
             STANDARD.encode(body_hash.finish()),
         );
+
         input.extend(format!("{}:{unsigned}", SIGNATURE_HEADER.to_ascii_lowercase()).into_bytes());
         let signature = STANDARD.encode(self.compute_signature(&input)?);
         let value = fold(&format!("{unsigned}{}", split_for_folding(&signature)), SIGNATURE_HEADER.len() + ": ".len());

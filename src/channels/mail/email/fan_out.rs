@@ -29,8 +29,10 @@ pub(super) async fn deliveries_for_event(
         let link = build_delivery(account, address, message)?.about(recovery.to_string())?;
         return Ok(vec![with_directory_mark(link, tables_for_event(event, directory.tables()))?]);
     }
+
     let Some(Notified { notification, .. }) = event.of().copied() else { return Ok(Vec::new()) };
     let Some(mail) = directory.notification(connection, notification).await? else { return Ok(Vec::new()) };
+
     let content = build_content(&mail, notification, pages);
     let mut deliveries = Vec::with_capacity(mail.addressees.len());
     for to in mail.addressees {

@@ -110,6 +110,7 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
     let Ok(EmailPayload { account, message }) = serde_json::from_str(&lease.delivery.payload) else {
         return custom::prepare_mail(transport, lease).await;
     };
+
     match (message, &transport.link_context) {
         (EmailMessage::VerificationLink { address }, Some(LinkContext { directory, links })) => {
             let found = transport
@@ -124,6 +125,7 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
                 );
                 return prepared.await;
             };
+
             let token = links.keys.verification_token_for(address, &to.token_digest);
             let Some(token) = token else { return Ok(PreparedMail::Failed(Reason::LinkKey)) };
             let link = links.pages.verification(&token);
@@ -140,6 +142,7 @@ async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<Prepar
                     });
                 return prepared.await;
             };
+
             let to = found.to;
             let expires_at = found.expires_at;
             let token = links.keys.recovery_token_for(recovery, &to.token_digest);

@@ -157,6 +157,7 @@ impl Pages {
         if url.scheme() != "https" && !(url.scheme() == "http" && loopback) {
             return Err(PagesError::Scheme);
         }
+
         let more = !url.username().is_empty() || url.password().is_some();
         if more || url.query().is_some() || url.fragment().is_some() {
             return Err(PagesError::MoreThanAPath);
@@ -165,6 +166,7 @@ impl Pages {
         if !home.bytes().all(is_allowed_in_link) {
             return Err(PagesError::BaseCharacter);
         }
+
         let below = |page, path| build_url_template(home, page, path);
         Ok(Self {
             verification: below(Page::Verification, "/email/verify/{token}")?,

@@ -26,6 +26,7 @@ impl BodyFormat {
         let multipart = |kind: &'static str, mark: &str| {
             ContentType::new(kind).attribute("boundary", format!("=_{mark}{}", draft.delivery))
         };
+
         let (text, html) = (|| encode_part("text/plain", draft.text), || encode_part("text/html", draft.html));
         let (mut body, root) = match self {
             Self::Text => (text(), "text/plain"),
@@ -35,6 +36,7 @@ impl BodyFormat {
                 (MimePart::new(multipart(MULTIPART_ALTERNATIVE, ""), vec![text(), html()]), MULTIPART_ALTERNATIVE)
             }
         };
+
         let (images, others): (Vec<_>, Vec<_>) = files.into_iter().partition(Attachment::is_inline);
         let related = multipart("multipart/related", "related_").attribute("type", root);
         for (content_type, files) in [(related, images), (multipart("multipart/mixed", "mixed_"), others)] {

@@ -49,6 +49,7 @@ fn build_message(
     header.add("Subject", &header_text::encode_unstructured(draft.subject, "Subject")?)?;
     header.add("Date", &format_date(draft.date)?)?;
     header.add("Message-ID", &format_message_id(draft.delivery, &from.address))?;
+
     // Stops automatic replies such as out-of-office notes (RFC 3834 5).
     header.add("Auto-Submitted", "auto-generated")?;
     if let Some(uri) = draft.unsubscribe {
@@ -59,8 +60,10 @@ fn build_message(
         header.add(name, value)?;
     }
     header.add("MIME-Version", "1.0")?;
+
     let HeaderWriter(mut bytes) = header;
     body.write(draft, files, &mut bytes);
+
     let addresses = [Some(&from.address), Some(to), reply_to.map(|mailbox| &mailbox.address)];
     let needs_smtputf8 = addresses.into_iter().flatten().any(|address| address.needs_smtputf8());
     Ok(Message { from: from.address.clone(), to: to.clone(), needs_smtputf8, bytes })

@@ -124,6 +124,7 @@ impl<'a> RawMessage<'a> {
                 "the MIME message has a malformed header: put an empty line before the body"
             }
         })?;
+
         let mut origin = SenderHeaders::new();
         for (name, mistake) in [
             ("Sender", "the header Sender of the MIME message is not one e-mail address: pass one, without comments"),
@@ -159,6 +160,7 @@ impl<'a> RawMessage<'a> {
             bytes.extend_from_slice(line);
             bytes.extend_from_slice(b"\r\n");
         };
+
         for (name, value) in [
             ("From", compose::format_mailbox(sender, "From")?),
             ("Date", compose::format_date(date)?),
@@ -168,6 +170,7 @@ impl<'a> RawMessage<'a> {
                 end_line(&mut bytes, format!("{name}: {value}").as_bytes());
             }
         }
+
         let kept = self.fields.iter().filter(|field| !STRIPPED_HEADERS.iter().any(|name| field.has_name(name)));
         let is_signed = self.fields.iter().any(|field| field.has_name("DKIM-Signature"));
         for field in kept {
@@ -177,6 +180,7 @@ impl<'a> RawMessage<'a> {
             }
         }
         let needs_smtputf8 = !bytes.is_ascii() || sender.address.needs_smtputf8() || to.needs_smtputf8();
+
         end_line(&mut bytes, b"");
         // Room for a CR in lines of ordinary length, so that a large message is not moved while it grows.
         bytes.reserve(self.body.len() + self.body.len() / 32);

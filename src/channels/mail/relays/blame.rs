@@ -75,11 +75,13 @@ impl RefusalTracker {
         if error.code().is_none() || error.is_about_mailbox() || error.is_unsupported_message() {
             return Blame::Mail;
         }
+
         let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
         // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
         // If the relay has accepted other mail since a retry was recorded, the retry itself may be at fault.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && error.is_permanent());
+
         let new = RefusalStreak {
             since: now,
             refused_at: now,
@@ -101,6 +103,7 @@ impl RefusalTracker {
         if is_independent && !is_weak_witness && witnesses.len() < MIN_INDEPENDENT_REFUSALS {
             witnesses.push(*mail);
         }
+
         let may_be_burst = seems_dead && now - *since < DEAD_ADDRESS_BLAME_DELAY;
         let blame = if witnesses.len() == MIN_INDEPENDENT_REFUSALS && !may_be_burst {
             Blame::Relay
@@ -109,6 +112,7 @@ impl RefusalTracker {
         } else {
             Blame::Mail
         };
+
         if error.is_permanent() && !seems_dead {
             let leaves_doubt = match error.step {
                 SmtpStep::EndOfData => blame != Blame::Mail,

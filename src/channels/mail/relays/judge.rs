@@ -92,6 +92,7 @@ impl RelaySendError {
             }
             _ => reason,
         };
+
         let cause = match (step, reason) {
             (_, Reason::Code(code)) if code.kind().is_some() => None,
             (SmtpStep::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
@@ -106,6 +107,7 @@ impl RelaySendError {
             (SmtpStep::Mail | SmtpStep::Rcpt | SmtpStep::Data, Reason::Timeout) => Some(ErrorCause::SlowReply),
             _ => None,
         };
+
         Self {
             step,
             reason,

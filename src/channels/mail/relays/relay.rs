@@ -143,6 +143,7 @@ impl Relay {
         })?;
         let options = RelayOptions::take_from_url(&mut url).map_err(|_| RelayError::Trailing)?;
         let api = ProviderApi::take_from_url(&mut url)?;
+
         let (security, _, default_port) = match &api {
             Some(api) => (Security::Implicit, api.scheme(), 443),
             None => Security::SCHEMES_AND_PORTS
@@ -153,11 +154,13 @@ impl Relay {
         if !matches!(url.path(), "" | "/") || url.fragment().is_some() {
             return Err(RelayError::Trailing);
         }
+
         let port = url.port().unwrap_or(default_port);
         if port == 0 {
             return Err(RelayError::Port);
         }
         let host = parse_host(&url)?;
+
         let login = match options.client {
             Some(client) => Some(RelayLogin::from_url_with_client(&url, client)?),
             None => RelayLogin::from_url(&url)?,
@@ -165,6 +168,7 @@ impl Relay {
         if api.is_some() && !matches!(login, Some(RelayLogin::Password(_) | RelayLogin::PasswordFile(..))) {
             return Err(RelayError::Credentials);
         }
+
         Ok((Self { security, host, port, login, api, rate: options.rate }, options.bulk))
     }
 

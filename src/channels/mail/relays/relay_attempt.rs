@@ -156,7 +156,9 @@ impl RelayAttempt<'_> {
                 Err(reason) => return RelayOutcome::Deferred(reason, None, READ_RETRY_DELAY),
             }
         }
+
         let outcome = self.wait_and_offer().await;
+
         let may_have_it = matches!(
             outcome,
             RelayOutcome::Accepted
@@ -392,6 +394,7 @@ impl RelayAttempt<'_> {
         if uses_pool && let Some(kept) = coordinator.pool.acquire(relay) {
             return Ok(kept);
         }
+
         let connection =
             RelaySession::open(connector, &relays[relay], self.deadline.step_deadline(self.time_budget)).await?;
         metrics::count_relay_connection(self.smtp.list, relay);

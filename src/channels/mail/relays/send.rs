@@ -70,6 +70,7 @@ impl Smtp {
     /// As [`new`](Self::new).
     pub fn with_name_files(config: SmtpConfig, files: NameFiles) -> Result<Self, SmtpSetupError> {
         config.check()?;
+
         let token_logins = Vec::from_iter(config.relays.iter().filter_map(TokenLogin::new));
         let issuers = token_logins.iter().map(|login| &login.issuer);
         let servers = Vec::from_iter(config.relays.iter().chain(issuers).cloned());
@@ -79,6 +80,7 @@ impl Smtp {
         } else {
             None
         };
+
         let resolver = Resolver::new(config.name_server, files, &servers);
         let connector = RelayConnector {
             resolver,
@@ -88,6 +90,7 @@ impl Smtp {
             denied_overrides: DeniedTrackingOverrides::default(),
             token_logins,
         };
+
         Ok(Self {
             coordinator: Arc::new(ReplicaCoordinator::new(budget_names(&config.relays), config.connections)),
             relay_order: Arc::new(RelayOrder::new(config.relays.len())),
@@ -153,9 +156,11 @@ impl Smtp {
             Ok(message) => message,
             Err(reason) => return Outcome::failed(reason),
         };
+
         if let Some(reads) = context.database() {
             self.coordinator.ensure_polling(reads);
         }
+
         let deadline = AttemptDeadline::start(context, self.total_timeout);
         let loan_role = LoanRole::begin(self, message.bytes().len(), context);
         let result = tokio::select! {

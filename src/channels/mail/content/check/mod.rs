@@ -70,6 +70,7 @@ pub(super) fn check_custom_template(
 ) -> Result<BTreeSet<String>, TemplateError> {
     const LINK_FIELD: &str = "link";
     const STEPS_FIELD: &str = "done";
+
     let needs_link = matches!(fields, AvailableFields::BuiltIn(variables) if variables.iter().any(|variable| variable.name == LINK_FIELD));
     let is_built_in = matches!(fields, AvailableFields::BuiltIn(_));
     let (scope, schema) = match fields {
@@ -80,11 +81,13 @@ pub(super) fn check_custom_template(
             (Binding::root(&TemplateVariables::default(), format).with_sample_fields(sample), Some(&mut **schema))
         }
     };
+
     let mut walker = TemplateWalker::new(format, partials).for_custom_mail(mail, schema);
     templates.iter().try_for_each(|template| walker.walk_template(template, &scope))?;
     if is_built_in && walker.used.in_text.contains(STEPS_FIELD) {
         walker.translatable.insert(format!("the field {STEPS_FIELD}"));
     }
+
     match templates.last() {
         Some(body)
             if needs_link && !walker.used.in_text.contains(LINK_FIELD) && !walker.used.in_href.contains(LINK_FIELD) =>

@@ -159,6 +159,7 @@ impl<'a> TemplateWalker<'a> {
         if !expression.params.is_empty() || !expression.hash.is_empty() || matches!(path, "if" | "unless" | "each") {
             return Err(at.unsupported_error(path));
         }
+
         let field = at.resolve(path)?;
         let BindingShape::Scalar { is_link } = field.shape else {
             return Err(at.unsupported_error(format!("the whole of {path}")));
@@ -166,6 +167,7 @@ impl<'a> TemplateWalker<'a> {
         if field.optional && !self.guards.contains(&field.variable) {
             return Err(TemplateError::Unguarded { template: at.file.to_owned(), field: path.to_owned() });
         }
+
         match (self.format, self.scanner.position) {
             (TemplateFormat::Text, _) | (TemplateFormat::Html, HtmlPosition::Text) => {
                 self.used.in_text.insert(field.variable.clone())
@@ -178,6 +180,7 @@ impl<'a> TemplateWalker<'a> {
             }
             (TemplateFormat::Html, _) => return Err(at.unsupported_error(format!("{path} in a tag"))),
         };
+
         self.scanner.advance_past_field();
         self.note_field_use(field, Some(FieldKind::Value));
         Ok(())
@@ -189,15 +192,18 @@ impl<'a> TemplateWalker<'a> {
         if !helper.hash.is_empty() || helper.block_param.is_some() {
             return Err(at.unsupported_error(name));
         }
+
         let path = parameter_name(parameter, at)?;
         let is_local = at.in_list && matches!(path, "@first" | "@last");
         let template = helper.template.as_ref();
         let inverse = helper.inverse.as_ref();
+
         match name {
             "if" | "unless" if is_local => self.walk_branches([(template, at), (inverse, at)], None),
             "if" | "unless" => {
                 let field = at.resolve(path)?;
                 let (present, absent) = if name == "if" { (template, inverse) } else { (inverse, template) };
+
                 self.note_field_use(field, None);
                 self.conditions.push(field.path.clone());
                 let walked = self.walk_branches([(present, at), (absent, at)], Some(&field.variable));
@@ -209,6 +215,7 @@ impl<'a> TemplateWalker<'a> {
                 let BindingShape::List(item) = &field.shape else {
                     return Err(at.unsupported_error(format!("each of {path}")));
                 };
+
                 // An `else` makes the list a condition.
                 let outside = self.conditions.len();
                 self.conditions.extend(inverse.map(|_| field.path.clone()));

@@ -73,9 +73,11 @@ fn choose_folders<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) 
         });
         chosen.extend(related.into_iter().map(|(name, _)| *name));
     }
+
     // `zh` is all that there is for `zh-TW` then, although its script differs (RFC 4647 3.4).
     chosen.extend(shorter.iter().filter_map(written));
     chosen.push("");
+
     let is_first = |(at, name): &(usize, &&str)| !chosen[..*at].contains(name);
     chosen.iter().enumerate().filter(is_first).map(|(_, name)| *name).collect()
 }

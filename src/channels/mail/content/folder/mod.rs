@@ -54,6 +54,7 @@ impl TemplateFolder {
                 files::warn_ignored(Path::new(&empty.path), "it is empty, so the e-mail has only its text");
             }
         }
+
         let names: BTreeSet<&String> = layers.values().flat_map(TemplateLayer::keys).collect();
         let added = names.into_iter().filter(|name| !is_partial(name) && !built_in.contains_key(*name));
         let mut read = Self::default();
@@ -61,6 +62,7 @@ impl TemplateFolder {
             let sample = files::read_sample_fields(folder, name)?;
             read.added_mails.insert(name.clone(), AddedMail { schema: FieldSchema::from_sample(&sample), sample });
         }
+
         let folders: Vec<&str> = layers.keys().map(String::as_str).collect();
         for language in layers.keys() {
             let mut templates = built_in.clone();
@@ -86,6 +88,7 @@ impl TemplateFolder {
             read.languages
                 .insert(language.clone(), LanguageTemplates { lenient: registries.to_lenient(), registries, mails });
         }
+
         let has_own = read.languages.get("").is_some_and(|default| default.mails.values().any(|is_own| *is_own));
         if has_own && read.languages.len() > 1 && read.default_language().is_none() {
             tracing::warn!(
@@ -114,6 +117,7 @@ impl TemplateFolder {
                 "e-mails in {language} include {source}, which is not translated: write your own in their folder"
             );
         }
+
         let default = self.languages.get("").into_iter().flat_map(|default| &default.mails);
         let lacking = default.filter(|(name, is_own)| **is_own && !mails.contains_key(*name));
         let lacking: Vec<&str> = lacking.map(|(name, _)| name.as_str()).collect();
@@ -143,6 +147,7 @@ impl TemplateFolder {
             text_partials.extend(parsed(&pair.text)?.map(|partial| (name.clone(), partial)));
             html_partials.extend(parsed(&pair.html)?.map(|partial| (name.clone(), partial)));
         }
+
         let variables = check::variables_by_content();
         let mut translatable = BTreeSet::new();
         for name in mails.keys() {
@@ -151,6 +156,7 @@ impl TemplateFolder {
             let Some(TemplatePair { text: Some(text), html }) = templates.get(name) else { return Err(missing()) };
             let text = parse_text(text.path.clone(), &text.source)?;
             let html = parsed(html)?;
+
             let mut fields = match variables.get(name.as_str()) {
                 Some(variables) => AvailableFields::BuiltIn(variables),
                 None => {
@@ -174,8 +180,10 @@ impl TemplateFolder {
                     &html_partials,
                 )?);
             }
+
             registries.register_mail(name, Some(text), html);
         }
+
         text_partials
             .into_iter()
             .for_each(|(name, partial)| registries.register_partial(&name, TemplateFormat::Text, partial));

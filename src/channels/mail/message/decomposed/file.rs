@@ -49,6 +49,7 @@ impl<'a> AttachedFile<'a> {
         if content_id.is_none() && part.header_field("Content-Location").is_some() {
             return Err(UnsupportedError("a file that is found by its Content-Location"));
         }
+
         let known = EXTENSIONS.iter().find(|(media_type, _)| *media_type == part.media_type);
         let extensions = known.map(|(_, extensions)| *extensions).unwrap_or_default();
         let name = match (part.filename(), extensions.first()) {
@@ -59,6 +60,7 @@ impl<'a> AttachedFile<'a> {
                 _ => "attachment.dat".to_owned(),
             },
         };
+
         Ok(Self {
             name,
             content_type: format_content_type(part)?,

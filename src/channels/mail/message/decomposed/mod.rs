@@ -58,6 +58,7 @@ impl<'a> DecomposedMessage<'a> {
             // The APIs refuse a mail without a body.
             text = Some("\r\n".to_owned());
         }
+
         for file in &mut files {
             file.drop_unused_content_id(html.as_deref().unwrap_or_default());
         }
@@ -67,6 +68,7 @@ impl<'a> DecomposedMessage<'a> {
         let from = header.iter().find(|field| field.has_name("From")).and_then(HeaderField::mailbox);
         let from = from.ok_or(UnsupportedError("no valid From"))?;
         mail.from = format_mailbox(&decode_words(&from.name.unwrap_or_default())?, &from.address)?;
+
         for field in &header {
             let name = String::from_utf8_lossy(field.name).into_owned();
             match name.to_ascii_lowercase().as_str() {

@@ -62,6 +62,7 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
     if is_seven_bit_safe(entity) || context.depth > MAX_NESTING_DEPTH || fields.iter().any(is_malformed) {
         return output.extend_from_slice(entity);
     }
+
     let named = |name: &str| fields.iter().find(|field| field.has_name(name));
     let content_type = named("Content-Type").and_then(HeaderField::content_type);
     let encoding = named(TRANSFER_ENCODING_HEADER).map(|field| field.first_token().to_ascii_lowercase());
@@ -72,6 +73,7 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
     if encoding.is_none() {
         output.extend_from_slice(body);
     }
+
     let mut header = Vec::new();
     for field in fields.iter().filter(|field| encoding.is_none() || !field.has_name(TRANSFER_ENCODING_HEADER)) {
         header::write(field, &mut header);
@@ -87,6 +89,7 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
         }
         header.extend(format!("{TRANSFER_ENCODING_HEADER}: {encoding}\r\n").bytes());
     }
+
     header.extend_from_slice(b"\r\n");
     output.splice(start..start, header);
 }
@@ -102,10 +105,12 @@ fn write_body(
     if is_seven_bit_safe(body) {
         return None;
     }
+
     let default = if context.is_in_digest { ("message", "rfc822") } else { ("text", "plain") };
     let kind = content_type.map_or(default, |given| (given.ctype(), given.subtype().unwrap_or_default()));
     let inner =
         EntityContext { delimiters: context.delimiters.clone(), depth: context.depth + 1, ..EntityContext::default() };
+
     let start = output.len();
     match (kind, encoding) {
         (("multipart", "signed"), _) => return None,
@@ -135,6 +140,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
             output.extend_from_slice(text);
         }
     };
+
     let mut part_start = None;
     let mut end = 0;
     for line in body.split_inclusive(|byte| *byte == b'\n') {
@@ -143,6 +149,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
         let Some(rest @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end) else {
             continue;
         };
+
         match part_start.replace(end) {
             None => write_outside(&body[..start], output),
             // The line end before a delimiter belongs to the delimiter.
@@ -159,6 +166,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
             return Some(());
         }
     }
+
     write_entity(&body[part_start?..], &context, output);
     Some(())
 }

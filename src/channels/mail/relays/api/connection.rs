@@ -65,6 +65,7 @@ impl ApiConnection {
         let account = self.read_account()?;
         let overrides_tracking = !deadline.context.info().is_bulk && !connector.denied_overrides.contains(&self.relay);
         let mut response = self.post_message(message, overrides_tracking, &account, deadline).await?;
+
         let repeats_without_override = overrides_tracking && self.api.provider().may_deny_tracking_override(&response);
         if repeats_without_override {
             // A server may close the connection after a refusal.
@@ -74,6 +75,7 @@ impl ApiConnection {
             }
             response = self.post_message(message, false, &account, deadline).await?;
         }
+
         set_last_code(ReplyCode::new(response.status));
         if response.is_success() && self.api.provider().has_accepted(&response) {
             if repeats_without_override {
@@ -81,6 +83,7 @@ impl ApiConnection {
             }
             return Ok(self.api.provider().message_id(&response).and_then(ProviderMessageId::parse));
         }
+
         log_refusal("POST", &response, &account);
         let refusal = self.classify_refusal(&response);
         if refusal == ProviderRefusal::TooLarge {
@@ -169,12 +172,14 @@ impl ApiConnection {
             self.log_too_large(message);
             return Err(ProviderRefusal::TooLarge);
         }
+
         let delivery = deadline.context.delivery_id();
         let is_bulk = deadline.context.info().is_bulk;
         let mail = OutgoingMail { message: message.clone(), delivery, is_bulk, overrides_tracking };
         let api = self.api.clone();
         let account = account.clone();
         let build = move || api.provider().build_send_request(&account, &mail);
+
         // A large message would keep a thread from the host's requests.
         let built = if message.bytes().len() < MIN_OFFLOAD_BYTES { build() } else { offload(build).await };
         built.map_err(|UnsupportedError(part)| {
@@ -205,10 +210,12 @@ impl ApiConnection {
         }
         // Only the key can make a header invalid.
         let request = builder.body(Full::new(Bytes::from(request.body))).map_err(|_| unsent_error(Reason::Secret))?;
+
         let response = self.http.send(request).await.map_err(|error| match error {
             RequestError::Unsent => RelaySendError { is_stale: true, ..unsent_error(Reason::Connection) },
             RequestError::NoResponse(reason) => unanswered_error(reason),
         })?;
+
         let (head, body) = response.into_parts();
         Ok(ProviderResponse {
             status: head.status.as_u16(),

@@ -76,6 +76,7 @@ impl Provider for Postmark {
         if parts.text.iter().chain(&parts.html).any(|body| body.len() > MAX_BODY_BYTES) {
             return Err(UnsupportedError("a text or HTML of over 5 MB"));
         }
+
         let mut message_stream = mail.is_bulk.then(|| self.bulk_stream.clone());
         // Without this header, Postmark replaces the Message-ID, and a repeat would show as a second message.
         let mut headers = vec![PostmarkHeader { name: "X-PM-KeepID".to_owned(), value: "true".to_owned() }];
@@ -87,6 +88,7 @@ impl Provider for Postmark {
                 _ => headers.push(PostmarkHeader { name, value }),
             }
         }
+
         let attachments = parts.files.iter().map(|file| PostmarkAttachment {
             name: &file.name,
             content: Base64Bytes(&file.bytes),

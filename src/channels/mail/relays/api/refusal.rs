@@ -82,6 +82,7 @@ impl ProviderRefusal {
             Self::UnsupportedMessage => (Mail,      552, Some(UnsupportedMessage), &kinds::API_UNSUPPORTED_MESSAGE),
             Self::UnsupportedAddress => (Mail,      552, Some(UnsupportedMessage), &kinds::API_UNSUPPORTED_ADDRESS),
         };
+
         let reason = |code: Option<u16>| match code.and_then(ReplyCode::new) {
             Some(code) => Reason::Code(code.with_kind(kind)),
             None => Reason::declared(kind),

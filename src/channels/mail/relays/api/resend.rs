@@ -89,6 +89,7 @@ impl Provider for Resend {
         if subject.is_empty() {
             return Err(UnsupportedError("no subject"));
         }
+
         let headers = merge_headers(headers)?;
         let to = [mail.message.to().to_string()];
         let attachments = files.iter().map(ResendAttachment::from_file).collect();

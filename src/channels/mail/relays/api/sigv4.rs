@@ -36,6 +36,7 @@ pub(super) fn sign(
         signing_key = hmac_sha256(&signing_key, part);
     }
     let signature = hex(&hmac_sha256(&signing_key, &string_to_sign));
+
     let credential = format!("{}/{scope}", account.user);
     request.header(
         "authorization",

@@ -83,6 +83,7 @@ impl AdmissionControl {
         if let Some((_, error)) = self.last_connect_error.filter(|(at, _)| *at > ticket.since) {
             return AdmissionDecision::Failed(error);
         }
+
         let mail = ticket.mail;
         let is_stalled = mail.is_urgent() && now - ticket.since >= URGENT_STALL_THRESHOLD;
         if login_wait.is_some() || self.connections.is_full(is_stalled, now) || self.is_throttled(&mail, now) {
@@ -94,6 +95,7 @@ impl AdmissionControl {
         if !is_stalled && self.loans.is_at_connection_limit(self.connections.in_use()) {
             return AdmissionDecision::Wait;
         }
+
         // At a relay that is slow to greet, urgent mail cannot wait for the connections to double.
         let opens_its_own = is_stalled && !ticket.has_fallback && !self.logins.is_failing();
         let gets_connection = idle > 0 || self.connections.can_open_another() || opens_its_own;
@@ -102,6 +104,7 @@ impl AdmissionControl {
         if !gets_connection || !fits || next.is_none_or(|next| next.number != ticket.number) {
             return AdmissionDecision::Wait;
         }
+
         self.wait_queue.remove(ticket);
         ticket.permit = Some(self.connections.acquire(mail.priority.is_large(), now));
         if let Some(throttle) = self.throttle.as_mut().filter(|throttle| throttle.applies_to(&mail)) {
@@ -183,12 +186,14 @@ impl AdmissionControl {
     ) -> RefusalAction {
         let Some(permit) = ticket.permit else { return RefusalAction::CountAttempt };
         self.loans.observe_refusal(error, now);
+
         if error.step == SmtpStep::Login && error.code().is_some() && error.limit() != Some(RelayLimit::Connections) {
             self.logins.observe_refusal(error, now);
             if error.limit().is_some() {
                 return RefusalAction::KeepWaiting;
             }
         }
+
         if self.is_possible_connection_limit(permit, error) {
             if self.connections.try_lower_ceiling(permit, idle, now) {
                 self.loans.observe_limit(now);
@@ -198,6 +203,7 @@ impl AdmissionControl {
                 self.requests.request_connection(now);
             }
         }
+
         if error.is_sender_limit() {
             return self.handle_sender_limit(&ticket.mail, error, now);
         }

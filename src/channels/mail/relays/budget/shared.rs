@@ -120,10 +120,12 @@ impl SharedBudget {
             Priority::Large => 300,
             Priority::Bulk | Priority::LargeBulk => 150,
         });
+
         let line = &self.lines[priority as usize];
         let Ok(_asking) = timeout_at(until, line.asking.lock()).await else {
             return Ok(None);
         };
+
         while Instant::now() < until {
             // A turn that is a minute further ahead than the interval was booked before the clock was set back.
             let book = sqlx::query_as(
@@ -145,6 +147,7 @@ impl SharedBudget {
             let ahead = ahead.min(until - Instant::now());
             let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
             let booking = fetch_with_timeout(reads, book).await.map(Option::unwrap_or_default);
+
             let is_at_rate =
                 booking.is_ok_and(|(booked_in, _): (Option<f64>, _)| booked_in.is_none_or(|wait| wait > 0.0));
             line.is_at_rate.store(is_at_rate, Ordering::Relaxed);
@@ -152,6 +155,7 @@ impl SharedBudget {
             if let Some(wait) = booked_in {
                 return Ok(Some(duration_from_seconds(wait)));
             }
+
             let until_bookable = duration_from_seconds(free_in.unwrap_or_default()).saturating_sub(ahead);
             sleep_until(until.min(Instant::now() + until_bookable.max(MIN_RESERVE_RETRY_INTERVAL))).await;
         }
@@ -182,6 +186,7 @@ impl SharedBudget {
                            where e.key::bigint >= this.hour - 24)
           returning (select this.hour from this)",
         );
+
         let hour: Option<(i64,)> =
             fetch_with_timeout(reads, count.bind(&self.relay).bind(i64::from(max_per_day.get()))).await?;
         Ok(hour.map(|(hour,)| BulkQuotaReservation(hour)))

@@ -95,6 +95,7 @@ impl SmtpConnection {
             (SmtpVerb::Data, DATA_COMMAND),
         ];
         let commands = &commands[usize::from(!needs_reset)..];
+
         let is_pipelined = self.extensions.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
         let unsent_group = Some(group.as_str()).filter(|_| state != TransactionState::EnvelopeSent);
@@ -107,6 +108,7 @@ impl SmtpConnection {
                 Ok(code) => classify_unexpected_reply(code),
                 Err(reason) => reason,
             };
+
             let refused = self.client.stream.report_failure(verb.step(), reason);
             if *verb == SmtpVerb::Rset || is_session_failure(reason) {
                 let is_stale = refused.limit().is_none() && (index == 0 || reason != Reason::Timeout);
@@ -143,6 +145,7 @@ impl SmtpConnection {
                 _ => return refused,
             }
         }
+
         self.state = TransactionState::Refused;
         refused
     }

@@ -54,10 +54,12 @@ impl Session {
         };
         extensions.capabilities &= !EXT_PIPELINING;
         let mut connection = SmtpConnection { client, extensions, state: TransactionState::Ready, was_quick: false };
+
         let login = Credentials::Plain { username: "mailer".into(), secret: "secret".into() };
         if let Err(reason) = self.0.log_in(&mut connection, &login, deadline).await {
             return Outcome::retry(reason);
         }
+
         let reply = self.0.stage_timeouts.reply;
         let attempt_deadline = AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10));
         match connection

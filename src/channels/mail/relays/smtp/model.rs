@@ -54,6 +54,7 @@ pub async fn check_matching(choices: &[u8]) {
     while current.get() < MESSAGES_PER_RUN {
         let is_pipelined = choices.next().is_none_or(|choice| choice % 4 > 0);
         let (ours, theirs) = duplex(8192);
+
         let client = async {
             let mut connection = connection_from_stream(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
             loop {
@@ -65,17 +66,20 @@ pub async fn check_matching(choices: &[u8]) {
                     .send_message(&numbered_message(current.get()), timeouts, &deadline, |_| None)
                     .await
                     .map(drop);
+
                 let expected = expected_outcome.get();
                 assert_eq!(Some(result.map_err(|refused| refused.reason)), expected.result);
                 let is_open =
                     expected.has_the_message && result.is_err_and(|result| !matches!(result.reason, Reason::Code(_)));
                 assert_eq!(result.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)), is_open);
+
                 if !connection.is_reusable() || current.get() + 1 == MESSAGES_PER_RUN {
                     break;
                 }
                 current.set(current.get() + 1);
             }
         };
+
         let relay = ScriptedRelay {
             stream: BufReader::new(theirs),
             choices: &mut choices,

@@ -77,6 +77,7 @@ impl ReplyReader {
         if *self.code.get_or_insert(code) != code || self.lines > MAX_REPLY_LINES {
             return Err(MalformedReplyError);
         }
+
         // Stalwart refuses to relay with the status of a domain that does not exist.
         if !line.text.starts_with(b"5.1.2 Relay not allowed") {
             self.status = self.status.or_else(|| EnhancedStatus::parse(code, &line.text));
@@ -88,10 +89,12 @@ impl ReplyReader {
         }
         // Operators often change the greeting, but hardly the reply to a message.
         self.is_from_exim |= line.text.starts_with(b"OK id=") || line.text.windows(4).any(|word| word == b"Exim");
+
         self.append_wire_line(code, is_last, &line.text);
         if !is_last {
             return Ok(None);
         }
+
         let code = ReplyCode::new(code).ok_or(MalformedReplyError)?;
         let wire = std::mem::take(&mut self.wire);
         let by_status = self.status.and_then(EnhancedStatus::hint);

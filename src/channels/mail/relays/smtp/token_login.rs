@@ -57,6 +57,7 @@ impl TokenLogin {
             let fetch_by = deadline - (deadline - Instant::now()) / 2;
             let fetch = |authentication| self.fetch(connector, authentication, fetch_by);
             let token = self.tokens.get(fetch_by, fetch).await.map_err(to_login_error)?;
+
             let credentials = Credentials::XOauth2 { username: self.user.clone(), secret: token.text.to_string() };
             let refusal = match connector.open_with(&self.relay, Some(credentials), deadline).await {
                 Err(error) if error.cause == Some(ErrorCause::LoginRefused) => error,
@@ -67,6 +68,7 @@ impl TokenLogin {
                 }
                 opened => return opened,
             };
+
             self.tokens.forget(&token);
             if token.received_at >= began {
                 return Err(RelaySendError { cause: Some(ErrorCause::FreshTokenRefused), ..refusal });
