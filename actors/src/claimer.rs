@@ -118,6 +118,7 @@ impl<Q: Queue> Actor for Claimer<Q> {
     async fn pre_start(&self, me: ActorRef<Self::Msg>, (): ()) -> Result<Self::State, ActorProcessingErr> {
         let me = ActorHandle::new(me, Arc::clone(&self.stats));
         me.send(ClaimerMsg::Poll);
+
         let ledger = Arc::clone(&self.calls.ledger);
         let inbox = me.clone();
         let ledger_watcher = AbortOnDropTask::spawn(async move {
@@ -128,6 +129,7 @@ impl<Q: Queue> Actor for Claimer<Q> {
                 inbox.send(ClaimerMsg::Wake);
             }
         });
+
         let max_claim = self.config.slots_per_sender.get().max(MIN_BATCH_LIMIT).min(self.config.batch.get());
         Ok(ClaimerState {
             me,
@@ -235,6 +237,7 @@ impl<Q: Queue> Claimer<Q> {
             self.queue.aborted(&self.channel.name, &newly_aborted);
             state.request_search(Search::Ahead);
         }
+
         let gathers_for = self.gather_outcomes(state);
         if state.write_backoff.remaining_delay().is_none() {
             self.release_unstarted_leases(state);
@@ -246,12 +249,14 @@ impl<Q: Queue> Claimer<Q> {
                 self.write_outcomes_instead_of_claim(state);
             }
         }
+
         let wait =
             [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), again_in, gathers_for]
                 .into_iter()
                 .flatten()
                 .min();
         state._retry = wait.map(|wait| state.me.send_after(wait, ClaimerMsg::Step));
+
         if state.draining && self.calls.is_drained() {
             let child = ChildId::Claimer(self.channel.name.clone());
             self.supervisor.send(SupervisorMsg::Drained { child, actor: state.me.actor().get_id() });
@@ -373,6 +378,7 @@ impl<Q: Queue> Claimer<Q> {
         if recorded.released > 0 {
             state.request_search(Search::Ahead);
         }
+
         let mut are_done = Vec::with_capacity(recorded.settled.len());
         for (ended, settled) in
             batch.ended_attempts().zip(recorded.settled.into_iter().chain(repeat(Settled::Unrecorded)))
@@ -384,6 +390,7 @@ impl<Q: Queue> Claimer<Q> {
                 state.request_search(Search::All);
             }
         }
+
         if are_done.contains(&false) {
             state.write_backoff.delay_next_call();
         }

@@ -195,6 +195,7 @@ impl EngineConfig {
                 return Err(ConfigError::Zero { setting });
             }
         }
+
         let Self { lease, send_timeout, recording_margin, queue_timeout, shutdown_deadline, .. } = *self;
         if send_timeout.saturating_add(recording_margin) >= lease {
             return Err(ConfigError::SendOutlivesLease { send_timeout, recording_margin, lease });
@@ -205,6 +206,7 @@ impl EngineConfig {
         if shutdown_deadline < send_timeout {
             return Err(ConfigError::ShutdownCutsSends { shutdown_deadline, send_timeout });
         }
+
         let Backoff { first, cap } = self.backoff;
         if first > cap { Err(ConfigError::BackoffStartsAboveCap { first, cap }) } else { Ok(()) }
     }

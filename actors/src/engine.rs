@@ -136,6 +136,7 @@ impl Engine {
         if let Some(warning) = crate::unwinding::warning() {
             tracing::warn!("{warning}");
         }
+
         let hints = PendingHints::new(policies.iter().map(|(policy, _)| &policy.name));
         let channels = channels
             .into_iter()
@@ -146,6 +147,7 @@ impl Engine {
                 calls: Arc::default(),
             })
             .collect();
+
         let outage_log = SharedOutageLog::default();
         let database = DatabaseHealth::new(&ChildId::Supervisor, &queue, &outage_log);
         let registry = ActorRegistry::default();
@@ -161,6 +163,7 @@ impl Engine {
             started: Instant::now(),
             outage_log,
         };
+
         let root = TreeHandle::start(supervisor, parent).await.map_err(StartError::Spawn)?;
         Ok(Self { root, registry, board, hints })
     }

@@ -208,6 +208,7 @@ impl HealthBoard {
                 since_progress: entry.stats.since_progress(),
             })
             .collect();
+
         let mut channels: Vec<ChannelHealth> = Vec::new();
         for actor in &actors {
             let Some(name) = actor.child.channel() else { continue };

@@ -155,6 +155,7 @@ impl ModelQueue {
                 Some(held) if defect == Some(Defect::TokenKept) => held,
                 _ => ClaimToken::from_uuid(self.next_id()),
             };
+
             // If the last lease ran out, the next one is longer.
             row.lapsed_leases = if row.token.is_some() { (row.lapsed_leases + 1).min(6) } else { 0 };
             let time = (lease * (1 << row.lapsed_leases)).min(MAX_LEASE_DURATION.max(lease));
@@ -163,6 +164,7 @@ impl ModelQueue {
             if defect == Some(Defect::LeaseByAnothersClock) {
                 row.due = self.began.elapsed() + time;
             }
+
             leases.push(Lease {
                 delivery: row.delivery.clone(),
                 token,
@@ -172,6 +174,7 @@ impl ModelQueue {
                 waited: now.saturating_sub(due),
             });
         }
+
         if !leases.is_empty() {
             store.journal_changes(now);
         }
@@ -217,6 +220,7 @@ impl Queue for ModelQueue {
     async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
         self.simulate_call("recording outcomes").await?;
         let (mut store, now) = self.lock_store_with_time();
+
         let mut recorded = Recorded::default();
         let defect = store.defect;
         for (index, outcome) in ended.iter().enumerate() {
@@ -229,6 +233,7 @@ impl Queue for ModelQueue {
                 recorded.settled.push(Settled::LeaseLost);
                 continue;
             };
+
             if let Some(effect) = &outcome.effect {
                 if effect.fails {
                     recorded.settled.push(Settled::EffectFailed);
@@ -240,6 +245,7 @@ impl Queue for ModelQueue {
                 recorded.settled.push(Settled::Recorded(Status::Succeeded));
                 continue;
             }
+
             row.token = None;
             let ends_at = row.status_since + channel.max_age;
             let verdict = match defect {
@@ -264,6 +270,7 @@ impl Queue for ModelQueue {
             if status != Status::Pending {
                 row.status_since = now;
             }
+
             let ends_its_turn = matches!(status, Status::Succeeded | Status::Cancelled);
             let ended_key = row.delivery.ordering_key.clone().filter(|_| ends_its_turn);
             recorded.settled.push(Settled::Recorded(status));
@@ -278,6 +285,7 @@ impl Queue for ModelQueue {
                 }
             }
         }
+
         store.journal_changes(now);
         Ok(recorded)
     }
@@ -325,6 +333,7 @@ impl Queue for ModelQueue {
     async fn clean_up(&self, retention: &Retention) -> Result<CleanedUp, QueueError> {
         self.simulate_call("cleaning up").await?;
         let (mut store, now) = self.lock_store_with_time();
+
         let before = store.rows.len();
         let mut abandoned = Vec::new();
         store.rows.retain(|_, row| {
@@ -341,6 +350,7 @@ impl Queue for ModelQueue {
         });
         let mut cleaned = CleanedUp { abandoned_keys: abandoned.len() as u64, ..CleanedUp::default() };
         cleaned.deleted = (before - store.rows.len()) as u64 - cleaned.abandoned_keys;
+
         for row in store.rows.values_mut().filter(|row| row.status == Status::Pending) {
             let key = row.delivery.ordering_key.clone().map(|key| (row.delivery.channel.clone(), key));
             if key.is_some_and(|key| abandoned.contains(&key)) {
@@ -348,6 +358,7 @@ impl Queue for ModelQueue {
                 cleaned.cancelled += 1;
             }
         }
+
         if cleaned != CleanedUp::default() {
             store.journal_changes(now);
         }

@@ -259,6 +259,7 @@ impl<Q: Queue> Supervisor<Q> {
         let queue = Arc::clone(&self.queue);
         let config = Arc::clone(&self.config);
         let stats = Arc::clone(stats);
+
         match child {
             ChildId::Claimer(name) => {
                 let configured = self.channel(name)?;
@@ -266,6 +267,7 @@ impl<Q: Queue> Supervisor<Q> {
                 let config = Arc::clone(&configured.config);
                 let hint_pending = self.hints.flag(name);
                 hint_pending.store(false, Ordering::Release);
+
                 let claimer = Claimer {
                     queue,
                     channel,
@@ -279,6 +281,7 @@ impl<Q: Queue> Supervisor<Q> {
                 let (actor, _) = Actor::spawn_linked(None, claimer, (), root).await.ok()?;
                 let cell = actor.get_cell();
                 let inbox = ActorHandle::new(actor, stats);
+
                 if state.shutdown.is_some() {
                     inbox.send(ClaimerMsg::Drain);
                 }
@@ -299,6 +302,7 @@ impl<Q: Queue> Supervisor<Q> {
                     config: Arc::clone(&channel.config),
                     stats: Arc::clone(&stats),
                 };
+
                 let claimer = state.claimers.get(name).cloned();
                 let (actor, _) = Actor::spawn_linked(None, sender, claimer, root).await.ok()?;
                 let cell = actor.get_cell();

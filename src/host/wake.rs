@@ -136,6 +136,7 @@ impl Waker {
                     Err(error) = self.listen_once(queue, &mut listener, channels, check_interval) => error,
                     () = server.wait_for_failover() => "the primary has moved".into(),
                 };
+
                 let was_listening = self.0.listening.swap(false, Ordering::Relaxed);
                 if was_listening || !has_warned {
                     tracing::warn!(
@@ -144,6 +145,7 @@ impl Waker {
                     );
                     has_warned = true;
                 }
+
                 if let Some(listener) = listener {
                     close_listener(listener, queue.pool()).await;
                 }
@@ -167,9 +169,11 @@ impl Waker {
         let listener = listener.insert(timeout(DATABASE_TIMEOUT, PgListener::connect_with(pool)).await??);
         listener.ignore_pool_close_event(true);
         timeout(DATABASE_TIMEOUT, listener.listen(NOTIFY_CHANNEL)).await??;
+
         let echo = format!("echo:{}", Uuid::new_v4());
         let mut awaits_echo = true;
         timeout(DATABASE_TIMEOUT, queue.notify(NOTIFY_CHANNEL, &echo, CallPriority::Upkeep)).await??;
+
         loop {
             let wait = if awaits_echo { DATABASE_TIMEOUT } else { check_interval };
             match timeout(wait, listener.try_recv()).await {

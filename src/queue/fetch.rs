@@ -88,6 +88,7 @@ pub(crate) async fn settle_and_list_failed(
     if results.is_empty() {
         return Ok(Vec::new());
     }
+
     let ids: Vec<Uuid> = results.iter().map(|(id, _)| id.as_uuid()).collect();
     let reasons: Vec<Option<String>> =
         results.iter().map(|(_, reason)| reason.map(|reason| reason.to_string())).collect();
@@ -112,6 +113,7 @@ pub(crate) async fn settle_and_list_failed(
     .bind(reasons)
     .fetch_all(connection)
     .await?;
+
     let ended = settled.iter().filter_map(|nth| results.get(usize::try_from(*nth).ok()?));
     let failed: Vec<_> = ended.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
     crate::telemetry::metrics::count_fetched(channel, settled.len() - failed.len(), failed.len());

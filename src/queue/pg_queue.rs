@@ -333,6 +333,7 @@ impl Queue for PgQueue {
         // If the count fails or is dropped at its deadline, the gauges lose their numbers instead of showing old ones.
         let no_numbers = crate::telemetry::metrics::PendingGaugesGuard::new(channels);
         let no_problems = crate::telemetry::metrics::ProblemGaugesGuard;
+
         let counting = async {
             let mut guard = self.acquire_for_upkeep("counting").await?;
             let connection = guard.get()?;
@@ -345,6 +346,7 @@ impl Queue for PgQueue {
                     }
                     refreshed => refreshed?,
                 }
+
                 let counts = inspect::pending::count_pending(&mut *connection, channels).await?;
                 match self.unregistered.refresh(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
@@ -356,12 +358,14 @@ impl Queue for PgQueue {
                     }
                     refreshed => refreshed?,
                 }
+
                 self.flush_activity(&mut *connection).await;
                 Ok(counts)
             };
             let result = result.await;
             guard.finish(result)
         };
+
         let counts = self.meters.time_call(DatabaseCall::Count, counting).await?;
         no_numbers.publish(&counts);
         Ok(counts)

@@ -50,6 +50,7 @@ impl ProblemWatch {
         let snapshot = QueueSnapshot::take(connection, None, None).await?;
         let found = snapshot.problems();
         let now = snapshot.context.now;
+
         let mut gauges = ProblemGauges::default();
         for channel in channels.iter().map(ChannelName::as_str).chain(snapshot.verdicts.keys().map(String::as_str)) {
             let verdict = snapshot.verdicts.get(channel);
@@ -63,6 +64,7 @@ impl ProblemWatch {
                 health == Some(DeliveryHealth::Degraded) && misses_many,
             );
         }
+
         for Problem { channel, state, error, deliveries, blocked, since, .. } in &found {
             // A disagreement has no deliveries, and counts once.
             let deliveries = u64::from(*state == ProblemState::Disagreeing).max(*deliveries);
@@ -72,9 +74,11 @@ impl ProblemWatch {
         for problem in found.iter().filter(|problem| problem.obsolete > 0) {
             gauges.add_obsolete(&problem.channel, problem.error.as_deref().unwrap_or_default(), problem.obsolete);
         }
+
         gauges.publish();
         std::mem::forget(otherwise);
         self.log_changes(&found, now);
+
         let for_logins = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| snapshot.verdicts.get(*channel));
         let worst = for_logins.map(|verdict| verdict.health.severity_for_logins()).min();
         // This process is a replica. So an empty list means that the database has refused even its first heartbeat.
@@ -90,6 +94,7 @@ impl ProblemWatch {
             .filter(|problem| problem.state == ProblemState::Retrying && now - problem.since >= LOG_DELAY)
             .map(|problem| ((problem.channel.clone(), problem.owner.clone()), problem))
             .collect();
+
         let mut log = self.log.locked();
         let LoggedProblems { logged, recovered_at } = &mut *log;
         recovered_at.retain(|_, at| now - *at < FLAKY_WINDOW);
@@ -103,6 +108,7 @@ impl ProblemWatch {
             }
             may_be_bad
         });
+
         for (receiver, Problem { channel, owner, cause, deliveries, since, .. }) in bad {
             let is_flaky = recovered_at.contains_key(&receiver) && now - *since < FLAKY_LOG_DELAY;
             if !is_flaky && !logged.contains_key(&receiver) {

@@ -31,6 +31,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
             format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
         }));
     }
+
     format!(
         include_str!("script.sql"),
         release = env!("CARGO_PKG_VERSION"),

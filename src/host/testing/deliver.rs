@@ -116,6 +116,7 @@ async fn drain_queue(
             while leases.is_empty() && queue.next_look(&policy.name) == Some(Duration::ZERO) {
                 leases = queue.claim(&policy.name, CLAIM_BATCH_SIZE, LEASE_DURATION, Search::Ahead).await?;
             }
+
             let ended: Vec<Ended<Effect>> =
                 leases.iter().map(|lease| simulate_attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
             if !ended.is_empty() {
@@ -126,6 +127,7 @@ async fn drain_queue(
             moves = 0;
             continue;
         }
+
         // If nothing is claimed although the clock was moved, an operator holds the rest.
         let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
         match time_until_next_due(pool, &names).await?.filter(|_| moves < MAX_CLOCK_ADVANCES) {

@@ -199,12 +199,14 @@ impl AttemptError {
         let peer = Party::peer_of(channel);
         let code = self.error.parse::<u16>().ok();
         let is_mail = peer == Party::Relay;
+
         // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
         let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(match code.filter(|_| is_mail) {
             Some(530 | 534 | 535) => Some(ErrorCause::LoginRefused),
             Some(421) => Some(ErrorCause::SessionRefused),
             _ => None,
         });
+
         let for_mail = cause.filter(|_| is_mail).map(ErrorCause::message_for_mail);
         let row = KindRow::find(&self.error);
         let party_of_kind = match row.map(|row| row.at_fault) {
@@ -233,6 +235,7 @@ impl AttemptError {
                 (meaning.unwrap_or(&self.error), party_of_kind)
             }
         };
+
         let text = text.replace("the relay", "the mail relay").replace("the receiver", peer_noun(channel));
         let (clause, advice) = split_advice(&text);
         let clause = match code {

@@ -367,6 +367,7 @@ impl Finding {
             outcomes.deferred += self.current_delivery_count();
             return;
         }
+
         let is_deferred = severity == Severity::Notice && self.group.has_fault;
         let missing_before = outcomes.missing;
         if self.is_bounce() {
@@ -388,6 +389,7 @@ impl Finding {
         if outcomes.missing > missing_before {
             outcomes.missing_accounts.extend(self.group.account.clone());
         }
+
         outcomes.has_warning |= severity == Severity::Warning && self.is_still_relevant(now);
         outcomes.is_stopped |= severity == Severity::Critical;
     }

@@ -210,6 +210,7 @@ impl Finding {
             DeliveryState::Failed => DeliverySituation::Failed(fault),
             DeliveryState::Pending => classify_pending(&group, &restrictions, stoppage),
         };
+
         let mut diagnosis = situation.diagnose(&group.channel);
         if diagnosis.remedy == Some(Remedy::Retry) {
             if let Some(obsolete) = group.obsolete_reason() {

@@ -65,6 +65,7 @@ fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError
         if digits.is_empty() {
             return Err(ParseDurationError::Malformed);
         }
+
         // The text has only digits, so parsing fails only if the number is too large.
         let number = digits.parse::<u64>().map_err(|_| ParseDurationError::TooLong)?;
         let unit = unit.trim();
@@ -85,6 +86,7 @@ fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError
             "" if after.is_empty() => return Err(ParseDurationError::NoUnit(digits.to_owned())),
             _ => return Err(ParseDurationError::Malformed),
         };
+
         parts.push(NumberWithUnit { number, unit, unit_millis });
         rest = after;
     }

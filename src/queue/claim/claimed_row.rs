@@ -24,6 +24,7 @@ pub(in crate::queue) fn read_claimed_delivery(
         payload: row.try_get(first + 6)?,
         traceparent: row.try_get::<Option<&str>, _>(first + 7)?.and_then(|text| text.parse().ok()),
     };
+
     let attempt = to_unsigned(row.try_get(first + 8)?);
     let attempts_at_retry = to_unsigned(row.try_get(first + 9)?);
     let facts = ClaimedRowFacts {
@@ -34,6 +35,7 @@ pub(in crate::queue) fn read_claimed_delivery(
         expires_at: row.try_get(first + 14)?,
         ..ClaimedRowFacts::default()
     };
+
     // The age starts over when a hold ends, so the delivery may have been ready for longer than that.
     let waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(facts.age);
     let lease = Lease {

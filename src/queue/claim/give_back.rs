@@ -135,6 +135,7 @@ impl PgQueue {
         if owed.items.is_empty() {
             return Ok(());
         }
+
         let leases: Vec<(Uuid, Uuid)> = sqlx::query_as(
             "select first.id, first.claim_token
                from (select d.id, d.claim_token
@@ -149,6 +150,7 @@ impl PgQueue {
         .bind(MARK_SCAN_LIMIT)
         .fetch_all(&mut *connection)
         .await?;
+
         let lease = |(id, token)| (DeliveryId::from_uuid(id), ClaimToken::from_uuid(token));
         let leases = Vec::from_iter(leases.into_iter().map(lease));
         self.give_back_on_connection(connection, channel, &leases).await?;
@@ -208,6 +210,7 @@ impl PgQueue {
         .bind(tokens)
         .fetch_all(connection)
         .await?;
+
         if let Some(first) = positions.into_iter().min() {
             self.rewind_cursors(channel, Some(first));
             self.requeued_channels().notify_replicas(channel);

@@ -98,6 +98,7 @@ impl StandbyConfirmer {
             }
             state.requests
         };
+
         let covered = last.wait_for(|commit| commit.last_request >= request);
         match timeout(self.confirm_timeout(), covered).await {
             Ok(Ok(commit)) if commit.server_started_at == Some(server) => Ok(()),

@@ -146,6 +146,7 @@ async fn close_after_abandoned_call(
             }
         }
     };
+
     let ended = async {
         tokio::select! {
             _ = inner.connection().ping() => {}
@@ -155,6 +156,7 @@ async fn close_after_abandoned_call(
     if timeout(ABANDONED_CALL_TIMEOUT, ended).await.is_err() {
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
+
     if let AcquiredConnection::FromHostPool(connection) = &mut inner {
         connection.close_on_drop();
     }

@@ -129,6 +129,7 @@ impl Pool {
         let acquiring = async {
             let permits = self.admission.admit(channel_permit, purpose.priority, deadline).await;
             was_admitted = true;
+
             if self.uses_hosts_pool {
                 let mut connection = acquire(self).await?;
                 let backend = BackendId::from_connection(&mut connection).await?;
@@ -140,6 +141,7 @@ impl Pool {
                     self,
                 ));
             }
+
             let session = self.acquire_prepared_session(purpose).await?;
             let backend = session.backend;
             Ok::<_, sqlx::Error>(ConnectionGuard::new(
@@ -150,11 +152,13 @@ impl Pool {
                 self,
             ))
         };
+
         // Boxed, because every attempt would carry its state.
         let acquired = timeout(deadline, Box::pin(acquiring)).await;
         if !was_admitted {
             crate::telemetry::metrics::count_database_error(&sqlx::Error::PoolTimedOut);
         }
+
         match acquired {
             Ok(Ok(guard)) => Ok(guard),
             Ok(Err(error)) => Err(queue_error(purpose.during, error)),

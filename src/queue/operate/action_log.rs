@@ -63,6 +63,7 @@ impl BatchedAction {
             payload.extend(self.fields.clone());
             payload.insert("act".to_owned(), json!(first));
         }
+
         // The last eight hexadecimal digits of an id are the batch's number.
         let insert = sqlx::query(
             "with latest as (

@@ -50,6 +50,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
         return Err(OperateError::NotAllowed { id, status, ordered, wish: "sent now" });
     }
     refresh_destinations(&mut transaction, &[id.as_uuid()], by).await?;
+
     // A customer can ask for this too, so the lane keeps its failures: a receiver that fails every attempt gets only
     // this delivery.
     let end_owners_wait = sqlx::query(
@@ -65,6 +66,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
                    for no key update)",
     );
     let mut changed = end_owners_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
+
     let end_own_wait = sqlx::query(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
@@ -83,6 +85,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
     });
     changed += end_own_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
     changed += u64::from(make_next_probe(&mut transaction, id).await?);
+
     if changed > 0 {
         log_delivery_action(&mut transaction, "delivery_made_due", id, by).await?;
     }
@@ -133,6 +136,7 @@ pub(in crate::queue) async fn bring_retries_forward(
     if ids.is_empty() {
         return Ok(EndedOutages::new());
     }
+
     let statement = sqlx::query(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until, d.earliest_retry_at) as at
@@ -150,6 +154,7 @@ pub(in crate::queue) async fn bring_retries_forward(
       returning d.id"
     });
     let moved = statement.bind(&ids).execute(connection).await?.rows_affected();
+
     // If none has moved, another session has locked them, and the search would find the same again.
     let may_have_more = ids.len() as i64 == BATCH_SIZE && moved > 0;
     Ok(if may_have_more { outages.clone() } else { EndedOutages::new() })
@@ -296,6 +301,7 @@ async fn make_batch_due(
         Waiting::Retries(error) => (true, error),
     };
     let error = error.map(|error| error.to_string());
+
     let mut transaction = Connection::begin(connection).await?;
     // Due deliveries would go on waiting for their lanes, so those waits end too. A paused lane also forgets its
     // failures.
@@ -327,6 +333,7 @@ async fn make_batch_due(
     .execute(&mut *transaction)
     .await?
     .rows_affected();
+
     let ids: Vec<Uuid> = sqlx::query_scalar(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
@@ -360,6 +367,7 @@ async fn make_batch_due(
     if url == DestinationChoice::Current {
         refresh_destinations(&mut transaction, &ids, by).await?;
     }
+
     let made_due = ids.len() as u64;
     if made_due + waits_ended > 0 {
         let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });

@@ -216,6 +216,7 @@ impl BulkPlanner {
             left_out: remarks(&self.exclusion_rules),
             log_entry: BatchedAction::new(),
         };
+
         let marks: String = self
             .rules_with_bits()
             .map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition))
@@ -230,6 +231,7 @@ impl BulkPlanner {
                 let (ids, mut marked, last) =
                     query.find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks, step).await?;
                 after = last.zip(ids.last().copied());
+
                 let mut checked = ids.len();
                 for rule in self.rules_with_bits().take(self.exclusion_rules.len()) {
                     checked = self.confirm_rule_matches(connection, rule, &ids[..checked], &mut marked, began).await?;
@@ -237,6 +239,7 @@ impl BulkPlanner {
                 for (id, marks) in ids[..checked].iter().zip(marked) {
                     planned_marks.extend(plan.add_match(channel, status, *id, marks).then_some(marks));
                 }
+
                 plan.more |= checked < ids.len();
                 if ids.len() < step as usize {
                     break;
@@ -245,6 +248,7 @@ impl BulkPlanner {
                 step = (step * 8).min(MAX_STEP_ROWS);
             }
         }
+
         // Warnings get only the time that is left, so that they never shorten a plan.
         let planned: Vec<Uuid> = plan.ids.iter().map(|id| id.as_uuid()).collect();
         for (warning, (rule, bit)) in
@@ -254,6 +258,7 @@ impl BulkPlanner {
                 self.confirm_rule_matches(connection, (rule, bit), &planned, &mut planned_marks, began).await?;
             warning.count = planned_marks[..checked].iter().filter(|marks| *marks & bit != 0).count();
         }
+
         plan.warnings.retain(|remark| remark.count > 0);
         plan.left_out.retain(|remark| remark.count > 0);
         Ok(plan)

@@ -94,6 +94,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     let about: Option<(String, String, Option<String>)> =
         sqlx::query_as(about).bind(kept.as_uuid()).fetch_optional(&mut *connection).await?;
     let Some((channel, owner, Some(subject))) = about else { return Ok(Deleted { deleted: 0, back_to: None }) };
+
     let deleted: Vec<(Uuid, Option<String>, Option<i64>)> = sqlx::query_as(
         "with settled as materialized (
              select d.id
@@ -129,6 +130,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
+
     let ordered: Vec<(&str, i64)> =
         deleted.iter().filter_map(|(_, key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
     delete_finished_keys(&mut *connection, &channel, &ordered).await?;
@@ -137,6 +139,7 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
         &deleted.iter().map(|(event, ..)| *event).collect::<Vec<_>>(),
     )
     .await?;
+
     let back_to = read_scan_cutoff(connection, &[channel], &[Status::Succeeded]).await?;
     Ok(Deleted { deleted: deleted.len() as u64, back_to })
 }

@@ -36,6 +36,7 @@ pub(crate) async fn redirect(
     .execute(&mut *connection)
     .await?
     .rows_affected();
+
     if count > 0 {
         log_redirect(connection, channel.as_str(), owner, count, by).await?;
     }
@@ -53,6 +54,7 @@ pub(crate) async fn refresh_destinations(
     if ids.is_empty() {
         return Ok(());
     }
+
     let moved: Vec<(String, String, i64)> = sqlx::query_as(
         "with named as materialized (
              select d.id, d.channel, d.ordering_key
@@ -83,6 +85,7 @@ pub(crate) async fn refresh_destinations(
     .persistent(false)
     .fetch_all(&mut *transaction)
     .await?;
+
     for (channel, owner, count) in moved {
         log_redirect(&mut *transaction, &channel, &owner, count.unsigned_abs(), by).await?;
     }

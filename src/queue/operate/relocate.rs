@@ -109,6 +109,7 @@ async fn move_next_batch(
         now.moved += moved;
         now.unordered_done = moved < BATCH_SIZE.unsigned_abs();
     }
+
     if now.moved > so_far.moved {
         let count = now.moved - so_far.moved;
         let payload = json!({ "from": from.as_str(), "to": to.as_str(), "count": count });
@@ -183,11 +184,13 @@ async fn move_keys(
         return Ok(());
     };
     so_far.last_key.clone_from(last);
+
     let mut members: BTreeMap<String, Vec<LockedDelivery>> = BTreeMap::new();
     let locked = lock_keys(&mut *connection, from, &next).await?;
     for member in lock_deliveries(&mut *connection, from, &locked).await? {
         members.entry(member.ordering_key.clone()).or_default().push(member);
     }
+
     // Too few are found if another session has locked one, or if one has ended but its key is not unblocked yet.
     let whole = |key: &LockedKey| {
         let found = members.get(&key.ordering_key).map(Vec::as_slice).unwrap_or_default();
@@ -195,6 +198,7 @@ async fn move_keys(
             && found.iter().all(|member| !member.under_way && so_far.can_move(member.id))
     };
     let free: Vec<String> = locked.into_iter().filter(whole).map(|key| key.ordering_key).collect();
+
     let mut moves = KeyMoves::default();
     for target in lock_or_create_keys(&mut *connection, to, &free).await? {
         let moving = members.remove(&target.ordering_key).unwrap_or_default();
@@ -203,6 +207,7 @@ async fn move_keys(
             moves.add(&target, &moving);
         }
     }
+
     so_far.moved += moves.ids.len() as u64;
     so_far.keys_left += (next.len() - moves.keys.len()) as u64;
     moves.apply(connection, from, to).await
@@ -328,6 +333,7 @@ impl KeyMoves {
         .persistent(false)
         .execute(&mut *connection)
         .await?;
+
         sqlx::query(
             "update postrider.deliveries d
                 set channel = $1, ordinal = m.ordinal, claimable = m.head, parked = false, claim_token = null,
@@ -345,6 +351,7 @@ impl KeyMoves {
         .persistent(false)
         .execute(&mut *connection)
         .await?;
+
         sqlx::query(
             "with empty as (
                  update postrider.delivery_orderings

@@ -79,6 +79,7 @@ impl Plan {
         .bind(MAX_STORED_DELIVERIES)
         .execute(&mut *connection)
         .await?;
+
         let id = Uuid::new_v4();
         let mut ids = Vec::with_capacity(self.ids.len() * ID_BYTES);
         self.ids.iter().for_each(|id| ids.extend_from_slice(id.as_uuid().as_bytes()));
@@ -158,6 +159,7 @@ impl StoredPlan {
             (Some((at, ids, action)), Some(plan)) => (at, ids, action, plan),
             (_, plan) => return transaction.commit().await.map(|()| plan),
         };
+
         let ids = ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
         // The plan of an earlier release has no action, so each of its batches is an entry in the history.
@@ -166,6 +168,7 @@ impl StoredPlan {
             .map_or_else(|| by.clone(), |action| by.with_action(action));
         plan.result = plan.result.after_batch(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
         plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };
+
         sqlx::query(
             "update postrider.operator_plans
                 set state = $2, seen = $3, done = $4, under_way = $5, touched_at = pg_catalog.statement_timestamp(),

@@ -59,6 +59,7 @@ pub(in crate::queue) async fn abandon_failed_keys(
         transaction.rollback().await?;
         return Ok(AbandonSummary::default());
     }
+
     sqlx::query(SET_STATEMENT_TIMEOUT_SQL).execute(&mut *transaction).await?;
     let keys: Vec<&str> = failures.iter().map(|(_, key, _)| key.as_str()).collect();
     let free: Vec<(String, i64)> = sqlx::query_as(
@@ -75,6 +76,7 @@ pub(in crate::queue) async fn abandon_failed_keys(
     let contended = find_contended_keys(&mut transaction, channel, &locked).await?;
     locked.retain(|key| !contended.contains(key));
     let ids: Vec<Uuid> = failures.iter().filter(|(_, key, _)| locked.contains(key)).map(|(id, ..)| *id).collect();
+
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
     let behind = select_ids(
         "select d.id from postrider.deliveries d where d.channel = $1 and d.ordering_key = any ($2) and d.status = 'pending'",
@@ -82,6 +84,7 @@ pub(in crate::queue) async fn abandon_failed_keys(
     let behind = behind.bind(channel).bind(&locked).fetch_all(&mut *transaction).await?;
     // Nothing is left to unblock.
     let cancelled = cancel_without_unblocking(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
+
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
     let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
     sqlx::query(concat!(
@@ -96,6 +99,7 @@ pub(in crate::queue) async fn abandon_failed_keys(
     .execute(&mut *transaction)
     .await?;
     transaction.commit().await?;
+
     // The next pass finds out whether more is left in this channel or in another.
     let has_more = !locked.is_empty();
     Ok(AbandonSummary {

@@ -73,6 +73,7 @@ async fn apply_postponed_ends(
     .bind(names)
     .fetch_all(&mut *transaction)
     .await?;
+
     unblock(transaction, &ended).await?;
     Ok(ended.into_iter().map(|delivery| (delivery.channel, delivery.ordering_key)).collect())
 }
@@ -91,11 +92,13 @@ pub(in crate::queue) async fn complete_contended_keys(connection: &mut PgConnect
     )
     .fetch_all(&mut *connection)
     .await?;
+
     let mut busy = Vec::new();
     for key in keys {
         if busy.contains(&key) {
             continue;
         }
+
         let mut transaction = connection.begin_with("begin; set local lock_timeout = '500ms'").await?;
         let lock = "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
         match sqlx::query(lock).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {

@@ -44,6 +44,7 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
     })
     .fetch_all(&mut *connection)
     .await?;
+
     for key in &wrong {
         let mut transaction = connection.begin_with(BEGIN_WITH_LOCK_TIMEOUT_SQL).await?;
         // The count is a statement of its own, so that it sees what was committed before the key was locked.
@@ -57,6 +58,7 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
         ] {
             sqlx::query(statement).bind(&key.0).bind(&key.1).execute(&mut *transaction).await?;
         }
+
         make_heads_claimable(&mut transaction, std::slice::from_ref(key), true).await?;
         log_action(&mut transaction, "key_repaired", &json!({ "channel": key.0, "by": by.name() })).await?;
         transaction.commit().await?;

@@ -46,6 +46,7 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     else {
         return Ok(0);
     };
+
     let older = select_ids(
         "select d.id from postrider.deliveries d
           where d.channel = $2 and d.owner = $3 and d.subject = $4 and d.id <> $1
@@ -58,6 +59,7 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
     );
     let older = older.bind(newer.as_uuid()).bind(channel).bind(owner).bind(subject);
     let older = older.bind(ordering_key).bind(ordinal).bind(created_at);
+
     let cancelled =
         cancel_and_unblock(&mut transaction, older, Some(Reason::Superseded), SuccessorAges::Continue).await?;
     transaction.commit().await?;

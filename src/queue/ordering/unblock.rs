@@ -45,6 +45,7 @@ pub(in crate::queue) async fn unblock(
     if ended.is_empty() {
         return Ok(UnblockCounts::default());
     }
+
     let channels: Vec<&str> = ended.iter().map(|delivery| delivery.channel.as_str()).collect();
     let keys: Vec<&str> = ended.iter().map(|delivery| delivery.ordering_key.as_str()).collect();
     let held_until: Vec<Option<DateTime<Utc>>> = ended.iter().map(|delivery| delivery.held_until).collect();
@@ -81,6 +82,7 @@ pub(in crate::queue) async fn unblock(
     .bind(&restart)
     .fetch_all(&mut *connection)
     .await?;
+
     let distinct: std::collections::HashSet<_> =
         ended.iter().map(|delivery| (&delivery.channel, &delivery.ordering_key)).collect();
     let postponed = distinct.len() - free.len();
@@ -115,6 +117,7 @@ pub(super) async fn make_heads_claimable(
     if keys.is_empty() {
         return Ok(UnblockCounts::default());
     }
+
     let (channels, names) = unzip_keys(keys);
     let statement = concat!(
         "with heads as materialized (
@@ -159,6 +162,7 @@ pub(super) async fn make_heads_claimable(
                from taken
               where o.channel = taken.channel and o.ordering_key = taken.ordering_key)
          select (select pg_catalog.count(*) from made), (select pg_catalog.count(*) from taken)");
+
     let (claimable, postponed): (i64, i64) =
         statement::query_as(statement).bind(channels).bind(names).bind(has_locked).fetch_one(connection).await?;
     let number = |count: i64| usize::try_from(count).unwrap_or_default();

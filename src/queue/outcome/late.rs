@@ -39,6 +39,7 @@ async fn append_to_history(
 ) -> Result<(), QueueError> {
     let (ids, outcome_names, errors, took, codes) = outcome_columns(late);
     let (relays, provider_message_ids) = receipt_columns(late);
+
     let mut guard = queue.acquire_for_channel(channel, usage, PlanCacheMode::Custom).await?;
     let written = sqlx::query(concat! {
         "update postrider.deliveries d

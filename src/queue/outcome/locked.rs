@@ -152,6 +152,7 @@ impl PgQueue {
                 }
                 Ok::<_, sqlx::Error>(())
             };
+
             // Each statement ends within the queue's timeout, unless the server has vanished.
             let deadline = self.pool.call_timeout().saturating_mul(2);
             let result = timeout(deadline, result)
@@ -160,6 +161,7 @@ impl PgQueue {
             if let Err(error) = result {
                 return guard.finish(Err(error));
             }
+
             sleep(RETRY_INTERVAL).await;
             match self.locked_outcomes.pending_groups() {
                 Some(left) => groups = left,

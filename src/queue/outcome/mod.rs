@@ -53,10 +53,12 @@ pub(in crate::queue) async fn store_outcomes(
     let OutcomeContext { queue, channel, usage, .. } = context;
     let began = Instant::now();
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
+
     let mut plain: Vec<usize> =
         (0..ended.len()).filter(|index| transactional_effect(&ended[*index]).is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
+
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
     // An owner is paused or held only after the outcomes are written, which is too late for successors.
     let state = queue.channel_state(&channel.name);
@@ -66,10 +68,12 @@ pub(in crate::queue) async fn store_outcomes(
     let successors =
         store_group_or_each(OutcomeContext { handover_lease: lease, ..context }, ended, &plain, &mut recorded).await?;
     store_outcomes_with_effects(context, ended, began, &mut recorded).await?;
+
     queue.meters.for_channel(&channel.name).observe_outcomes(ended, &recorded.settled);
     if ended.iter().any(|outcome| matches!(outcome.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
         queue.requeued_channels().notify_replicas(&channel.name);
     }
+
     let noting = async {
         apply_receiver_signals(context, ended, &recorded.settled).await;
         store_late_outcomes(queue, &channel.name, usage, ended, &recorded.settled).await;
@@ -77,6 +81,7 @@ pub(in crate::queue) async fn store_outcomes(
     };
     // The caller must learn of the stored outcomes before its deadline.
     let _ = timeout_at(began + queue.pool.call_timeout() * 9 / 10, noting).await;
+
     let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
     let leases = state.with_scheduler(|scheduler, now| {
         scheduler.end_attempts(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
@@ -102,6 +107,7 @@ async fn store_outcomes_with_effects(
             .map(|(index, _)| index)
             .collect();
         let outcomes: Vec<_> = group.iter().map(|index| &ended[*index]).collect();
+
         let writing = retry_on_deadlock(|| async {
             let mut guard = queue.acquire_for_channel(&channel.name, usage, PlanCacheMode::Custom).await?;
             let result = store_with_effect(queue, guard.get()?, channel, &outcomes, effect).await;
@@ -114,6 +120,7 @@ async fn store_outcomes_with_effects(
         } else {
             break;
         };
+
         recorded.released += released;
         for (index, settled) in group.into_iter().zip(settled) {
             if settled == Settled::Unrecorded {
@@ -121,6 +128,7 @@ async fn store_outcomes_with_effects(
             }
             recorded.settled[index] = settled;
         }
+
         if began.elapsed() > queue.pool.call_timeout() / 2 {
             break;
         }
@@ -213,6 +221,7 @@ async fn store_without_effects(
         }
         written => written?,
     };
+
     for index in group {
         let settled = written.result_for(&ended[*index]);
         if settled == Settled::Unrecorded {
@@ -291,6 +300,7 @@ pub(in crate::queue) async fn store_with_effect(
     let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { EXTEND_IDLE_TIMEOUT_SQL };
     let begin = format!("begin; set local lock_timeout = '100ms'; {limits}");
     let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
+
     // The key goes on only after the effect, because hosts that record to it wait for its row.
     let written = match write_outcomes(&mut transaction, channel, outcomes, queue, None).await {
         Err(error) if is_lock_timeout(&error) => {
@@ -304,6 +314,7 @@ pub(in crate::queue) async fn store_with_effect(
         transaction.rollback().await?;
         return Ok((settled, 0));
     }
+
     let applied = async {
         if effect.is_built_in {
             effect.apply(&mut transaction).await?;
@@ -323,6 +334,7 @@ pub(in crate::queue) async fn store_with_effect(
             Err(failed)
         }
     };
+
     match committed {
         Ok(released) => {
             flag_postponed_keys(queue, channel, released);

@@ -98,6 +98,7 @@ pub(super) async fn write_outcomes(
             min_delays.push(scheduler.min_retry_delay(outcome).map(|delay| interval(delay.min(wait))));
         }
     });
+
     let handover = handover.filter(|_| outcomes.iter().any(|outcome| outcome.ordered));
     let statement = sqlx::query(if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") })
         .bind(ids)
@@ -118,6 +119,7 @@ pub(super) async fn write_outcomes(
         }
         None => statement,
     };
+
     let mut written = WriteResult::default();
     for row in &statement.fetch_all(connection).await? {
         let (token, status, key, retried): (Uuid, &str, Option<&str>, bool) = FromRow::from_row(row)?;

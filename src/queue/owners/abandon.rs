@@ -40,6 +40,7 @@ pub(in crate::queue) async fn abandon_backlogs(
     if owners.is_empty() {
         return Ok((0, false));
     }
+
     // `is true` keeps the planner from the index by owner, which would read each whole backlog to find nothing.
     let oldest = select_ids(
         "select d.id from postrider.deliveries d
@@ -54,6 +55,7 @@ pub(in crate::queue) async fn abandon_backlogs(
             for no key update of d skip locked",
     );
     let oldest = oldest.bind(channel).bind(owners).bind(interval(age)).bind(limit);
+
     let mut transaction = connection.begin().await?;
     let cancelled = cancel_and_unblock(&mut transaction, oldest, Some(Reason::Abandoned), SuccessorAges::Continue)
         .await?

@@ -97,6 +97,7 @@ pub async fn count_by_owner(
     .persistent(false)
     .fetch_all(connection)
     .await?;
+
     rows.into_iter()
         .map(|(owner, status, deliveries, subjects, capped)| {
             let status = status.parse().map_err(sqlx::Error::decode)?;

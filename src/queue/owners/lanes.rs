@@ -25,6 +25,7 @@ pub(in crate::queue) async fn lock_and_read(
     if !sqlx::query_scalar::<_, bool>(lock).bind(channel.as_str()).fetch_one(&mut *transaction).await? {
         return Ok(Vec::new());
     }
+
     let lanes = sqlx::query(concat!(
         "select o.owner, case when h.is_probed then 'probed' when not h.is_probed then 'held' else coalesce(l.state, 'free') end as state,
                 coalesce(date_part('epoch', l.turn_at - statement_timestamp()) * 1000000, 0)::bigint as until_turn,

@@ -92,6 +92,7 @@ pub(in crate::queue) async fn sweep_owners(
         .bind(max_body_bytes)
         .fetch_all(connection)
         .await?;
+
     let last = visited.get(SEARCH_LIMIT - 1).map(|(owner, ..)| owner.clone());
     let due = |(owner, first_ready_at, is_paced): (_, _, Option<bool>)| {
         Some(DueOwner { owner, first_ready_at, last_recorded_at: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })

@@ -30,6 +30,7 @@ pub(in crate::queue) async fn apply_to_lanes(
         signals.change == Some(PauseChange::Recover) || !locked.iter().any(|locked| locked == *owner)
     };
     let signals = || signals.iter().filter(is_applied);
+
     let is_healthy = |signals: &SignalSummary| {
         signals.change == Some(PauseChange::Recover) || (hold_after.is_some() && signals.has_responded)
     };
@@ -37,12 +38,14 @@ pub(in crate::queue) async fn apply_to_lanes(
     if !answered.is_empty() {
         reset_failures(&mut *connection, channel, &answered).await?;
     }
+
     // After the recoveries, which end any wait.
     let (asking, waits): (Vec<&str>, Vec<Duration>) =
         signals().filter_map(|(owner, signals)| Some((*owner, signals.retry_after?))).unzip();
     if !asking.is_empty() {
         apply_retry_after(&mut *connection, policy, &asking, waits).await?;
     }
+
     let failing = signals().filter(|(_, signals)| signals.failures > 0);
     let (owners, failures): (Vec<&str>, Vec<i64>) =
         failing.map(|(owner, signals)| (*owner, i64::from(signals.failures))).unzip();
@@ -50,11 +53,13 @@ pub(in crate::queue) async fn apply_to_lanes(
     if let Some(hold_after) = counts_to {
         add_failures_and_hold(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
+
     let down: Vec<&str> =
         signals().filter(|(_, signals)| signals.change == Some(PauseChange::Pause)).map(|(owner, _)| *owner).collect();
     if !down.is_empty() {
         pause_owners(connection, channel, &down).await?;
     }
+
     Ok(!asking.is_empty() || counts_to.is_some() || !down.is_empty())
 }
 
@@ -86,6 +91,7 @@ async fn apply_retry_after(
     .bind(interval(policy.max_age))
     .fetch_all(&mut *connection)
     .await?;
+
     let waits = retry_after
         .into_iter()
         .zip(times_left)

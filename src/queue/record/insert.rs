@@ -61,6 +61,7 @@ pub(crate) async fn insert(
             (delivery.dedup_key.is_some(), channel.as_str(), &delivery.ordering_key, &delivery.dedup_key)
         });
     }
+
     let mut calls = order.chunks(BATCH_SIZE);
     // An event is recorded without deliveries too.
     for call in [calls.next().unwrap_or_default()].into_iter().chain(calls) {
@@ -68,6 +69,7 @@ pub(crate) async fn insert(
             call.iter().map(|nth| delivery_fields(inserted[*nth].id, &deliveries[*nth])).collect::<Result<Vec<_>, _>>();
         let fields =
             fields.and_then(|all| serde_json::to_string(&all)).map_err(|error| sqlx::Error::Encode(error.into()))?;
+
         let ids: Vec<Uuid> = statement::query_scalar(
             "with event as (
                  insert into postrider.events (id, kind, payload) select $1, $2, $3::jsonb where $2 is not null)
@@ -80,6 +82,7 @@ pub(crate) async fn insert(
         .bind(fields)
         .fetch_one(&mut *connection)
         .await?;
+
         for (nth, id) in call.iter().zip(ids.into_iter().map(DeliveryId::from_uuid)) {
             inserted[*nth] = InsertedDelivery { id, is_new: id == inserted[*nth].id };
         }

@@ -77,10 +77,12 @@ impl Membership {
         };
         self.is_registered.store(true, Ordering::Relaxed);
         let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
+
         // A restore or a failover that has lost this process's row may have lost its channels too.
         if self.started_at.locked().replace(own.started_at).is_some_and(|before| before != own.started_at) {
             self.is_declared.store(false, Ordering::Relaxed);
         }
+
         *self.sent_by_host.locked() =
             self.services.keys().filter(|channel| replicas.is_served_by_host(channel)).cloned().collect();
         *self.other_senders.locked() =
@@ -94,6 +96,7 @@ impl Membership {
                 left.insert(channel.clone(), why);
             }
         }
+
         let mut before = self.left_to_others.locked();
         for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
             tracing::warn!(%channel, "this process leaves the channel to others: {why}");
@@ -113,6 +116,7 @@ impl Membership {
             served.push(channel.as_str());
             tables.push(service.has_directory.then(|| DirectoryTables::new(!service.reads_host_tables).as_str()));
         }
+
         let mut transaction = connection.begin().await?;
         sqlx::query("select pg_advisory_xact_lock(hashtextextended('postrider.replicas', 0))")
             .execute(&mut *transaction)
@@ -136,6 +140,7 @@ impl Membership {
         .bind(tables)
         .execute(&mut *transaction)
         .await?;
+
         let replicas = self.write_heartbeat(&mut transaction, id).await?;
         transaction.commit().await?;
         Ok(replicas)
@@ -149,6 +154,7 @@ impl Membership {
             service.fault = self.faults.locked().get(channel).cloned();
         }
         let actors = self.actors.locked().clone();
+
         let running: Vec<Replica> = sqlx::query_as(
             "with own as (
                  insert into postrider.replicas (id, release, channels, started_at, seen_at, host, program, pid, actors)
@@ -269,11 +275,13 @@ impl PgQueue {
                     tracing::debug!(%error, "cannot store the channels' settings");
                 }
             }
+
             let mut guard = self.acquire_for_upkeep("leaving the replicas").await?;
             let delete = sqlx::query("delete from postrider.replicas r where r.id = $1").bind(&*self.replica);
             let result = delete.execute(guard.get()?).await;
             guard.finish(result)
         };
+
         let is_overdue = async {
             end.cancelled().await;
             sleep(LEAVE_TIMEOUT).await;

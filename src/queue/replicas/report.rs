@@ -139,6 +139,7 @@ pub(crate) async fn replica_reports(connection: &mut PgConnection) -> Result<Vec
     .bind(i64::from(MAX_SILENT_REPLICAS))
     .fetch_all(connection)
     .await?;
+
     let running = Replicas(rows.iter().filter(|row| !row.is_silent).map(|row| row.replica.clone()).collect());
     let mut reports: Vec<_> = rows.into_iter().map(|row| ReplicaReport::new(row, &running)).collect();
     reports.sort_by_cached_key(|report| {
@@ -160,6 +161,7 @@ impl ReplicaReport {
         let is_starting = actors.as_ref().is_some_and(|actors| actors.is_empty());
         let stored = actors.into_iter().flat_map(|actors| actors.0);
         let actors: Vec<_> = stored.map(|actor| ActorReport::new(actor, seen_at)).collect();
+
         let problems = if is_silent {
             let message = format!("silent: its last heartbeat was {}", ago(seen_at, now));
             Vec::from_iter((now - seen_at < RECENT_PROBLEM_WINDOW).then_some(message))
@@ -170,6 +172,7 @@ impl ReplicaReport {
         } else {
             describe_actor_problems(&actors, now)
         };
+
         let state = if is_silent {
             ReplicaState::Silent
         } else if !problems.is_empty() {
@@ -181,6 +184,7 @@ impl ReplicaReport {
         } else {
             ReplicaState::Running
         };
+
         let why_idle = |channel| running.why_idle(&replica, channel).or_else(|| replica.describe_fault(channel));
         let channels =
             replica.channels().map(|name| (name.to_owned(), why_idle(name).filter(|_| !is_silent))).collect();

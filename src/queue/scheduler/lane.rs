@@ -147,15 +147,18 @@ impl Lane {
             LaneState::Starting => (self.seconds_since_resume, self.begun),
             LaneState::Free => (f64::INFINITY, self.begun),
         };
+
         let risen = SLOW_START_BURST * since.exp2() - f64::from(begun);
         // A rate allows a tenth of a second's worth at once, and at least one.
         let tokens =
             rate.map(|rate| (self.tokens + self.seconds_since_refill.max(0.0) * rate).min((rate / 10.0).max(1.0)));
         let max_attempts = risen.min(tokens.unwrap_or(f64::MAX)) as u32;
+
         let until_risen = ((f64::from(begun) + 1.0) / SLOW_START_BURST).log2() - since;
         let until_refilled = rate.zip(tokens).map_or(0.0, |(rate, tokens)| (1.0 - tokens) / rate);
         let wait = if max_attempts > 0 { 0.0 } else { until_risen.max(until_refilled).clamp(0.001, 20.0) };
         let wait = Duration::from_secs_f64(wait);
+
         let resumes = self.state == LaneState::Stopped;
         (
             max_attempts,

@@ -119,6 +119,7 @@ impl SlotAllocator {
             .enumerate()
             .map(|(nth, (_, owner, _))| Reverse((owner.in_flight, owner.rank(preference), nth)))
             .collect();
+
         let mut allocated = vec![0; line.len()];
         let mut load = self.load;
         while slots > 0
@@ -135,6 +136,7 @@ impl SlotAllocator {
                 next.push(Reverse((in_flight + 1, rank, nth)));
             }
         }
+
         let shares =
             line.into_iter().zip(allocated).filter(|(_, slots)| *slots > 0).map(|((name, _, waiting), slots)| {
                 // The sweep may not have found the earlier deliveries of a late owner yet.

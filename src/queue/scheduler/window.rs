@@ -111,6 +111,7 @@ impl ConcurrencyWindow {
     ) {
         let counts = at_start.halvings == self.halvings;
         let before = self.size;
+
         match signal {
             ReceiverSignal::Accepted => {
                 (self.condition, self.has_just_succeeded) = (ReceiverCondition::Healthy, true);
@@ -134,6 +135,7 @@ impl ConcurrencyWindow {
                 }
             }
         }
+
         let is_quick = self.last_success_latency.is_some_and(|success| success < SLOW_FAILURE_THRESHOLD);
         if signal == ReceiverSignal::Strained && took >= SLOW_FAILURE_THRESHOLD && !is_quick {
             self.observe_slow_failure(took, before);

@@ -64,11 +64,13 @@ async fn run_pass(
     let (erased, now, oldest_snapshot): (i64, DateTime<Utc>, Option<String>) =
         sqlx::query_as(BEGIN_PASS_SQL).bind(batch.rows()).fetch_one(&mut *connection).await?;
     let has_old_snapshot = progress.begin_pass(oldest_snapshot);
+
     // Large bodies may take several passes. No further deliveries are deleted until they are gone.
     let mut done = match progress.events.is_empty() {
         true => clean_up_channels(&mut *connection, retention, now, progress).await?,
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
+
     // The body of a delivery that row security hides would seem to be unneeded.
     let hidden = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
     let sees_all = hidden.inspect(row_security::warn_throttled).is_none()
@@ -76,16 +78,19 @@ async fn run_pass(
     if !sees_all {
         progress.events.clear();
     }
+
     bodies::delete_unused_in_batches(&mut *connection, &mut progress.events, batch.bodies()).await?;
     done.more |= erased >= batch.rows() || !progress.events.is_empty();
     // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
     if sees_all && !has_old_snapshot && progress.events.is_empty() {
         done.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body, batch.bodies()).await?;
     }
+
     if let Some(age) = keep_events {
         done.more |=
             delete_events(&mut *connection, age, now, progress.cursor_mut(CleanupScan::Events), batch.rows()).await?;
     }
+
     progress.has_more = done.more;
     if !done.more {
         owners::lanes::delete_idle(&mut *connection).await?;
@@ -111,6 +116,7 @@ async fn clean_up_channels(
             released => released?,
         }
         done.more |= unpark_legacy_deliveries(&mut *connection, &channel, limit).await? >= limit.unsigned_abs();
+
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
             (Status::Failed, retention.failed),
@@ -125,15 +131,18 @@ async fn clean_up_channels(
             done.deleted += deleted.len() as u64;
             done.more |= last.is_some();
         }
+
         let (cancelled, more) =
             owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed, limit).await?;
         done.more |= more;
+
         let cursor = progress.cursor_mut(CleanupScan::KeysToAbandon(channel.clone()));
         let abandoned = abandon_failed_keys(&mut *connection, &channel, retention.failed, cursor.at).await?;
         cursor.at = abandoned.oldest_failure_at.or(CleanupCursor::at_age(retention.failed, now).at);
         progress.events.extend(abandoned.events);
         done.abandoned_keys += abandoned.keys;
         done.cancelled += cancelled + abandoned.cancelled;
+
         if abandoned.has_more {
             // Abandoning may have taken all the time of one pass.
             done.more = true;
@@ -212,6 +221,7 @@ async fn delete_old_deliveries(
     .bind(from.id)
     .fetch_all(&mut *connection)
     .await?;
+
     let ordered: Vec<(&str, i64)> =
         deleted.iter().filter_map(|row| Some((row.ordering_key.as_deref()?, row.ordinal?))).collect();
     delete_finished_keys(connection, channel, &ordered).await?;

@@ -20,6 +20,7 @@ pub(super) async fn find_overdue(
         .map(|name| policy.channels.iter().find(|known| known.name.as_str() == name))
         .map(|known| known.map(|channel| interval(channel.max_age)))
         .collect();
+
     sqlx::query_as(concat!(
         "with waiting as materialized (
              select c.name as channel, c.max_age, w.id, w.owner, w.due_at, w.status_since, w.ordering_key, w.claimed

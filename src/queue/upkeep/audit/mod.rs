@@ -112,6 +112,7 @@ async fn audit_in_transaction(
     let channels = channels_with_rows(&mut transaction).await?;
     let mut progress =
         AuditProgress { row_limit: i64::from(policy.rows.get()), findings: Vec::new(), looked: Vec::new() };
+
     let late = checks::find_overdue(&mut transaction, policy, &channels).await?;
     progress.add_check_result("deliveries past their time", true, late);
     progress.add_check_result(
@@ -124,6 +125,7 @@ async fn audit_in_transaction(
         true,
         run_check(&mut transaction, checks::SUCCEEDED_OUT_OF_ORDER_SQL, policy, &channels).await?,
     );
+
     progress.add_check_result(
         "keys with unfinished deliveries",
         false,
@@ -135,8 +137,10 @@ async fn audit_in_transaction(
         false,
         keys::find_stalled_unblocks(&mut transaction, policy).await?,
     );
+
     progress.findings.extend(rules::find_missing_schema_objects(&mut transaction).await?);
     transaction.rollback().await?;
+
     let AuditProgress { mut findings, looked, .. } = progress;
     findings.sort_by(|finding, other| (finding.kind, &finding.channel).cmp(&(other.kind, &other.channel)));
     Ok(Audit { at, findings, looked })

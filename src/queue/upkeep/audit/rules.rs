@@ -57,6 +57,7 @@ pub(super) async fn find_missing_schema_objects(connection: &mut PgConnection) -
     .await?;
     rules.sort();
     rules.dedup();
+
     let kind = FindingKind::RuleMissing;
     Ok((!rules.is_empty()).then(|| Finding {
         kind,
