@@ -152,7 +152,7 @@ impl Channel for Announcement {
             reads: reads.clone(),
             file_reads: StartQueue::for_long_reads(),
             recipient_reader: self.reads_in_batches.then(RecipientReader::default),
-            prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
+            prepare: |transport, lease| Box::pin(track(prepare_announcement(transport, lease))),
         })
     }
 }
@@ -192,9 +192,10 @@ async fn read_recipient(
     found.await
 }
 
-async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
+/// Prepares an announcement for one account. Any other payload is a host's own bulk mail.
+async fn prepare_announcement(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(AnnouncementPayload { account, announcement }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare_mail(transport, lease).await;
+        return custom::prepare_custom_mail(transport, lease).await;
     };
     let Some(LinkContext { directory, links }) = &transport.link_context else {
         return Ok(PreparedMail::missing_link_key());

@@ -72,7 +72,7 @@ struct MessageContext<'a> {
 }
 
 /// Reads the body of a delivery's mail if it has one, and makes the message.
-pub(super) async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
+pub(super) async fn prepare_custom_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let MailTransport { mailer, reads, file_reads, .. } = transport;
     let delivery = lease.delivery.id;
     let delay = date_header_delay(reads, lease);

@@ -1,4 +1,4 @@
-//! email: transactional messages over SMTP.
+//! email: transactional messages, sent over SMTP or a provider's HTTP API.
 
 mod fan_out;
 mod notices;
@@ -101,14 +101,15 @@ impl Channel for Email {
             reads: reads.clone(),
             file_reads: StartQueue::for_long_reads(),
             recipient_reader: None,
-            prepare: |transport, lease| Box::pin(track(prepare_mail(transport, lease))),
+            prepare: |transport, lease| Box::pin(track(prepare_account_mail(transport, lease))),
         })
     }
 }
 
-async fn prepare_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
+/// Prepares a link or a notification for an account. Any other payload is a host's own mail.
+async fn prepare_account_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let Ok(EmailPayload { account, message }) = serde_json::from_str(&lease.delivery.payload) else {
-        return custom::prepare_mail(transport, lease).await;
+        return custom::prepare_custom_mail(transport, lease).await;
     };
 
     match (message, &transport.link_context) {
