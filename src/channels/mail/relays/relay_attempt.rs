@@ -146,12 +146,13 @@ impl RelayAttempt<'_> {
     pub(super) async fn run(&self) -> RelayOutcome {
         let shared = &self.budget.shared;
         let context = self.deadline.context;
-        let mut counted = None;
-        if let (true, Some(max_per_day), Some(reads)) =
-            (context.info().is_bulk, self.smtp.bulk_per_day, context.database())
+        let mut reserved = None;
+        if context.info().is_bulk
+            && let Some(max_per_day) = self.smtp.bulk_per_day
+            && let Some(reads) = context.database()
         {
             match shared.reserve_bulk_quota(reads, max_per_day).await {
-                Ok(Some(hour)) => counted = Some((reads, hour)),
+                Ok(Some(hour)) => reserved = Some((reads, hour)),
                 Ok(None) => return RelayOutcome::Deferred(Reason::declared(&BULK_LIMIT), None, BULK_LIMIT_RETRY_DELAY),
                 Err(reason) => return RelayOutcome::Deferred(reason, None, READ_RETRY_DELAY),
             }
@@ -159,12 +160,12 @@ impl RelayAttempt<'_> {
 
         let outcome = self.wait_and_offer().await;
 
-        let may_have_it = matches!(
+        let relay_may_have_mail = matches!(
             outcome,
             RelayOutcome::Accepted
                 | RelayOutcome::Refused(RelaySendError { cause: Some(ErrorCause::NoReplyAfterData), .. }, _)
         );
-        if let Some((reads, hour)) = counted.filter(|_| !may_have_it) {
+        if !relay_may_have_mail && let Some((reads, hour)) = reserved {
             shared.release_bulk_quota(reads, hour).await;
         }
         outcome
@@ -176,9 +177,8 @@ impl RelayAttempt<'_> {
 
     /// Waits until the stated rate allows a message.
     async fn wait_for_rate_limit(&self, until: Instant) -> Result<(), RelayOutcome> {
-        let (Some(interval), Some(reads)) = (self.rate_interval(), self.deadline.context.database()) else {
-            return Ok(());
-        };
+        let Some(interval) = self.rate_interval() else { return Ok(()) };
+        let Some(reads) = self.deadline.context.database() else { return Ok(()) };
         match self.budget.shared.wait_for_turn(reads, interval, self.mail.priority, until).await {
             Ok(false) if !self.budget.shared.is_at_rate(self.mail.priority) => {
                 Err(RelayOutcome::Deferred(Reason::Database, None, BUSY_RETRY_DELAY))
@@ -305,6 +305,7 @@ impl RelayAttempt<'_> {
             follower = Some(next);
             Some(commands)
         };
+
         let timeouts = self.envelope_timeouts(&pooled);
         let connector = &self.smtp.connector;
         let sending = pooled.connection.send_message(connector, self.message, timeouts, self.deadline, next_commands);
@@ -313,36 +314,53 @@ impl RelayAttempt<'_> {
         let is_leader = follower.is_some();
         let offered = match result {
             Ok(provider_message_id) => self.handle_acceptance(guard, provider_message_id, began),
-            Err(error) if error.reason == Reason::Database => {
-                OfferOutcome::Done(RelayOutcome::Deferred(error.reason, None, BUSY_RETRY_DELAY))
-            }
-            Err(error) if error.may_be_caused_by_pair(is_leader, is_follower) => OfferOutcome::FailedInPair,
-            Err(error) if pooled.is_reused() && error.is_stale => OfferOutcome::NeedsNewConnection,
-            Err(error) if offer.is_first && pooled.messages > pooled.refusals && error.is_possible_session_limit() => {
-                OfferOutcome::NeedsNewConnection
-            }
-            Err(error) => {
-                // The mail is in doubt, so it cannot show by a second offer whether the pair was the cause.
-                if is_leader && error.code().is_none() {
-                    offer.pause_pairs();
-                }
-                pooled.refusals += 1;
-                self.handle_refusal(guard, error)
-            }
+            Err(error) => self.handle_send_error(guard, offer, &mut pooled, error, is_leader, is_follower),
         };
 
-        if let (Some(leader), Some(follower), OfferOutcome::Done(RelayOutcome::Accepted)) = (leader, follower, &offered)
+        // A follower that gets no connection is dropped here, so that it does not wait while this one closes.
+        let is_accepted = matches!(offered, OfferOutcome::Done(RelayOutcome::Accepted));
+        let follower = follower.filter(|_| is_accepted);
+        if let Some(leader) = leader
+            && let Some(follower) = follower
         {
             pooled.messages += 1;
             leader.hand_over(follower, pooled);
         } else if pooled.connection.is_reusable() {
-            self.release_or_close(
-                pooled,
-                !matches!(offered, OfferOutcome::Done(_) | OfferOutcome::NeedsPooledConnection),
-            )
-            .await;
+            let is_replaced = matches!(offered, OfferOutcome::NeedsNewConnection | OfferOutcome::FailedInPair);
+            self.release_or_close(pooled, is_replaced).await;
         }
         offered
+    }
+
+    /// Decides whether an error on an open connection counts as a refusal, or the mail gets another offer.
+    fn handle_send_error(
+        &self,
+        guard: &TicketGuard<'_>,
+        offer: Offer<'_>,
+        pooled: &mut Pooled,
+        error: RelaySendError,
+        is_leader: bool,
+        is_follower: bool,
+    ) -> OfferOutcome {
+        if error.reason == Reason::Database {
+            return OfferOutcome::Done(RelayOutcome::Deferred(error.reason, None, BUSY_RETRY_DELAY));
+        }
+        if error.may_be_caused_by_pair(is_leader, is_follower) {
+            return OfferOutcome::FailedInPair;
+        }
+
+        let was_closed_in_pool = pooled.is_reused() && error.is_stale;
+        let has_carried_mail = pooled.messages > pooled.refusals;
+        if was_closed_in_pool || (offer.is_first && has_carried_mail && error.is_possible_session_limit()) {
+            return OfferOutcome::NeedsNewConnection;
+        }
+
+        // The mail is in doubt, so it cannot show by a second offer whether the pair was the cause.
+        if is_leader && error.code().is_none() {
+            offer.pause_pairs();
+        }
+        pooled.refusals += 1;
+        self.handle_refusal(guard, error)
     }
 
     fn envelope_timeouts(&self, pooled: &Pooled) -> EnvelopeTimeouts {
@@ -405,25 +423,37 @@ impl RelayAttempt<'_> {
         let blame = guard.budget.refusals().observe_refusal(&error, &self.mail, Instant::now());
         // The retries of one mail come in a row by themselves.
         error.affects_other_mail = blame == Blame::Relay || (blame == Blame::Unclear && !self.mail.is_retry);
+
         let idle = self.smtp.coordinator.pool.idle_count(self.relay);
         let action =
             guard.budget.update_and_notify(|admission, now| admission.observe_refusal(&guard.ticket, error, idle, now));
         if action == RefusalAction::KeepWaiting {
             return OfferOutcome::NeedsPooledConnection;
         }
-        if blame == Blame::Relay
-            && matches!(error.hint, None | Some(RefusalHint::RelayFault | RefusalHint::PerhapsNoMailbox))
-        {
-            error.cause.get_or_insert(ErrorCause::RefusesAll);
-        } else if error.step == SmtpStep::EndOfData && error.is_permanent() && error.hint.is_none() {
-            error.cause.get_or_insert(ErrorCause::ContentRefused);
-        }
+
+        error.cause = error.cause.or_else(|| infer_cause(error, blame));
+        let verdict = error.verdict(blame);
+        self.demote_relay_if_at_fault(error, blame, verdict);
+
+        let wait = self.deadline.context.info().throttled_delay();
+        OfferOutcome::Done(match (action, verdict) {
+            (RefusalAction::Defer, RefusalVerdict::TryNextRelay) => {
+                let wait = guard.budget.admission().defer(&guard.ticket, wait, Instant::now());
+                RelayOutcome::Deferred(error.reported_reason(), None, wait)
+            }
+            (RefusalAction::Defer, _) => RelayOutcome::DeferredWithoutFailover(error.reported_reason(), wait),
+            _ => RelayOutcome::Refused(error, verdict),
+        })
+    }
+
+    /// Lets other messages try the relay last if the refusal suggests that they would fail there too.
+    fn demote_relay_if_at_fault(&self, error: RelaySendError, blame: Blame, verdict: RefusalVerdict) {
         let is_broken =
             !error.is_unsupported_message() && (error.step < SmtpStep::Mail || is_session_failure(error.reason));
-        let verdict = error.verdict(blame);
         // Putting a spare last sends no mail past a filter, so a doubt is enough for that.
         let refuses_all = blame != Blame::Mail && (verdict == RefusalVerdict::TryNextRelay || self.relay > 0);
         let passes_soon = error.limit().is_some_and(|limit| limit != RelayLimit::Quota);
+
         if (is_broken || refuses_all) && !passes_soon && self.smtp.relay_order.mark_failed(self.relay) {
             let reason = error.reported_reason();
             let cause = error.reported_cause().map(ErrorCause::message);
@@ -435,15 +465,6 @@ impl RelayAttempt<'_> {
                 "a mail relay failed; for 30 s the other relays are tried first"
             );
         }
-        let wait = self.deadline.context.info().throttled_delay();
-        OfferOutcome::Done(match (action, verdict) {
-            (RefusalAction::Defer, RefusalVerdict::TryNextRelay) => {
-                let wait = guard.budget.admission().defer(&guard.ticket, wait, Instant::now());
-                RelayOutcome::Deferred(error.reported_reason(), None, wait)
-            }
-            (RefusalAction::Defer, _) => RelayOutcome::DeferredWithoutFailover(error.reported_reason(), wait),
-            _ => RelayOutcome::Refused(error, verdict),
-        })
     }
 
     /// Lets other messages try the relay last while it takes longer than usual for this one.
@@ -459,6 +480,18 @@ impl RelayAttempt<'_> {
             }
             until = Instant::now() + DEMOTION_PERIOD / 2;
         }
+    }
+}
+
+/// The likely cause of a refusal whose reply names none.
+fn infer_cause(error: RelaySendError, blame: Blame) -> Option<ErrorCause> {
+    let is_unexplained = matches!(error.hint, None | Some(RefusalHint::RelayFault | RefusalHint::PerhapsNoMailbox));
+    if blame == Blame::Relay && is_unexplained {
+        Some(ErrorCause::RefusesAll)
+    } else if error.step == SmtpStep::EndOfData && error.is_permanent() && error.hint.is_none() {
+        Some(ErrorCause::ContentRefused)
+    } else {
+        None
     }
 }
 

@@ -24,7 +24,7 @@ use super::session::RelaySession;
 use super::sharing::{ReplicaCoordinator, budget_names};
 use super::smtp::connection::RelayConnector;
 use super::smtp::token_login::TokenLogin;
-use super::timing::{AttemptContext, FixedDeadlineContext};
+use super::timing::{AttemptContext, FixedDeadlineContext, MailProfile};
 use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
@@ -194,57 +194,40 @@ impl Smtp {
 
     async fn try_each_relay(&self, message: &Message, deadline: &AttemptDeadline<'_>) -> RelayOutcome {
         let info = deadline.context.info();
-        let order = self.relay_order.order();
         let recipient = message.to().to_string();
         let domain = recipient.rsplit('@').next().map(str::to_ascii_lowercase);
         let mail =
             info.mail_profile(message.bytes().len(), self.hasher.hash_one(recipient), self.hasher.hash_one(domain));
-        let is_ready = |relay: &&usize| {
-            !self.relay_order.has_failed(**relay)
-                && !self.coordinator.budgets[**relay].admission().is_paused(&mail, Instant::now())
-        };
+
+        let order = self.relay_order.order();
         let mut results = Vec::new();
-        let mut refusing_spare = usize::MAX;
+        let mut refusing_spare = None;
         for (nth, &relay) in order.iter().enumerate() {
+            let is_behind_refusing_spare = refusing_spare.is_some_and(|spare| relay > spare);
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
-            let comes_back_soon = results
-                .iter()
-                .filter_map(RelayOutcome::throttled_delay)
-                .any(|wait| wait <= MAX_WAIT_TO_SKIP_FAILED_RELAYS);
-            if relay > refusing_spare || (comes_back_soon && self.relay_order.is_demoted(relay)) {
+            if is_behind_refusing_spare || (comes_back_soon(&results) && self.relay_order.is_demoted(relay)) {
                 continue;
             }
-            let ready = order[nth + 1..].iter().filter(is_ready).count();
-            // With a fixed time, even a relay that has failed needs a part of it.
-            let (time, parts) = match info.can_extend {
-                true => (self.total_timeout, ready + 1),
-                false => (deadline.latest_send_start() - Instant::now(), order.len() - nth),
-            };
-            let time_budget = time / u32::try_from(parts).unwrap_or(u32::MAX);
-            let has_fallback = ready > 0;
-            let is_standing_in = results
-                .iter()
-                .filter(|result| matches!(result, RelayOutcome::Refused(_, RefusalVerdict::UnsupportedMessage)))
-                .count()
-                < relay;
-            match (RelayAttempt {
+
+            let later = &order[nth + 1..];
+            let ready_later = later.iter().filter(|other| self.is_ready(**other, &mail)).count();
+            let attempt = RelayAttempt {
                 smtp: self,
                 relay,
                 budget: &self.coordinator.budgets[relay],
                 message,
                 deadline,
                 mail,
-                time_budget,
-                has_fallback,
-            })
-            .run()
-            .await
-            {
+                time_budget: self.time_budget(deadline, info.can_extend, later.len(), ready_later),
+                has_fallback: ready_later > 0,
+            };
+
+            match attempt.run().await {
                 // A spare that is set up wrongly refuses every mail, and an earlier relay may still accept this one.
                 RelayOutcome::Refused(error, RefusalVerdict::Bounce | RefusalVerdict::Retry)
-                    if is_standing_in && error.code().is_some() && !error.is_about_mailbox() =>
+                    if is_standing_in(relay, &results) && error.code().is_some() && !error.is_about_mailbox() =>
                 {
-                    refusing_spare = relay;
+                    refusing_spare = Some(relay);
                     results.push(RelayOutcome::Refused(error, RefusalVerdict::Retry));
                 }
                 result @ (RelayOutcome::Accepted
@@ -260,8 +243,32 @@ impl Smtp {
                 result => results.push(result),
             }
         }
+
         let best = results.into_iter().min_by_key(RelayOutcome::rank);
         best.unwrap_or(RelayOutcome::Deferred(Reason::Connection, None, Duration::ZERO))
+    }
+
+    /// Whether the relay is likely to accept the mail now.
+    fn is_ready(&self, relay: usize, mail: &MailProfile) -> bool {
+        !self.relay_order.has_failed(relay)
+            && !self.coordinator.budgets[relay].admission().is_paused(mail, Instant::now())
+    }
+
+    /// One relay's share of the attempt's time, if `later` relays come after it and `ready_later` of them are ready.
+    fn time_budget(
+        &self,
+        deadline: &AttemptDeadline<'_>,
+        can_extend: bool,
+        later: usize,
+        ready_later: usize,
+    ) -> Duration {
+        let share = |time: Duration, others: usize| time / u32::try_from(others + 1).unwrap_or(u32::MAX);
+        if can_extend {
+            share(self.total_timeout, ready_later)
+        } else {
+            // With a fixed time, even a relay that has failed needs a part of it.
+            share(deadline.latest_send_start() - Instant::now(), later)
+        }
     }
 
     /// Opens a session with each relay, login included, and ends it. Returns each relay without its login, with the
@@ -277,7 +284,8 @@ impl Smtp {
         let mut results = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
             let checking = RelaySession::check(&self.connector, relay, Instant::now() + self.total_timeout);
-            let usable = match track_last_request(checking).await.0 {
+            let (checked, _) = track_last_request(checking).await;
+            let usable = match checked {
                 Ok(status) => Ok(status),
                 Err(error) if error.cause == Some(ErrorCause::NoStartTls) => {
                     Err((Reason::declared(&NO_STARTTLS), error.cause))
@@ -295,6 +303,20 @@ impl Smtp {
             connection.quit().await;
         }
     }
+}
+
+/// Whether one of the relays tried so far has only made the mail wait a short time for its turn.
+fn comes_back_soon(results: &[RelayOutcome]) -> bool {
+    results.iter().filter_map(RelayOutcome::throttled_delay).any(|wait| wait <= MAX_WAIT_TO_SKIP_FAILED_RELAYS)
+}
+
+/// Whether `relay` stands in for one that is listed before it and may accept the message later. A relay that cannot
+/// carry the message never will.
+fn is_standing_in(relay: usize, results: &[RelayOutcome]) -> bool {
+    let listed_before = relay;
+    let unfit =
+        results.iter().filter(|result| matches!(result, RelayOutcome::Refused(_, RefusalVerdict::UnsupportedMessage)));
+    unfit.count() < listed_before
 }
 
 impl std::fmt::Debug for Smtp {
