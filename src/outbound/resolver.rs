@@ -50,7 +50,9 @@ pub(super) struct DnsAnswerGuard<'a> {
 
 impl Drop for DnsAnswerGuard<'_> {
     fn drop(&mut self) {
-        if let (false, Host::Domain(name)) = (self.has_response, self.destination.host()) {
+        if !self.has_response
+            && let Host::Domain(name) = self.destination.host()
+        {
             self.resolver.expire_early(name);
         }
     }

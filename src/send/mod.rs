@@ -103,7 +103,8 @@ impl Outbox {
 /// The reason why [`Outbox::send`] failed.
 ///
 /// ```no_run
-/// # async fn host(post: postrider::send::Outbox, welcome: postrider::Mail<'_>, transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn host(post: postrider::send::Outbox, welcome: postrider::Mail<'_>, transaction: &mut sqlx::PgConnection)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// match post.send(transaction, welcome).await {
 ///     Ok(_) => {}
 ///     // The sign-up can commit without its mail.

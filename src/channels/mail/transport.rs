@@ -202,28 +202,13 @@ pub(super) fn date_header_delay(reads: &Reads, lease: &Lease) -> Duration {
     if super::mailer::delivery_created_at(lease.delivery.id) > Some(soon - delay) { Duration::ZERO } else { delay }
 }
 
-/// Performs one attempt. `prepare` reads the database and releases its connection before the letter is sent.
+/// Performs one attempt. `prepare_attempt` reads the database and releases its connection before the letter is sent.
 async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-    let MailTransport { reads, mailer, prepare, .. } = transport;
+    let MailTransport { reads, mailer, .. } = transport;
     let attempt = MailAttempt { lease, running, reads, mailer, link_expires_at: None };
     let channel = &lease.delivery.channel;
-    let prepare = async {
-        let prepared =
-            if mailer.has_relay() { prepare(transport, lease).await? } else { prepare_without_relay(&attempt).await? };
-        if matches!(prepared, PreparedMail::Obsolete(_)) {
-            Box::pin(reads.require_visible(&[
-                "accounts",
-                "announcements",
-                "email_addresses",
-                "notifications",
-                "recoveries",
-            ]))
-            .await?;
-        }
-        Ok::<_, QueueError>(prepared)
-    };
 
-    let outcome = match prepare.await {
+    let outcome = match prepare_attempt(transport, &attempt).await {
         Ok(PreparedMail::Letter(letter)) => {
             let link_expires_at =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
@@ -254,6 +239,21 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
         Err(error) => defer_after_read_error("the e-mail's data", Some(lease), &error),
     };
     outcome.into()
+}
+
+async fn prepare_attempt(transport: &MailTransport, attempt: &MailAttempt<'_>) -> Result<PreparedMail, QueueError> {
+    let prepared = if transport.mailer.has_relay() {
+        (transport.prepare)(transport, attempt.lease).await?
+    } else {
+        prepare_without_relay(attempt).await?
+    };
+
+    // A row that row-level security hides would look like one that is gone.
+    if matches!(prepared, PreparedMail::Obsolete(_)) {
+        let tables = &["accounts", "announcements", "email_addresses", "notifications", "recoveries"];
+        Box::pin(transport.reads.require_visible(tables)).await?;
+    }
+    Ok(prepared)
 }
 
 async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildMessageError>) -> Outcome {

@@ -29,7 +29,8 @@ const TOO_LARGE_MESSAGE: &str = "the message has over 16 MiB, with attachments i
 /// use std::time::Duration;
 /// use postrider::Mail;
 ///
-/// # async fn send_code(transaction: &mut sqlx::PgConnection, post: postrider::send::Outbox) -> Result<(), postrider::SendError> {
+/// # async fn send_code(transaction: &mut sqlx::PgConnection, post: postrider::send::Outbox)
+/// # -> Result<(), postrider::SendError> {
 /// let mail = Mail::new("Your code", "It is 493 817.").to("ada@example.com");
 /// post.send(transaction, mail.with_max_age(Duration::from_secs(300))).await?;
 /// # Ok(()) }

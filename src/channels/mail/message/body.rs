@@ -27,7 +27,8 @@ impl BodyFormat {
             ContentType::new(kind).attribute("boundary", format!("=_{mark}{}", draft.delivery))
         };
 
-        let (text, html) = (|| encode_part("text/plain", draft.text), || encode_part("text/html", draft.html));
+        let text = || encode_part("text/plain", draft.text);
+        let html = || encode_part("text/html", draft.html);
         let (mut body, root) = match self {
             Self::Text => (text(), "text/plain"),
             Self::Html => (html(), "text/html"),

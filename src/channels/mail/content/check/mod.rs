@@ -71,7 +71,10 @@ pub(super) fn check_custom_template(
     const LINK_FIELD: &str = "link";
     const STEPS_FIELD: &str = "done";
 
-    let needs_link = matches!(fields, AvailableFields::BuiltIn(variables) if variables.iter().any(|variable| variable.name == LINK_FIELD));
+    let needs_link = match fields {
+        AvailableFields::BuiltIn(variables) => variables.iter().any(|variable| variable.name == LINK_FIELD),
+        AvailableFields::Sample(..) => false,
+    };
     let is_built_in = matches!(fields, AvailableFields::BuiltIn(_));
     let (scope, schema) = match fields {
         AvailableFields::BuiltIn(variables) => {
@@ -88,14 +91,14 @@ pub(super) fn check_custom_template(
         walker.translatable.insert(format!("the field {STEPS_FIELD}"));
     }
 
-    match templates.last() {
-        Some(body)
-            if needs_link && !walker.used.in_text.contains(LINK_FIELD) && !walker.used.in_href.contains(LINK_FIELD) =>
-        {
-            Err(TemplateError::UnusedField { template: body.file.clone(), field: LINK_FIELD.to_owned() })
-        }
-        _ => Ok(walker.translatable),
+    let uses_link = walker.used.in_text.contains(LINK_FIELD) || walker.used.in_href.contains(LINK_FIELD);
+    if needs_link
+        && !uses_link
+        && let Some(body) = templates.last()
+    {
+        return Err(TemplateError::UnusedField { template: body.file.clone(), field: LINK_FIELD.to_owned() });
     }
+    Ok(walker.translatable)
 }
 
 fn parse_partials(sources: &TemplateSources<'_>, format: TemplateFormat) -> Result<Partials, TemplateError> {

@@ -48,12 +48,7 @@ impl TemplateFolder {
         let mut layers = files::read_layers(folder)?;
         let (built_in, partials) = built_in_layer();
         let is_partial = |name: &str| name.starts_with('_') || partials.contains(name);
-        for (_, pair) in layers.values_mut().flatten().filter(|(name, _)| !is_partial(name)) {
-            // Mail programs would show the empty page in place of the text.
-            if let Some(empty) = pair.html.take_if(|html| html.source.trim().is_empty()) {
-                files::warn_ignored(Path::new(&empty.path), "it is empty, so the e-mail has only its text");
-            }
-        }
+        drop_empty_html(&mut layers, is_partial);
 
         let names: BTreeSet<&String> = layers.values().flat_map(TemplateLayer::keys).collect();
         let added = names.into_iter().filter(|name| !is_partial(name) && !built_in.contains_key(*name));
@@ -63,24 +58,8 @@ impl TemplateFolder {
             read.added_mails.insert(name.clone(), AddedMail { schema: FieldSchema::from_sample(&sample), sample });
         }
 
-        let folders: Vec<&str> = layers.keys().map(String::as_str).collect();
         for language in layers.keys() {
-            let mut templates = built_in.clone();
-            let mut mails = BTreeMap::new();
-            if language.is_empty() {
-                let all = Content::NAMES.iter().copied().chain(read.added_mails.keys().map(String::as_str));
-                mails.extend(all.map(|name| (name.to_owned(), false)));
-            }
-            let inherited = language::inherited_folders(language, &folders);
-            for (tag, layer) in inherited.into_iter().rev().filter_map(|tag| layers.get_key_value(tag)) {
-                for (name, own) in layer {
-                    overlay_templates(templates.entry(name.clone()).or_default(), own, is_partial(name));
-                    // An e-mail without a translation keeps the default layout too.
-                    if !is_partial(name) && tag.is_empty() == language.is_empty() {
-                        mails.insert(name.clone(), true);
-                    }
-                }
-            }
+            let (templates, mails) = read.merge_layers(language, &built_in, &layers, is_partial);
             let (registries, translatable) = read.compile(folder, &templates, &mails, is_partial)?;
             if !mails.is_empty() && !language.is_empty() && !language::is_english(language) {
                 read.warn_untranslated(language, &layers, &mails, translatable);
@@ -89,14 +68,48 @@ impl TemplateFolder {
                 .insert(language.clone(), LanguageTemplates { lenient: registries.to_lenient(), registries, mails });
         }
 
-        let has_own = read.languages.get("").is_some_and(|default| default.mails.values().any(|is_own| *is_own));
-        if has_own && read.languages.len() > 1 && read.default_language().is_none() {
+        read.warn_if_default_language_is_unknown();
+        Ok(read)
+    }
+
+    /// Lays the folders that `language` inherits over the built-in templates. Returns the result, and the names of the
+    /// language's e-mails, each with whether a folder has a template for it.
+    fn merge_layers(
+        &self,
+        language: &str,
+        built_in: &TemplateLayer,
+        layers: &BTreeMap<String, TemplateLayer>,
+        is_partial: impl Fn(&str) -> bool,
+    ) -> (TemplateLayer, BTreeMap<String, bool>) {
+        let mut templates = built_in.clone();
+        let mut mails = BTreeMap::new();
+        if language.is_empty() {
+            let all = Content::NAMES.iter().copied().chain(self.added_mails.keys().map(String::as_str));
+            mails.extend(all.map(|name| (name.to_owned(), false)));
+        }
+
+        let folders: Vec<&str> = layers.keys().map(String::as_str).collect();
+        let inherited = language::inherited_folders(language, &folders);
+        for (tag, layer) in inherited.into_iter().rev().filter_map(|tag| layers.get_key_value(tag)) {
+            for (name, own) in layer {
+                overlay_templates(templates.entry(name.clone()).or_default(), own, is_partial(name));
+                // An e-mail without a translation keeps the default layout too.
+                if !is_partial(name) && tag.is_empty() == language.is_empty() {
+                    mails.insert(name.clone(), true);
+                }
+            }
+        }
+        (templates, mails)
+    }
+
+    fn warn_if_default_language_is_unknown(&self) {
+        let has_own = self.languages.get("").is_some_and(|default| default.mails.values().any(|is_own| *is_own));
+        if has_own && self.languages.len() > 1 && self.default_language().is_none() {
             tracing::warn!(
                 "the language of the default templates is unknown, so only a reader's first language counts: name it with an \
                  empty folder, such as en"
             );
         }
-        Ok(read)
     }
 
     /// Names the parts that a language takes from the default one, and the operator's e-mails that it lacks.
@@ -216,6 +229,15 @@ impl TemplateFolder {
 
     pub(super) fn languages(&self) -> impl Iterator<Item = &str> {
         self.languages.keys().map(String::as_str)
+    }
+}
+
+/// Mail programs would show an empty page in place of the text.
+fn drop_empty_html(layers: &mut BTreeMap<String, TemplateLayer>, is_partial: impl Fn(&str) -> bool) {
+    for (_, pair) in layers.values_mut().flatten().filter(|(name, _)| !is_partial(name)) {
+        if let Some(empty) = pair.html.take_if(|html| html.source.trim().is_empty()) {
+            files::warn_ignored(Path::new(&empty.path), "it is empty, so the e-mail has only its text");
+        }
     }
 }
 
