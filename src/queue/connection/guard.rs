@@ -120,7 +120,9 @@ impl ConnectionGuard {
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        if let (Some(inner), Ok(runtime)) = (self.inner.take(), Handle::try_current()) {
+        if let Some(inner) = self.inner.take()
+            && let Ok(runtime) = Handle::try_current()
+        {
             let permit = std::mem::take(&mut self.permits.connection);
             runtime.spawn(close_after_abandoned_call(inner, self.backend, permit, Arc::clone(&self.pool)));
         }

@@ -301,11 +301,38 @@ async fn make_batch_due(
         Waiting::Retries(error) => (true, error),
     };
     let error = error.map(|error| error.to_string());
+    let selection = WaitSelection { channel, owner, only_retries, error, causes };
 
     let mut transaction = Connection::begin(connection).await?;
-    // Due deliveries would go on waiting for their lanes, so those waits end too. A paused lane also forgets its
-    // failures.
-    let waits_ended = sqlx::query(concat! {
+    let waits_ended = end_lane_waits(&mut transaction, &selection).await?;
+    let ids = end_delivery_waits(&mut transaction, &selection).await?;
+    if url == DestinationChoice::Current {
+        refresh_destinations(&mut transaction, &ids, by).await?;
+    }
+
+    let made_due = ids.len() as u64;
+    if made_due + waits_ended > 0 {
+        let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
+        let named = if owner.is_some() { &[] } else { ids.as_slice() };
+        by.log_batch(&mut transaction, "deliveries_made_due", named, payload).await?;
+    }
+    transaction.commit().await?;
+    Ok(made_due)
+}
+
+/// The deliveries whose waits an operator ends.
+struct WaitSelection<'a> {
+    channel: &'a ChannelName,
+    owner: Option<&'a str>,
+    only_retries: bool,
+    error: Option<String>,
+    causes: Option<&'a str>,
+}
+
+/// Ends the waits of lanes, because due deliveries would go on waiting for them. A paused lane also forgets its
+/// failures. Returns how many lanes it has changed.
+async fn end_lane_waits(transaction: &mut PgConnection, selection: &WaitSelection<'_>) -> Result<u64, sqlx::Error> {
+    let ended = sqlx::query(concat! {
         "update postrider.delivery_lanes l
             set turn_at = pg_catalog.statement_timestamp(),
                 failures = case when postrider.lane_state(l) = 'paused' then 0 else l.failures end
@@ -325,16 +352,22 @@ async fn make_batch_due(
                  order by l.owner
                    for no key update)"
     })
-    .bind(channel.as_str())
-    .bind(owner)
-    .bind(&error)
-    .bind(causes)
+    .bind(selection.channel.as_str())
+    .bind(selection.owner)
+    .bind(&selection.error)
+    .bind(selection.causes)
     .persistent(false)
-    .execute(&mut *transaction)
-    .await?
-    .rows_affected();
+    .execute(transaction)
+    .await?;
+    Ok(ended.rows_affected())
+}
 
-    let ids: Vec<Uuid> = sqlx::query_scalar(concat! {
+/// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids.
+async fn end_delivery_waits(
+    transaction: &mut PgConnection,
+    selection: &WaitSelection<'_>,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    sqlx::query_scalar(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
                from postrider.deliveries d
@@ -355,25 +388,13 @@ async fn make_batch_due(
           where d.id = l.id
       returning d.id"
     })
-    .bind(channel.as_str())
-    .bind(owner)
+    .bind(selection.channel.as_str())
+    .bind(selection.owner)
     .bind(BATCH_SIZE)
-    .bind(only_retries)
-    .bind(&error)
-    .bind(causes)
+    .bind(selection.only_retries)
+    .bind(&selection.error)
+    .bind(selection.causes)
     .persistent(false)
-    .fetch_all(&mut *transaction)
-    .await?;
-    if url == DestinationChoice::Current {
-        refresh_destinations(&mut transaction, &ids, by).await?;
-    }
-
-    let made_due = ids.len() as u64;
-    if made_due + waits_ended > 0 {
-        let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
-        let named = if owner.is_some() { &[] } else { ids.as_slice() };
-        by.log_batch(&mut transaction, "deliveries_made_due", named, payload).await?;
-    }
-    transaction.commit().await?;
-    Ok(made_due)
+    .fetch_all(transaction)
+    .await
 }

@@ -217,19 +217,16 @@ impl BulkPlanner {
             log_entry: BatchedAction::new(),
         };
 
-        let marks: String = self
-            .rules_with_bits()
-            .map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition))
-            .collect();
-        let marks = format!("0{marks}");
+        let marks_sql = self.marks_sql();
         let query = search.build_query(connection).await?;
         let mut planned_marks = Vec::new();
         for (channel, status) in query.channel_status_pairs(&self.statuses) {
             let mut after = None;
             let mut step = FIRST_STEP_ROWS;
             while !plan.more {
-                let (ids, mut marked, last) =
-                    query.find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks, step).await?;
+                let (ids, mut marked, last) = query
+                    .find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks_sql, step)
+                    .await?;
                 after = last.zip(ids.last().copied());
 
                 let mut checked = ids.len();
@@ -250,18 +247,36 @@ impl BulkPlanner {
         }
 
         // Warnings get only the time that is left, so that they never shorten a plan.
-        let planned: Vec<Uuid> = plan.ids.iter().map(|id| id.as_uuid()).collect();
-        for (warning, (rule, bit)) in
-            plan.warnings.iter_mut().zip(self.rules_with_bits().skip(self.exclusion_rules.len()))
-        {
-            let checked =
-                self.confirm_rule_matches(connection, (rule, bit), &planned, &mut planned_marks, began).await?;
-            warning.count = planned_marks[..checked].iter().filter(|marks| *marks & bit != 0).count();
-        }
-
+        self.count_warnings(connection, &mut plan, &mut planned_marks, began).await?;
         plan.warnings.retain(|remark| remark.count > 0);
         plan.left_out.retain(|remark| remark.count > 0);
         Ok(plan)
+    }
+
+    /// An SQL expression for the marks of a delivery: the sum of the bits of the rules that it matches.
+    fn marks_sql(&self) -> String {
+        let terms: String = self
+            .rules_with_bits()
+            .map(|(rule, bit)| format!(" + case when {} then {bit} else 0 end", rule.condition))
+            .collect();
+        format!("0{terms}")
+    }
+
+    /// Counts the planned deliveries that each warning concerns. `marks` has an entry for each of them.
+    async fn count_warnings(
+        &self,
+        connection: &mut PgConnection,
+        plan: &mut Plan,
+        marks: &mut [i32],
+        began: Instant,
+    ) -> Result<(), sqlx::Error> {
+        let planned: Vec<Uuid> = plan.ids.iter().map(|id| id.as_uuid()).collect();
+        let warning_rules = self.rules_with_bits().skip(self.exclusion_rules.len());
+        for (warning, (rule, bit)) in plan.warnings.iter_mut().zip(warning_rules) {
+            let checked = self.confirm_rule_matches(connection, (rule, bit), &planned, marks, began).await?;
+            warning.count = marks[..checked].iter().filter(|marks| *marks & bit != 0).count();
+        }
+        Ok(())
     }
 
     /// Each rule with its bit in the marks.

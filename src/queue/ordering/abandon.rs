@@ -29,6 +29,14 @@ pub(in crate::queue) struct AbandonSummary {
     pub(in crate::queue) events: Vec<Uuid>,
 }
 
+/// A failed delivery that blocks its ordering key.
+#[derive(sqlx::FromRow)]
+struct KeyFailure {
+    id: Uuid,
+    ordering_key: String,
+    status_since: DateTime<Utc>,
+}
+
 /// Abandons keys in one transaction. For each key it locks the failure and then the key's row, cancels all deliveries
 /// that wait behind the failure, and deletes the failure. It skips a key if an operator is retrying or cancelling the
 /// failure, if a host is recording to the key, or if a host has locked one of its deliveries. An operator who comes
@@ -40,42 +48,14 @@ pub(in crate::queue) async fn abandon_failed_keys(
     from: Option<DateTime<Utc>>,
 ) -> Result<AbandonSummary, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let failures: Vec<(Uuid, String, DateTime<Utc>)> = sqlx::query_as(
-        "select d.id, d.ordering_key, d.status_since
-           from postrider.deliveries d
-          where d.channel = $1 and d.status = 'failed' and d.status_since < pg_catalog.statement_timestamp() - $2
-            and d.status_since >= coalesce($4, '-infinity'::timestamptz) and d.ordering_key is not null
-          order by d.status_since
-          limit $3
-            for update skip locked",
-    )
-    .bind(channel)
-    .bind(interval(age))
-    .bind(MAX_KEYS_PER_BATCH)
-    .bind(from)
-    .fetch_all(&mut *transaction)
-    .await?;
+    let failures = lock_old_failures(&mut transaction, channel, age, from).await?;
     if failures.is_empty() {
         transaction.rollback().await?;
         return Ok(AbandonSummary::default());
     }
 
     sqlx::query(SET_STATEMENT_TIMEOUT_SQL).execute(&mut *transaction).await?;
-    let keys: Vec<&str> = failures.iter().map(|(_, key, _)| key.as_str()).collect();
-    let free: Vec<(String, i64)> = sqlx::query_as(
-        "select o.ordering_key, o.unfinished
-           from postrider.delivery_orderings o
-          where o.channel = $1 and o.ordering_key = any ($2)
-            for update skip locked",
-    )
-    .bind(channel)
-    .bind(&keys)
-    .fetch_all(&mut *transaction)
-    .await?;
-    let mut locked = take_keys_within_row_limit(free, MAX_DELIVERIES_PER_BATCH);
-    let contended = find_contended_keys(&mut transaction, channel, &locked).await?;
-    locked.retain(|key| !contended.contains(key));
-    let ids: Vec<Uuid> = failures.iter().filter(|(_, key, _)| locked.contains(key)).map(|(id, ..)| *id).collect();
+    let locked = lock_free_keys(&mut transaction, channel, &failures).await?;
 
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
     let behind = select_ids(
@@ -85,6 +65,8 @@ pub(in crate::queue) async fn abandon_failed_keys(
     // Nothing is left to unblock.
     let cancelled = cancel_without_unblocking(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
 
+    let ids: Vec<Uuid> =
+        failures.iter().filter(|failure| locked.contains(&failure.ordering_key)).map(|failure| failure.id).collect();
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
     let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
     sqlx::query(concat!(
@@ -106,9 +88,57 @@ pub(in crate::queue) async fn abandon_failed_keys(
         keys: locked.len() as u64,
         cancelled,
         has_more,
-        oldest_failure_at: failures.first().map(|(.., at)| *at),
+        oldest_failure_at: failures.first().map(|failure| failure.status_since),
         events,
     })
+}
+
+/// Locks the failures that are older than `age`, the oldest first.
+async fn lock_old_failures(
+    transaction: &mut PgConnection,
+    channel: &str,
+    age: Duration,
+    from: Option<DateTime<Utc>>,
+) -> Result<Vec<KeyFailure>, sqlx::Error> {
+    sqlx::query_as(
+        "select d.id, d.ordering_key, d.status_since
+           from postrider.deliveries d
+          where d.channel = $1 and d.status = 'failed' and d.status_since < pg_catalog.statement_timestamp() - $2
+            and d.status_since >= coalesce($4, '-infinity'::timestamptz) and d.ordering_key is not null
+          order by d.status_since
+          limit $3
+            for update skip locked",
+    )
+    .bind(channel)
+    .bind(interval(age))
+    .bind(MAX_KEYS_PER_BATCH)
+    .bind(from)
+    .fetch_all(transaction)
+    .await
+}
+
+/// Locks the keys of `failures`. Returns those that fit into one batch and that no other session uses.
+async fn lock_free_keys(
+    transaction: &mut PgConnection,
+    channel: &str,
+    failures: &[KeyFailure],
+) -> Result<Vec<String>, sqlx::Error> {
+    let keys: Vec<&str> = failures.iter().map(|failure| failure.ordering_key.as_str()).collect();
+    let free: Vec<(String, i64)> = sqlx::query_as(
+        "select o.ordering_key, o.unfinished
+           from postrider.delivery_orderings o
+          where o.channel = $1 and o.ordering_key = any ($2)
+            for update skip locked",
+    )
+    .bind(channel)
+    .bind(&keys)
+    .fetch_all(&mut *transaction)
+    .await?;
+
+    let mut locked = take_keys_within_row_limit(free, MAX_DELIVERIES_PER_BATCH);
+    let contended = find_contended_keys(transaction, channel, &locked).await?;
+    locked.retain(|key| !contended.contains(key));
+    Ok(locked)
 }
 
 /// Locks the waiting deliveries of `keys`. Returns the keys with a delivery that another session has locked. A later

@@ -16,7 +16,7 @@ pub(super) mod write;
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction};
 use tokio::time::{Instant, timeout_at};
 
 use crate::model::sqlstate::is_lock_timeout;
@@ -50,7 +50,7 @@ pub(in crate::queue) async fn store_outcomes(
     context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
 ) -> Result<(Recorded, Vec<Successor>), QueueError> {
-    let OutcomeContext { queue, channel, usage, .. } = context;
+    let OutcomeContext { queue, channel, .. } = context;
     let began = Instant::now();
     let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
 
@@ -62,9 +62,11 @@ pub(in crate::queue) async fn store_outcomes(
     // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
     // An owner is paused or held only after the outcomes are written, which is too late for successors.
     let state = queue.channel_state(&channel.name);
-    let holds = state.policy.limits.hold_after.is_some();
-    let may_pause = |outcome: &Ended<Effect>| matches!(outcome.verdict, Verdict::Retry { owner_waits, .. } if holds || owner_waits.is_some());
-    let lease = context.handover_lease.filter(|_| plain.len() == ended.len() && !ended.iter().any(may_pause));
+    let has_automatic_holds = state.policy.limits.hold_after.is_some();
+    let has_effects = plain.len() < ended.len();
+    let may_stop_an_owner = ended.iter().any(|outcome| may_stop_owner(outcome, has_automatic_holds));
+    let lease = context.handover_lease.filter(|_| !has_effects && !may_stop_an_owner);
+
     let successors =
         store_group_or_each(OutcomeContext { handover_lease: lease, ..context }, ended, &plain, &mut recorded).await?;
     store_outcomes_with_effects(context, ended, began, &mut recorded).await?;
@@ -74,19 +76,27 @@ pub(in crate::queue) async fn store_outcomes(
         queue.requeued_channels().notify_replicas(&channel.name);
     }
 
-    let noting = async {
-        apply_receiver_signals(context, ended, &recorded.settled).await;
-        store_late_outcomes(queue, &channel.name, usage, ended, &recorded.settled).await;
-        retry_after_outages(context).await;
-    };
     // The caller must learn of the stored outcomes before its deadline.
-    let _ = timeout_at(began + queue.pool.call_timeout() * 9 / 10, noting).await;
+    let deadline = began + queue.pool.call_timeout() * 9 / 10;
+    let _ = timeout_at(deadline, follow_up(context, ended, &recorded.settled)).await;
 
     let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
     let leases = state.with_scheduler(|scheduler, now| {
         scheduler.end_attempts(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
     });
     Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
+}
+
+/// Whether the outcome may pause or hold its owner.
+fn may_stop_owner(outcome: &Ended<Effect>, has_automatic_holds: bool) -> bool {
+    matches!(outcome.verdict, Verdict::Retry { owner_waits, .. } if has_automatic_holds || owner_waits.is_some())
+}
+
+/// Makes the further writes that follow from the outcomes. The outcomes stay stored if these fail or are cut off.
+async fn follow_up(context: OutcomeContext<'_>, ended: &[Ended<Effect>], settled: &[Settled]) {
+    apply_receiver_signals(context, ended, settled).await;
+    store_late_outcomes(context.queue, &context.channel.name, context.usage, ended, settled).await;
+    retry_after_outages(context).await;
 }
 
 /// Stores the outcomes that have effects, for as long as the call has time. The caller learns nothing from a call that
@@ -315,27 +325,7 @@ pub(in crate::queue) async fn store_with_effect(
         return Ok((settled, 0));
     }
 
-    let applied = async {
-        if effect.is_built_in {
-            effect.apply(&mut transaction).await?;
-        } else {
-            apply_guarded_effect(&mut transaction, effect).await?;
-        }
-        Ok::<_, EffectFailed>(unblock(&mut transaction, &written.to_unblock).await?)
-    };
-    let committed = match applied.await {
-        Ok(released) => match transaction.commit().await {
-            Ok(()) => Ok(released),
-            Err(error @ sqlx::Error::Database(_)) if !was_cut_off(&error) => Err(EffectFailed::from(error)),
-            Err(error) => return Err(error),
-        },
-        Err(failed) => {
-            transaction.rollback().await?;
-            Err(failed)
-        }
-    };
-
-    match committed {
+    match apply_effect_and_commit(transaction, effect, &written).await? {
         Ok(released) => {
             flag_postponed_keys(queue, channel, released);
             Ok((settled, released.claimable))
@@ -354,6 +344,36 @@ pub(in crate::queue) async fn store_with_effect(
             failed_effect::store_failure(connection, &queue.replica, outcomes).await;
             all_are(Settled::EffectFailed)
         }
+    }
+}
+
+/// Applies the effect, unblocks the keys of the written outcomes, and commits. After the inner error, the transaction
+/// is rolled back. The outer error is a failure of the connection.
+async fn apply_effect_and_commit(
+    mut transaction: PgTransaction<'_>,
+    effect: &Effect,
+    written: &WriteResult,
+) -> Result<Result<UnblockCounts, EffectFailed>, sqlx::Error> {
+    let applying = async {
+        if effect.is_built_in {
+            effect.apply(&mut transaction).await?;
+        } else {
+            apply_guarded_effect(&mut transaction, effect).await?;
+        }
+        Ok::<_, EffectFailed>(unblock(&mut transaction, &written.to_unblock).await?)
+    };
+    let released = match applying.await {
+        Ok(released) => released,
+        Err(failed) => {
+            transaction.rollback().await?;
+            return Ok(Err(failed));
+        }
+    };
+
+    match transaction.commit().await {
+        Ok(()) => Ok(Ok(released)),
+        Err(error @ sqlx::Error::Database(_)) if !was_cut_off(&error) => Ok(Err(EffectFailed::from(error))),
+        Err(error) => Err(error),
     }
 }
 

@@ -133,7 +133,9 @@ pub(super) async fn write_outcomes(
             } else if row.try_get("unblocked")? {
                 written.unblocked.claimable += 1;
             }
-        } else if let (Some(key), Status::Succeeded | Status::Cancelled) = (key, status) {
+        } else if let Some(key) = key
+            && matches!(status, Status::Succeeded | Status::Cancelled)
+        {
             let ended = EndedOrderedDelivery::new(channel.name.as_str(), key);
             written.to_unblock.push(EndedOrderedDelivery { restarts_ages: retried, ..ended });
         }

@@ -137,7 +137,7 @@ impl Lane {
         let probe = |wait, probes| {
             (1, LaneUpdate { wait, probes, is_stopped: true, tokens: self.tokens, ..LaneUpdate::default() })
         };
-        let (since, begun) = match self.state {
+        let (seconds_running, begun) = match self.state {
             LaneState::Held | LaneState::Probed => {
                 let wait = FIRST_PROBE_DELAY.saturating_mul(2 << self.probes.min(6)).min(MAX_OWNER_WAIT);
                 return probe(wait, self.probes.saturating_add(1).min(100));
@@ -148,15 +148,16 @@ impl Lane {
             LaneState::Free => (f64::INFINITY, self.begun),
         };
 
-        let risen = SLOW_START_BURST * since.exp2() - f64::from(begun);
+        // The attempts that a slow start allows double each second.
+        let slow_start_allows = SLOW_START_BURST * seconds_running.exp2() - f64::from(begun);
         // A rate allows a tenth of a second's worth at once, and at least one.
         let tokens =
             rate.map(|rate| (self.tokens + self.seconds_since_refill.max(0.0) * rate).min((rate / 10.0).max(1.0)));
-        let max_attempts = risen.min(tokens.unwrap_or(f64::MAX)) as u32;
+        let max_attempts = slow_start_allows.min(tokens.unwrap_or(f64::MAX)) as u32;
 
-        let until_risen = ((f64::from(begun) + 1.0) / SLOW_START_BURST).log2() - since;
+        let until_slow_start_allows = ((f64::from(begun) + 1.0) / SLOW_START_BURST).log2() - seconds_running;
         let until_refilled = rate.zip(tokens).map_or(0.0, |(rate, tokens)| (1.0 - tokens) / rate);
-        let wait = if max_attempts > 0 { 0.0 } else { until_risen.max(until_refilled).clamp(0.001, 20.0) };
+        let wait = if max_attempts > 0 { 0.0 } else { until_slow_start_allows.max(until_refilled).clamp(0.001, 20.0) };
         let wait = Duration::from_secs_f64(wait);
 
         let resumes = self.state == LaneState::Stopped;

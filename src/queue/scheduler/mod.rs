@@ -180,8 +180,8 @@ impl Scheduler {
         now: Instant,
     ) -> Vec<Lease> {
         for (outcome, settled) in ended.iter().zip(settled) {
-            if let (Verdict::Retry { reason: Reason::SENDER_DIED, .. }, Some(attempt)) =
-                (outcome.verdict, self.attempts.get(&outcome.token))
+            if matches!(outcome.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })
+                && let Some(attempt) = self.attempts.get(&outcome.token)
             {
                 // The delivery has kept its place. A claim that is in flight may allocate its slot, so the owners
                 // rewind at once.
