@@ -1,18 +1,31 @@
 //! The paths of release 0.1.0. They keep compiling, but the documentation shows only the current ones.
+//!
+//! Each has its own `doc(hidden)`, because rustdoc lists the re-exports behind a hidden glob.
 
 #[cfg(feature = "http")]
+#[doc(hidden)]
 pub use crate::channels::mail::unsubscribe;
+#[doc(hidden)]
 pub use crate::channels::mail::{content, links};
+#[doc(hidden)]
 pub use crate::channels::{mail, scim, ssf, webhook as webhooks};
+#[doc(hidden)]
 pub use crate::host::{channel, recorder, subsystem, testing};
+#[doc(hidden)]
 pub use crate::identity::directory;
+#[doc(hidden)]
 pub use crate::keys::{secrets, text_file};
 #[cfg(feature = "cli")]
+#[doc(hidden)]
 pub use crate::local::postgres as private_postgres;
+#[doc(hidden)]
 pub use crate::model::{delivery, event, limits};
+#[doc(hidden)]
 pub use crate::queue::pooler;
+#[doc(hidden)]
 pub use crate::telemetry::observers;
 #[cfg(feature = "http")]
+#[doc(hidden)]
 pub use crate::web::admin;
 
 /// Now [`keys::signing`](crate::keys::signing) and [`channels::logout`](crate::channels::logout).
