@@ -177,10 +177,15 @@ def sends_a_reset(way: str, program: list[Path]) -> None:
         }
         [commands] = [block for block in examples("sh", "README.md") if "cargo run" in block]
         assert set(re.findall(r"\b([A-Z_]+)=", commands)) == set(variables), f"other variables in:\n{commands}"
-        with subprocess.Popen(program, env=os.environ | variables) as process:
+        with subprocess.Popen(program, env=os.environ | variables, stdout=subprocess.PIPE) as process:
             try:
                 mail = mails.get(timeout=60)
                 assert b"Subject: Reset your password" in mail, mail
+                assert process.stdout
+                timer = threading.Timer(30, process.kill)
+                timer.start()
+                assert any(b"The mail's status is succeeded." in line for line in process.stdout), "no result is printed"
+                timer.cancel()
                 interrupt(process)
                 assert process.wait(30) == 0
             finally:
