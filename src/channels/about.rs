@@ -125,11 +125,13 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
         Err(_) if is_email || channel == names::ANNOUNCEMENT => return (Value::Null, Some(Withheld::Secret)),
         Err(_) => return (text.into(), None),
     };
+
     if payload.get(super::simple::payload::MARKER_FIELD).is_some() {
         // Views say of `Sealed` that a cancel erases the content, which is true only of mail.
         let reason = if is_erased { Withheld::Sealed } else { Withheld::Secret };
         return (Value::Object(serde_json::Map::new()), Some(reason));
     }
+
     // An operator may have moved an e-mail to a channel with another name.
     let is_email = is_email || (payload["message"]["kind"].is_string() && payload["message"]["address"].is_string());
     if !is_email {
@@ -138,6 +140,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
     let Some(message) = payload.get_mut("message").and_then(Value::as_object_mut) else {
         return (Value::Null, Some(Withheld::Secret));
     };
+
     let members = message.len();
     let reason = if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret };
     // Only the body of a large mail tells an operator anything.
@@ -145,6 +148,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
         message.remove("body");
     }
     message.retain(|name, _| ENVELOPE_FIELDS.contains(&name.as_str()));
+
     // A link has no content. Other mail has none once its sealed body is erased.
     let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
     let withheld = if message.len() < members || message.contains_key("body") {

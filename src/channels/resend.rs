@@ -35,6 +35,7 @@ pub async fn send_again(
     if !queue::get(&mut transaction, id).await?.as_ref().is_some_and(can_send_again) {
         return Err(ReceiverError::refused("only a webhook that has succeeded and is not ordered can be sent again"));
     }
+
     let copy: Option<Uuid> = sqlx::query_scalar(
         "select postrider.enqueue(
                     channel => 'webhook', owner => d.owner, destination => e.url, payload => d.payload, subject => d.subject,
@@ -50,6 +51,7 @@ pub async fn send_again(
     .await?;
     let copy = copy
         .ok_or_else(|| ReceiverError::refused("its endpoint was removed, is ordered now, or has another customer"))?;
+
     let action = json!({ "delivery": id.to_string(), "copy": copy, "by": by.name() });
     queue::log_action(&mut transaction, "delivery_sent_again", &action).await?;
     transaction.commit().await?;

@@ -25,6 +25,7 @@ pub(super) async fn set(
     if wanted == 0 {
         return Ok(clear(transaction, id).await?);
     }
+
     let (ceiling, only_lowers): (Option<i32>, bool) = sqlx::query_as(concat!(
         "insert into postrider.owner_rates as r (channel, owner, per_second, only_lowers) values ('webhook', $1, $2, true)
              on conflict (channel, owner) do update set per_second = $2, ceiling = ",
@@ -35,6 +36,7 @@ pub(super) async fn set(
     .bind(i32::try_from(wanted).unwrap_or(i32::MAX))
     .fetch_one(transaction)
     .await?;
+
     // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not
     // get.
     let of_channel = caller.config.owner_per_second.filter(|_| only_lowers).map(u32::from);

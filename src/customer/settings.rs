@@ -26,6 +26,7 @@ pub(super) fn apply_restrictions(
             "change is_ordered, because order makes the sender's transactions wait for each other; ask an operator",
         ));
     }
+
     let types = current.map(|current| current.event_types.as_slice()).unwrap_or_default();
     for added in settings.event_types.iter().flatten().filter(|wanted| !types.contains(wanted)) {
         check_length("an event type", Some(added), None, MAX_EVENT_TYPE_CHARS)?;
@@ -36,6 +37,7 @@ pub(super) fn apply_restrictions(
             ));
         }
     }
+
     if current.is_some() {
         // An operator may be giving the endpoint to another customer at this moment.
         settings.customer = None;

@@ -129,6 +129,7 @@ pub async fn send_announcement(
                  where an.id = $1 for update";
     let essential =
         essential_flag_if_unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
+
     write_to_inboxes(connection, announcement).await?;
     let (subject, author): (String, String) = statement::query_as(
         "update postrider_identity.announcements set sent_at = pg_catalog.statement_timestamp() where id = $1
@@ -137,6 +138,7 @@ pub async fn send_announcement(
     .bind(announcement)
     .fetch_one(&mut *connection)
     .await?;
+
     let written = "select n.account_id from postrider_identity.notifications n where n.announcement_id = $1";
     let reach = count_recipients(connection, written, announcement, essential).await?;
     let action = json!({
@@ -144,6 +146,7 @@ pub async fn send_announcement(
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },
     });
     log_action(connection, "announced", &action).await?;
+
     let recorded = recorder
         .for_reference_domain()
         .record_reporting(connection, &AnnouncementSent { announcement }, progress)

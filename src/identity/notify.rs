@@ -70,6 +70,7 @@ pub(super) async fn write_notification(
     if written.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Account));
     }
+
     insert_addressees(connection, account, notification, to).await?;
     let mut recorded = vec![recorder.record(connection, &Notified { account, notification }).await?];
     if let Some(changed) = credentials::change_from_notice(account, notice) {

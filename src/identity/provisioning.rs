@@ -66,6 +66,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         .bind(account)
         .fetch_optional(connection)
         .await?;
+
         Ok(found.map(|(user_name, state, addresses, primaries)| {
             let emails = addresses.into_iter().zip(primaries);
             ProvisionedUser {

@@ -33,8 +33,10 @@ pub async fn delete_account(
         .fetch_optional(&mut *connection)
         .await?
         .is_some();
+
     let which = Sessions::OfAccount(account);
     let revoked = revoke_sessions(connection, recorder, which, RevokedBy::AccountDeleted).await?;
+
     // The channel also sends large mail, such as a last export of the account's data. That stays.
     let announcements = "select postrider.erase_deliveries(array(
          select d.id from postrider.deliveries d
@@ -47,6 +49,7 @@ pub async fn delete_account(
     if !exists {
         return Ok(revoked);
     }
+
     let groups = lock_account_groups(connection, account).await?;
     // Recorded first, because a receiver of security events may know the account by its address.
     let purged = recorder.for_reference_domain().record(connection, &AccountPurged { account, groups }).await?;

@@ -79,6 +79,7 @@ pub async fn use_recovery(
         statement::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
     let (recovery, account) = found.ok_or(ActError::NoSuch(Missing::Link))?;
     lock_active_account(connection, account).await?;
+
     let used = statement::query(
         "update postrider_identity.recoveries r
             set used_at = pg_catalog.statement_timestamp(), undo_until = pg_catalog.statement_timestamp() + $2
@@ -92,11 +93,13 @@ pub async fn use_recovery(
     if used.rows_affected() == 0 {
         return Err(ActError::NoSuch(Missing::Recovery));
     }
+
     cancel_open_recoveries(connection, account).await?;
     let which = Sessions::OfAccount(account);
     let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
     let sessions = revoked.sessions();
     let mut recorded = revoked.into_recorded();
+
     let notice = Notice::AccountRecovered { undoable: undoable_for.map(|_| recovery) };
     recorded.extend(notify(connection, recorder, account, &notice).await?.recorded);
     Ok(Acted::new(Recovered { account, recovery, sessions }, recorded))

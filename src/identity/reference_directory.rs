@@ -106,6 +106,7 @@ impl Directory for ReferenceDirectory {
         .fetch_optional(&mut *connection)
         .await?;
         let Some(found) = found else { return Ok(None) };
+
         let addressees: Vec<(AddressId, String)> = statement::query_as(
             "select e.id, e.address
                from postrider_identity.notification_addressees na
@@ -118,6 +119,7 @@ impl Directory for ReferenceDirectory {
         .await?;
         let addressees =
             addressees.into_iter().map(|(address_id, address)| Addressee { address_id, address }).collect();
+
         let notice = decode_notice(&found.kind, &found.facts, found.undoable)?;
         let account = found.account_id;
         let handle = found.handle;
@@ -186,6 +188,7 @@ impl Directory for ReferenceDirectory {
         .bind(account)
         .fetch_optional(connection)
         .await?;
+
         Ok(found.map(|(address, handle, subject, text, essential, notification)| AnnouncementMail {
             address,
             handle,

@@ -103,6 +103,7 @@ pub(crate) async fn read_progress(
 ) -> Result<AnnouncementProgress, sqlx::Error> {
     let id = id.to_string();
     let read = MAX_COUNTED_MAILS + 1;
+
     // The action is stored right after `sent_at`.
     let total = sqlx::query_scalar(
         "select (e.payload #>> '{changes,e-mails,to}')::bigint
@@ -112,6 +113,7 @@ pub(crate) async fn read_progress(
     );
     let total = total.bind(&id).bind(sent_at).bind(MAX_SCANNED_ROWS).persistent(false);
     let total: Option<i64> = total.fetch_optional(&mut *connection).await?.flatten();
+
     // The conditions and the order are those of deliveries_period_subject.
     let all = sqlx::query_as(
         "select d.status, pg_catalog.count(*),
@@ -132,6 +134,7 @@ pub(crate) async fn read_progress(
           group by d.status",
     );
     let mut rows: Vec<StatusCountsRow> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
+
     if rows.iter().map(|(_, seen, ..)| seen).sum::<i64>() == read {
         let of_each_status = sqlx::query_as(
             "select d.status, pg_catalog.count(*),
@@ -149,6 +152,7 @@ pub(crate) async fn read_progress(
         );
         rows = of_each_status.bind(&id).bind(read).bind(sent_at).persistent(false).fetch_all(connection).await?;
     }
+
     let mut progress = AnnouncementProgress { total: total.map(i64::unsigned_abs), ..AnnouncementProgress::default() };
     for (status, seen, matching, with_error) in rows {
         let counted = |count: i64| Counted { least: count.min(MAX_COUNTED_MAILS).unsigned_abs(), more: seen == read };

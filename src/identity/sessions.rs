@@ -80,6 +80,7 @@ pub async fn revoke_sessions(
         Sessions::OfAccount(account) => (None, Some(account), None),
         Sessions::OfAccountExcept(account, session) => (None, Some(account), Some(session)),
     };
+
     let ended: Vec<(SessionId, AccountId)> = statement::query_as(
         "update postrider_identity.sessions s
             set revoked_at = pg_catalog.statement_timestamp(), revoked_by = $4
@@ -93,6 +94,7 @@ pub async fn revoke_sessions(
     .bind(by.as_str())
     .fetch_all(&mut *connection)
     .await?;
+
     let mut revoked = Revoked::default();
     for (session, account) in ended {
         let event = SessionRevoked { session, account, by };

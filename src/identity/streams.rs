@@ -116,6 +116,7 @@ pub async fn add_stream_with(
             return Err(StreamError::Empty(what));
         }
     }
+
     let (method, endpoint) = match &stream.delivery {
         StreamDelivery::Push { endpoint } => {
             let endpoint = Destination::parse_with(endpoint, policy).map_err(StreamError::Endpoint)?;
@@ -124,6 +125,7 @@ pub async fn add_stream_with(
         StreamDelivery::Poll if stream.authorization.is_none() => return Err(StreamError::Unprotected),
         StreamDelivery::Poll => ("poll", None),
     };
+
     let id = StreamId::generate();
     let events = stream.events.iter().map(|event| event.as_str());
     let events = events.chain(options.risc_events.iter().map(|event| event.as_str()));

@@ -33,6 +33,7 @@ pub async fn test(
             "release it first",
         )
     };
+
     if queue::is_held(connection, channel, None).await? {
         return Err(waits("channel"));
     }
@@ -40,6 +41,7 @@ pub async fn test(
     if is_held && url.is_none() {
         return Err(waits("receiver"));
     }
+
     let mut transaction = connection.begin().await?;
     let delivery = receivers.record_test(&mut transaction, id).await?;
     if is_held {
@@ -89,12 +91,14 @@ pub async fn first_attempt(
             _ => sleep(RECHECK_DELAY).await,
         }
     };
+
     // It must not arrive hours later.
     if let Err(OperateError::Database(error)) =
         queue::cancel(connection, delivery, &Operator::from_static("postrider test")).await
     {
         return Err(error);
     }
+
     let channel = queue::get(connection, delivery).await?.map(|row| row.channel).unwrap_or_default();
     let meaning = declared::error_meanings(connection, &channel).await?.remove(&error);
     let cause =

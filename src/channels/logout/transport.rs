@@ -37,6 +37,7 @@ impl Transport<Effect> for LogoutTransport {
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination).into();
         };
+
         let token = match self.sign_token(lease.delivery.id, payload.clone()).await {
             Ok(token) => token,
             Err(outcome) => return outcome.into(),
@@ -44,9 +45,11 @@ impl Transport<Effect> for LogoutTransport {
         if let Err(error) = self.starts.wait_for_processor().await {
             return defer_for_overload(error).into();
         }
+
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(FORM_CONTENT_TYPE))]);
         pass_on_trace(&mut headers, &lease.delivery);
         let response = self.client.post(&destination, headers, logout_token_form(&token).into()).await;
+
         let outcome = match judge(&response) {
             Outcome::Failed { reason: Reason::Code(code) } if code.get() == 400 => {
                 self.classify_bad_request(lease, &payload, code).await

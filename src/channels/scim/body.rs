@@ -351,10 +351,12 @@ impl<'a> BodyReader<'a> {
             [Attribute::Resources, path @ ..] => (&mut self.item, path),
             path => (&mut self.body.resource, path),
         };
+
         let is_own = !matches!(path, [] | [Attribute::Members | Attribute::Groups | Attribute::Meta, ..]);
         if is_own && matches!(self.selection, BodySelection::Resources) {
             self.retained_bytes += resource.attributes.add(&self.names[self.names.len() - path.len()..], text);
         }
+
         match path {
             [Attribute::Id] => resource.id = validate_identifier(text),
             [Attribute::ExternalId] => resource.external_id = validate_identifier(text),

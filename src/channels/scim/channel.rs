@@ -123,8 +123,10 @@ impl Channel for Scim {
         } else {
             return Ok(Vec::new());
         };
+
         let mut destinations = destinations(connection).await?;
         destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
+
         let mut tables = tables_for_event(event, self.directory.tables());
         // `account_changed` reads no table, so a host can call it for an account of its own.
         if let Some(AccountChanged { account }) = event.of().copied()
@@ -134,6 +136,7 @@ impl Channel for Scim {
         {
             tables = DirectoryTables::Host;
         }
+
         new_deliveries(connection, &destinations, &subjects, tables).await
     }
 

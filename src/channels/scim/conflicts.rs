@@ -142,6 +142,7 @@ impl Provisioner<'_> {
             subjects_by_remote_id(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
         });
         let linked = linked.await.map_err(read_error_outcome)?.into_values().flatten().next();
+
         // The link of a resource that was created a moment ago may not be written yet.
         let named = match found.external_id.as_deref() {
             Some(external_id) if linked.is_none() => {
@@ -153,6 +154,7 @@ impl Provisioner<'_> {
             _ => None,
         };
         let named = named.filter(|named| *named != subject);
+
         match linked.or(named) {
             Some(owner) if owner == subject => Ok(NameHolder::Itself),
             Some(owner) if self.visited.contains(&owner) => {

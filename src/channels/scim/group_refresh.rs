@@ -51,6 +51,7 @@ pub(super) async fn refresh_groups(
     for remote_id in dirty {
         groups.extend(groups_with_dirty_member(connection, id, remote_id).await?);
     }
+
     let mut subjects: Vec<Subject> = Vec::new();
     if !lost.is_empty() {
         let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
@@ -62,6 +63,7 @@ pub(super) async fn refresh_groups(
             mark_dirty(connection, id, *user, &[ACTIVE_ATTRIBUTE.to_owned()], &RemoteIds::default()).await?;
         }
     }
+
     subjects.extend(groups.into_iter().map(|group| Subject::from_kind("group", group)));
     Ok((!subjects.is_empty()).then(|| {
         Effect::built_in(move |connection| {
@@ -88,6 +90,7 @@ async fn record_sync_deliveries(
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
+
     subjects.sort_unstable_by_key(|subject| subject.id());
     subjects.dedup();
     subjects.retain(|subject| !waiting.contains(&subject.id()));
@@ -95,10 +98,12 @@ async fn record_sync_deliveries(
     if subjects.is_empty() {
         return Ok(());
     }
+
     let to_sqlx_error = |error: RecordError| match error {
         RecordError::Database(error) => error,
         error => sqlx::Error::Encode(Box::new(error)),
     };
+
     let event = SynchronisationRequested { destination: id, subjects };
     let payload = to_storable_json("event", &event).map_err(|error| to_sqlx_error(error.into()))?;
     let channel = names::parse_channel_name(names::SCIM);

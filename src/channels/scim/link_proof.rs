@@ -122,6 +122,7 @@ impl LinkJudge<'_> {
         {
             return Ok(Some(LinkProof::ExternalId));
         }
+
         for named in self.subjects_with_external_id(connection, subject, theirs).await? {
             if named == subject {
                 return Ok(Some(LinkProof::ExternalId));

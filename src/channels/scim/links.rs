@@ -373,6 +373,7 @@ pub(super) async fn store_observations(
     let fenced = |statement: &'static str| {
         sqlx::query(statement).bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination)
     };
+
     for observation in observations {
         match observation {
             RemoteObservation::Linked(subject, link) => {
@@ -414,6 +415,7 @@ pub(super) async fn store_observations(
                     .bind((!link.keeps_access.is_empty()).then_some(&link.revocation))
                     .execute(&mut *connection)
                     .await?;
+
                 // Each statement has a part of the members, because all would need much memory. If the process ends in
                 // between, the group differs and is sent again.
                 for part in members.chunks().skip(1) {

@@ -75,6 +75,7 @@ async fn begin_search(
     if peer.quirks().lacks_member_search {
         return Ok(None);
     }
+
     let none = RemoteIds::default();
     let found = match search_members_page(peer, group, paging, &none).await {
         Err(ListError::Request(outcome)) if is_refusal(outcome) => {
@@ -88,6 +89,7 @@ async fn begin_search(
     if found.is_empty() {
         return Ok(Some(found));
     }
+
     // A destination that ignores the filter finds users for a group that does not exist too.
     match search_members_page(peer, &Uuid::nil().to_string(), &mut PagingState::default(), &none).await {
         Ok(others) if !others.is_empty() => {

@@ -94,6 +94,7 @@ async fn find_legacy_key_subjects(
     if keys.is_empty() {
         return Ok(HashSet::new());
     }
+
     let subjects: Vec<String> = subjects.iter().map(|subject| subject.id().to_string()).collect();
     let shared: Vec<(String, String)> = statement::query_as(
         "select distinct d.owner, d.subject

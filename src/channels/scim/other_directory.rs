@@ -38,6 +38,7 @@ pub(super) async fn needs_other_tables(
     if is_wanted {
         return Ok(false);
     }
+
     let is_in_reference = match subject {
         Subject::User(account) => {
             needs_other_directory(connection, lease, DirectoryTables::Host, move |connection| {
@@ -52,6 +53,7 @@ pub(super) async fn needs_other_tables(
             .await?
         }
     };
+
     // A directory that lists the subject has chosen to keep it from this destination.
     Ok(is_in_reference && !has_subject(connection, directory, subject.id()).await?)
 }

@@ -115,6 +115,7 @@ impl PagingState {
         if !has_list && total.is_none() && !has_size {
             return Err(ListError::Malformed);
         }
+
         let listed = resources.len() as u64;
         let with_id = |mut resource: Resource| Some((resource.id.take()?, resource));
         let mut new: Vec<_> = resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(ListError::Malformed)?;
@@ -126,17 +127,21 @@ impl PagingState {
         let total = total.filter(|total| self.is_at_start() || *total > 0).or(self.total);
         let has_grown = !self.is_at_start() && total > self.total;
         self.has_changed |= !self.is_at_start() && total != self.total;
+
         let by_cursor = next_cursor.is_some() || self.cursor.is_some() || (has_size && !has_start && total.is_none());
         let cursor = next_cursor.map(|cursor| utf8_percent_encode(&cursor, NON_ALPHANUMERIC).to_string());
         self.idle_pages = if new.is_empty() { self.idle_pages + 1 } else { 0 };
         (self.listed, self.distinct, self.total) = (self.listed + listed, self.distinct + new.len() as u64, total);
+
         let repeats = (listed > 0 && new.is_empty() && !has_grown) || (cursor.is_some() && cursor == self.cursor);
         if repeats || self.idle_pages > MAX_IDLE_PAGES || self.listed > MAX_RESOURCES {
             return Err(ListError::Repeats { read: self.distinct });
         }
+
         let is_reached = total.is_some_and(|total| self.listed >= total);
         self.is_complete = if by_cursor { cursor.is_none() } else { listed == 0 || is_reached };
         self.cursor = cursor;
+
         match total {
             Some(total)
                 if self.is_complete && self.distinct < total && !(self.has_changed && (is_reached || by_cursor)) =>

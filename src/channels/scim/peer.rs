@@ -230,6 +230,7 @@ impl ScimPeer<'_> {
             _ if is_unsupported(&response) => return Err(SearchError::Unsupported(response.outcome())),
             _ => return Err(response.outcome().into()),
         }
+
         let body = response.body.map_err(|error| error.outcome())?;
         let ParsedBody { listed, comparable, total, has_several: is_one_of_several, .. } = body;
         match body.found {
@@ -389,6 +390,7 @@ impl ScimPeer<'_> {
         headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, MEDIA_TYPE)));
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
         let body = body.unwrap_or_default();
+
         self.has_sent_request.store(true, Ordering::Relaxed);
         let mut retries = 0;
         loop {
@@ -400,12 +402,14 @@ impl ScimPeer<'_> {
                 Ok(reply) => Ok(ScimResponse::read(reply, selection).await),
                 Err(outcome) => Err(outcome),
             };
+
             if let Ok(response) = &result
                 && self.client.is_retry_status(response.status)
                 && let Outcome::Failed { reason } = response.outcome()
             {
                 self.retries.locked().push(Outcome::Retry { reason, not_before: response.retry_after });
             }
+
             let is_refused = result.as_ref().is_ok_and(|response| matches!(response.status(), 400 | 406));
             match &self.purpose {
                 RequestPurpose::Comparison(pacer) if pacer.try_schedule_retry(&result, retries) => retries += 1,
@@ -434,10 +438,12 @@ impl ScimPeer<'_> {
                 let wait = if error == TokenError::Refused { UNAUTHORIZED_RETRY_DELAY } else { FETCH_RETRY_DELAY };
                 Outcome::Retry { reason: error.reason(), not_before: Some(wait) }
             })?;
+
             let mut headers = headers.clone();
             headers.insert(AUTHORIZATION, authorization);
             let sent = self.client.send(method.clone(), destination, headers, body.clone()).await;
             let reply = sent.map_err(|reason| judge(&Err(reason)))?;
+
             if reply.status.get() == 403 && reply.retry_after.is_none() {
                 self.authorization.note_forbidden();
             }

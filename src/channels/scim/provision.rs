@@ -99,6 +99,7 @@ impl Provisioner<'_> {
         if Box::pin(self.resolve_shared_ids(subject, &state)).await? {
             state = self.read_state(subject).await?;
         }
+
         let (content, mut link) = state;
         if let Some(dirty) = link.take_if(|link| !link.dirty.attributes.is_empty()) {
             let invalidated = link.insert(dirty.invalidate_dirty_attributes());
@@ -114,11 +115,13 @@ impl Provisioner<'_> {
         if lacks_members && link.as_ref().is_none_or(|link| content.only_adds_members(link)) {
             return Err(self.defer(&WAITING_FOR_MEMBERS));
         }
+
         // An account that arrives finds its groups by this list, so it must be right even if no request follows.
         if let Some(link) = link.as_mut().filter(|link| link.missing != content.missing) {
             link.missing.clone_from(&content.missing);
             self.observe(RemoteObservation::Linked(subject, link.clone()));
         }
+
         let may_name_lost_member = self.should_await_dirty_members(&content);
         let result = match link {
             Some(link) if content.is_in_sync(&link) => Ok(()),
@@ -148,6 +151,7 @@ impl Provisioner<'_> {
             Err(outcome) if is_unconfirmed_404(outcome) && !self.has_links().await? => {}
             Err(outcome) => return Err(outcome),
         }
+
         let mut had_conflict = false;
         let response = loop {
             let response = self.peer.create(subject, &content.build_create_body()).await?;
@@ -164,18 +168,21 @@ impl Provisioner<'_> {
         };
         ensure_success(&response)?;
         self.created = Some(subject);
+
         let id = match response.resource_id() {
             Some(id) => Some(id),
             None => self.find_to_adopt(&content).await?.map(|found| found.id),
         };
         // Without an id it could be neither changed nor deleted. Another attempt could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
+
         let mut link = content.link_after_update(ResourceLink::with_unknown_content(id, None), response.etag());
         // Some destinations enable each new user.
         if content.is_disabled() && response.body.is_ok_and(|body| body.is_active == Some(true)) {
             link.content.remove(ACTIVE_ATTRIBUTE);
         }
         self.observe_new_link(subject, link.clone());
+
         // A new group has no members yet.
         if content.is_in_sync(&link) { Ok(()) } else { self.update(&mut Update::new(content, link)).await }
     }

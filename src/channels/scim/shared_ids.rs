@@ -66,6 +66,7 @@ pub(super) async fn unlink_others(
     if others.is_empty() {
         return Ok(false);
     }
+
     let mut transaction = connection.begin().await?;
     let mut has_deleted = false;
     for other in others {
@@ -74,11 +75,13 @@ pub(super) async fn unlink_others(
     if !has_deleted {
         return transaction.rollback().await.map(|()| false);
     }
+
     // The groups that were sent with this id may have meant another user.
     if let Subject::User(_) = kind {
         mark_memberships_dirty(&mut transaction, destination, remote_id).await?;
     }
     transaction.commit().await?;
+
     tracing::warn!(
         destination = %destination,
         "a destination has given out an id twice, as after a restore, so changes may reach the wrong person; \

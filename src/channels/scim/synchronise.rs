@@ -121,6 +121,7 @@ pub(super) async fn synchronise_except(
             equal.remove(&subject);
         }
     }
+
     let mut done = Synchronised::default();
     for source in SubjectSource::ALL {
         let mut after = Uuid::nil();
@@ -128,6 +129,7 @@ pub(super) async fn synchronise_except(
             let page = source.read_page(connection, directory, destination, after).await?;
             let Some(last) = page.last() else { break };
             after = last.id();
+
             let mut subjects = Vec::new();
             for subject in page {
                 let differs = !equal.contains(&subject.id())
@@ -135,6 +137,7 @@ pub(super) async fn synchronise_except(
                 subjects.extend(differs.then_some(subject));
                 done.compared += u64::from(differs || source != SubjectSource::Gone);
             }
+
             // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a
             // login.
             for subjects in subjects.chunks(if source == SubjectSource::Groups { 1 } else { usize::MAX }) {

@@ -117,6 +117,7 @@ pub(crate) async fn build_stream_messages(
         let destination = destination(&stream.delivery)?.to_owned();
         Some(StreamMessage { stream: stream.id, account: None, destination, payload })
     };
+
     if let Some(account_event) = AccountEvent::from_event(event) {
         let recipients = match account_event.event_type {
             SubscribedEventType::Type(event_type) => {
@@ -126,6 +127,7 @@ pub(crate) async fn build_stream_messages(
                 directory.streams_for_risc(connection, event_type, account_event.account).await?
             }
         };
+
         let mut messages = Vec::new();
         for StreamRecipient { stream, sub, email } in recipients {
             let subject = build_subject(stream.subject_format, sub.clone(), email, account_event.session);
@@ -137,6 +139,7 @@ pub(crate) async fn build_stream_messages(
         }
         return Ok(messages);
     }
+
     let (stream, content) = if let Some(request) = event.of::<StreamVerificationRequested>() {
         (request.stream, SecurityEvent::Verification { state: request.state.clone() })
     } else if let Some(updated) = event.of::<StreamUpdated>() {
@@ -144,6 +147,7 @@ pub(crate) async fn build_stream_messages(
     } else {
         return Ok(Vec::new());
     };
+
     let found = directory.stream(connection, stream).await?;
     let message =
         found.and_then(|found| build_message(&found, Subject::Stream(stream), StoredEvent::WithClaims(content)));

@@ -66,6 +66,7 @@ pub(crate) async fn defer_or_cancel_if_blocked(
         }
         _ => {}
     }
+
     let owner = &lease.delivery.owner;
     let id = lease.delivery.id;
     let is_early = if set.is_about_stream() {
@@ -85,6 +86,7 @@ pub(crate) async fn defer_or_cancel_if_blocked(
     if !is_early {
         return Ok(None);
     }
+
     let wait = recheck_delay(lease, Duration::from_millis(250), Duration::from_secs(30));
     let outcome = Outcome::Deferred { reason: Reason::declared(&EARLIER_EVENT), wait };
     // After a pause, the deliveries that it held back go before the news of its end.

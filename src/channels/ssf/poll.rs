@@ -231,6 +231,7 @@ impl PollState {
             Ok(id) => self.read_stream(StreamId(id)).await?.filter(|stream| stream.delivery == StreamDelivery::Poll),
             Err(_) => None,
         };
+
         let reference = stream.as_ref().and_then(|stream| stream.authorization.as_ref());
         if let Some(reference) = reference.filter(|reference| reference.as_str() != ACCESS_TOKEN_SENTINEL) {
             let secret = self.secrets.resolve(reference).map_err(|error| {
@@ -246,6 +247,7 @@ impl PollState {
                 return stream.ok_or(PollError::Unauthorized);
             }
         }
+
         // A wrong secret takes this way too, so that it gets the same response as a stream that does not exist.
         authorize_poll(tokens.ok_or(PollError::Unauthorized)?, &self.pool, id, headers)
             .await
@@ -306,9 +308,11 @@ impl PollState {
                 .await
         };
         let mut waiting = with_database_timeout(reading).await?;
+
         let mut response =
             PollResponse { more_available: waiting.len() > max_events as usize, ..PollResponse::default() };
         waiting.truncate(max_events as usize);
+
         for delivery in waiting {
             let Ok(payload) = serde_json::from_str::<StoredSetPayload>(&delivery.payload) else {
                 tracing::warn!(
@@ -320,6 +324,7 @@ impl PollState {
             if !enabled && !payload.event.is_status_event() {
                 continue;
             }
+
             let issuer = self.issuer.clone();
             let keys = self.keys.clone();
             let signing =
@@ -339,10 +344,12 @@ impl PollState {
                 );
                 PollError::TryAgain
             })?;
+
             response.sets.insert(delivery.id.to_string(), token);
             // Even quick signatures add up.
             tokio::task::yield_now().await;
         }
+
         // If no token could be handed out, asking again at once would not help either.
         response.more_available &= max_events == 0 || !response.sets.is_empty();
         Ok(response)

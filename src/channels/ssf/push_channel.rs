@@ -215,6 +215,7 @@ impl PushTransport {
     async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, QueueError> {
         let removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
         let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
+
         let decision = self.reads.with_connection(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
                 let own = self.directory.tables();
@@ -226,10 +227,12 @@ impl PushTransport {
                 }
                 return Ok(removed());
             };
+
             if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await?
             {
                 return Ok(PushDecision::Skip(attempted));
             }
+
             let url = &lease.delivery.destination;
             let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER_SENTINEL) {
                 Some(_) => read_sealed_header(connection, stream.id, url).await?,
@@ -246,6 +249,7 @@ impl PushTransport {
             };
             Ok(PushDecision::Send(stream, Some(header)))
         });
+
         let decision = decision.await?;
         if matches!(
             decision,
@@ -268,12 +272,14 @@ impl PushSender {
         let Ok(destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
+
         let mut headers = HeaderMap::from_iter([
             (CONTENT_TYPE, HeaderValue::from_static("application/secevent+jwt")),
             (ACCEPT, HeaderValue::from_static("application/json")),
         ]);
         headers.extend(header.map(|header| (AUTHORIZATION, header.header_value())));
         pass_on_trace(&mut headers, &lease.delivery);
+
         // An operator can fix keys and secrets, so the delivery waits for them.
         let authorization = stream.authorization.as_ref().filter(|_| is_registered_origin(stream, &destination));
         if let Some(reference) = authorization {
@@ -290,6 +296,7 @@ impl PushSender {
                 }
             };
         }
+
         let sign = {
             let sender = Arc::clone(self);
             let payload = payload.clone();
@@ -301,6 +308,7 @@ impl PushSender {
             Ok(Err(reason)) => return Outcome::retry(reason),
             Err(error) => return defer_for_overload(error),
         };
+
         let response = self.client.post(&destination, headers, token.into()).await;
         let outcome = classify_push_response(&self.client, response, lease).await;
         if let Some(secret) = authorization {

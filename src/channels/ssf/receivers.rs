@@ -160,6 +160,7 @@ impl ReceiverKind for Streams {
             algorithm: settings.algorithm.unwrap_or(SigningAlgorithm::Rs256),
         };
         let options = StreamOptions { risc_events, subject_claim: settings.subject_claim.unwrap_or_default() };
+
         match add_stream_with(connection, &stream, &options, policy).await {
             Ok(id) => Ok(id.to_string()),
             Err(StreamError::Unprotected) => Err(ReceiverError::Missing("authorization")),
@@ -182,6 +183,7 @@ impl ReceiverKind for Streams {
                 "add another stream",
             ));
         }
+
         // A receiver's own header is sealed for its URL, and would open for no other.
         sqlx::query(
             "update postrider_identity.event_streams set secret = null, sealed_authorization = null
@@ -192,6 +194,7 @@ impl ReceiverKind for Streams {
         .bind(SEALED_HEADER_SENTINEL)
         .execute(&mut *connection)
         .await?;
+
         sqlx::query(
             "update postrider_identity.event_streams
                 set endpoint = coalesce($2, endpoint), receiver = coalesce($3, receiver), audience = coalesce($4, audience),

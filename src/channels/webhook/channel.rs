@@ -159,11 +159,13 @@ impl WebhookTransport {
                 let Ok(headers) = self.sender.build_headers(lease, &target) else {
                     return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
                 };
+
                 // If the sender ended the attempt, a silent endpoint would never be held.
                 let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
                 let time = time.saturating_sub(TIMEOUT_MARGIN);
                 let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
                 let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
+
                 let effect = self.failures.effect_for_outcome(
                     &self.targets,
                     &target,

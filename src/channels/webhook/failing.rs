@@ -80,10 +80,12 @@ impl FailureTracker {
             ReceiverSignal::Accepted | ReceiverSignal::NotContacted => return None,
             _ => {}
         }
+
         let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == HTTP_GONE);
         if failing_for.is_none() {
             targets.invalidate(id);
         }
+
         let is_dead =
             |threshold| failing_for >= Some(threshold) && lease.age >= MIN_DELIVERY_AGE_FOR_HOLD.min(threshold / 2);
         let delivery = lease.delivery.id;
@@ -196,10 +198,12 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
     let requests = retain_written_in_transaction(connection, requests).await?;
     let failing = requests.iter().map(|request| request.endpoint.0).collect();
     mark_failing(connection, failing).await?;
+
     let endpoints = endpoints_to_hold(connection, &requests).await?;
     if endpoints.is_empty() {
         return Ok(());
     }
+
     let channel = names::parse_channel_name(names::WEBHOOK);
     let held =
         hold_owners(connection, &channel, &endpoints, HoldKind::Automatic, &Operator::from_static(SYSTEM_CUSTOMER))
@@ -207,12 +211,14 @@ async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>)
     if held.is_empty() {
         return Ok(());
     }
+
     for id in &held {
         tracing::warn!(
             endpoint = %id,
             "the endpoint is gone or keeps failing, and is held; `postrider webhooks release {id}` sends again"
         );
     }
+
     sqlx::query(
         "select postrider.send_webhook(owner => $2, type => 'endpoint.held', data => pg_catalog.jsonb_build_object(
                     'endpoint', e.id, 'owner', e.owner, 'url', pg_catalog.split_part(e.url, '?', 1),

@@ -156,6 +156,7 @@ impl ReceiverKind for Endpoints {
     ) -> Result<(), ReceiverError> {
         validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())?;
         update_credentials(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
+
         // Failures at the old URL say nothing about the new one.
         sqlx::query(
             "update postrider.webhook_endpoints
@@ -172,6 +173,7 @@ impl ReceiverKind for Endpoints {
         .bind(settings.is_ordered)
         .execute(&mut *connection)
         .await?;
+
         if let Some(rate) = settings.per_second {
             set_owner_rate(connection, &Webhook::channel_name(), &receiver.id, NonZeroU32::new(rate)).await?;
         }

@@ -206,6 +206,7 @@ async fn retry(
         .fetch_all(&mut *connection)
         .await?;
         let Some((last, selected_at)) = found.last().copied() else { return Ok(sent) };
+
         let ids: Vec<DeliveryId> = found.into_iter().map(|(id, _)| DeliveryId::from_uuid(id)).collect();
         sent += retry_all(&mut *connection, &ids, selected_at, by).await?.done.len();
         after = last;
@@ -233,6 +234,7 @@ pub async fn replay_accepted(
         .bind(endpoint.to_string())
         .execute(&mut *transaction)
         .await?;
+
     let messages: Vec<(Uuid, bool, bool)> = sqlx::query_as(
         "with endpoint as materialized (select e.owner, e.url from postrider.webhook_endpoints e where e.id = $1::uuid),
          originals as materialized (
@@ -280,6 +282,7 @@ pub async fn replay_accepted(
     .bind(period.until)
     .fetch_all(&mut *transaction)
     .await?;
+
     let replaced: Vec<Uuid> = messages.iter().filter(|(_, is_replaced, _)| *is_replaced).map(|(id, ..)| *id).collect();
     cancel_by_ids(&mut transaction, &Webhook::channel_name(), &replaced, InFlightPolicy::Cancel, Reason::Superseded)
         .await?;

@@ -164,6 +164,7 @@ async fn change_headers(
     if changes.is_empty() && !moves {
         return Ok(());
     }
+
     // Headers that are all replaced need no opening, so they can outlive a lost key.
     let kept = match credentials.header_names.iter().all(|name| changes.names(name)) {
         true => Headers::new(),
@@ -176,6 +177,7 @@ async fn change_headers(
         }
         false => credentials.headers(key.ok_or_else(missing_key_error)?, &credentials.url)?,
     };
+
     let headers = changes.apply_to(kept)?;
     credentials.header_names = headers.keys().cloned().collect();
     if headers.is_empty() {

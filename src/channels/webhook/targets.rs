@@ -152,6 +152,7 @@ impl EndpointCache {
         waiters.append(&mut self.state.locked().new_waiters);
         waiters.retain(|waiter| !waiter.reply.is_closed());
         let mut reading = reading?;
+
         let mut wanted = std::mem::take(&mut self.state.locked().to_refresh);
         wanted.extend(waiters.iter().map(|waiter| waiter.id).chain([own]));
         let wanted: Vec<Uuid> = wanted.into_iter().map(|id| id.0).collect();

@@ -105,10 +105,12 @@ impl AttributeComparer {
             self.seen_paths.extend((1..=remote.emails.len()).map(|count| (kind, email_count_label(count))));
             return compare_emails(emails, remote).into_iter().collect();
         }
+
         let wanted = FlatAttributes::from_json(attribute, value);
         let mut paths: Vec<&str> = wanted.iter().map(|(path, _)| path).collect();
         paths.sort_unstable();
         paths.dedup();
+
         let mut mismatches = Vec::new();
         for path in paths {
             let mut ours = wanted.values_at(path);
@@ -121,6 +123,7 @@ impl AttributeComparer {
                 ([ours], [theirs]) if attribute == "userName" => ours.to_lowercase() == theirs.to_lowercase(),
                 _ => ours == theirs,
             };
+
             if !theirs.is_empty() {
                 self.seen_paths.insert((kind, path.to_owned()));
             }

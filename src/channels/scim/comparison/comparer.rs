@@ -138,6 +138,7 @@ impl<'a> Comparer<'a> {
                 }
                 Err(error) => return Err(list_error(kind, error)),
             };
+
             let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
             let mut linked = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
             for (id, resource) in page {
@@ -149,6 +150,7 @@ impl<'a> Comparer<'a> {
             }
             self.report_progress();
         }
+
         for weak in weak_links {
             // Another subject may have a proof for a resource whose link is in doubt.
             if !self.judge_weak_links(kind, &weak) {
@@ -187,6 +189,7 @@ impl<'a> Comparer<'a> {
                 self.compare_linked(content, link, resource);
             }
         }
+
         if candidates.iter().any(|candidate| candidate.proof > LinkProof::Name) {
             return Ok(None);
         }
@@ -249,6 +252,7 @@ impl<'a> Comparer<'a> {
             let page = source.read_page(self.connection, self.directory, self.peer.id, after).await?;
             let Some(last) = page.last() else { return Ok(()) };
             after = last.id();
+
             for subject in page {
                 if self.comparison.equal_accounts.contains(&subject.id()) {
                     self.comparison.compared += u64::from(source != SubjectSource::Gone);
@@ -263,6 +267,7 @@ impl<'a> Comparer<'a> {
                     (SubjectSource::Gone, _) | (_, (None, _)) => continue,
                     (_, (Some(content), link)) => self.compare_subject(&content, link).await?,
                 };
+
                 self.comparison.compared += 1;
                 self.comparison.differences.extend(difference);
                 if source == SubjectSource::Groups {
@@ -307,11 +312,13 @@ impl<'a> Comparer<'a> {
     ) -> Result<Option<Difference>, CompareError> {
         let subject = content.subject;
         let Some(link) = link else { return self.compare_unlinked(content, Action::Create).await.map(Some) };
+
         let is_unproven =
             self.is_link_lost(subject, &link.remote_id) || self.comparison.doubted_links.contains_key(&subject);
         if !is_unproven && !self.attributes.has_checked(subject) {
             self.fetch_and_compare(subject, &link.remote_id).await?;
         }
+
         if self.comparison.doubted_links.contains_key(&subject) {
             if !self.has_unlinked_resource(content) {
                 return Ok(None);
@@ -331,6 +338,7 @@ impl<'a> Comparer<'a> {
         if let Subject::Group(_) = subject {
             self.compare_members(subject, &link.remote_id, &mut difference).await?;
         }
+
         let differs = difference.has_details() || content.has_missing_members() || !content.is_in_sync(&link);
         if !differs && matches!(subject, Subject::User(_)) {
             self.comparison.equal_accounts.insert(subject.id());
@@ -384,6 +392,7 @@ impl<'a> Comparer<'a> {
         if doubted.is_empty() {
             return Ok(());
         }
+
         doubted.sort_unstable_by_key(|(subject, _)| subject.id());
         let claimed: HashSet<String> = differences
             .iter()
@@ -443,12 +452,14 @@ impl<'a> Comparer<'a> {
             // It is the resource of another subject, which has given up the name.
             return Ok(None);
         }
+
         let action = match content.ownership(theirs, &unlinked.emails, unlinked.shares_name, self.links_by_name) {
             Ownership::Own => Action::Link,
             Ownership::Foreign if self.comparison.takeover_by.is_some() => Action::TakeOver,
             Ownership::Foreign => Action::Foreign,
             Ownership::Unproven => Action::Conflict,
         };
+
         let mut difference = Difference::from_desired(action, content, Some(unlinked.id.to_string()));
         if let Action::Link | Action::TakeOver = action {
             difference.is_enabled = unlinked.is_enabled;

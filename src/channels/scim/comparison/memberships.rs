@@ -108,6 +108,7 @@ impl Comparer<'_> {
         let Some((members, doubted)) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
         let (wanted, created) = self.memberships.members_after_repair(&members, &self.comparison.differences);
         drop(members);
+
         let is_lacking = |id: &&str| !remote.contains(id) && self.memberships.is_disabled.get(*id) != Some(&true);
         let joining: Vec<&str> = wanted.iter().filter(is_lacking).collect();
         // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.

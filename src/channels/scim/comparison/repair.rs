@@ -90,6 +90,7 @@ async fn correct_links(
     let mut taken_over = Vec::<Uuid>::new();
     let mut transaction = connection.begin().await?;
     let name = lock_destination(&mut transaction, id).await?;
+
     for difference in differences {
         let Some(subject) = difference.id.map(|id| Subject::from_kind(difference.kind, id)) else { continue };
         match (difference.action, &difference.remote_id) {
@@ -121,6 +122,7 @@ async fn correct_links(
             _ => {}
         }
     }
+
     if let (Some(by), false) = (&comparison.takeover_by, taken_over.is_empty()) {
         // No names and no former ids, so that `erase` has nothing to find here.
         let action = json!({

@@ -151,6 +151,7 @@ impl Provisioner<'_> {
         if response.status() == 204 {
             return Ok(Read::Refused);
         }
+
         let is_resource = response.resource_with_id(&link.remote_id).is_some();
         match (response.outcome(), response.body) {
             (Outcome::Succeeded, Ok(body)) if is_resource => Ok(Read::Resource(Box::new(body))),

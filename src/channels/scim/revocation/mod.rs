@@ -135,6 +135,7 @@ impl Provisioner<'_> {
             link.revocation.given_up = link.keeps_access.iter().map(str::to_owned).collect();
         }
         self.note_link(update);
+
         // An attempt that has progressed is repeated without a wait, and would send the same requests.
         self.has_progressed = false;
         if let Some(reason) = passing {

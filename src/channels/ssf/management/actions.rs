@@ -33,12 +33,14 @@ impl StreamEditor<'_> {
         let delivery = body.delivery()?;
         let requested = body.events_requested()?;
         let description = body.optional_text("description")?;
+
         let existing = rows::list_streams(self.connection, self.client).await?;
         existing.iter().try_for_each(ensure_not_stopped)?;
         let max_streams = self.management.streams_per_receiver.get();
         if existing.len() >= max_streams as usize {
             return Err(StreamRequestError::TooManyStreams(max_streams));
         }
+
         let (url, header) = match delivery {
             DeliveryMethod::Push { url, header } => (Some(url), header),
             DeliveryMethod::Poll => (None, AuthorizationChange::Omitted),
@@ -53,6 +55,7 @@ impl StreamEditor<'_> {
             subject_format: Some(SubjectFormat::IssSub),
             ..StreamSettings::default()
         };
+
         let policy = &self.management.policy;
         let by = &self.client.author;
         let id = receivers::add(&Streams, self.connection, url.as_deref(), &settings, policy, by).await?;
@@ -63,15 +66,18 @@ impl StreamEditor<'_> {
     pub(super) async fn update(&mut self, body: &RequestFields, replaces: bool) -> Result<Value, StreamRequestError> {
         let stream = self.read_own_stream(&body.required_text("stream_id")?).await?;
         body.check_read_only_fields(&self.management.configuration_json(&stream))?;
+
         let changes = |name| replaces || body.has(name);
         let description =
             if changes("description") { body.optional_text("description")? } else { stream.description.clone() };
+
         let mut change = Change::<StreamSettings>::default();
         let mut requested = stream.events_requested.clone();
         if changes("events_requested") {
             requested = body.events_requested()?;
             change.settings.events = Some(event_names_from_uris(requested.as_deref()));
         }
+
         let mut header = AuthorizationChange::Omitted;
         match changes("delivery").then(|| body.delivery()).transpose()? {
             Some(DeliveryMethod::Push { url, header: named }) => {
@@ -87,6 +93,7 @@ impl StreamEditor<'_> {
             Some(DeliveryMethod::Poll) => change.settings.poll = true,
             None => {}
         }
+
         let receiver = self.read_receiver(&stream).await?;
         let policy = &self.management.policy;
         receivers::change(&Streams, self.connection, &receiver, &change, policy, &self.client.author).await?;
@@ -111,6 +118,7 @@ impl StreamEditor<'_> {
         .bind(description)
         .execute(&mut *self.connection)
         .await?;
+
         let stream = self.read_own_stream(id).await?;
         let sealed =
             match (&stream.endpoint, header) {
@@ -123,6 +131,7 @@ impl StreamEditor<'_> {
                 (Some(_), AuthorizationChange::Removed) => None,
                 _ => return Ok(self.management.configuration_json(&stream)),
             };
+
         sqlx::query("update postrider_identity.event_streams set secret = $2, sealed_authorization = $3 where id = $1")
             .bind(stream.id)
             .bind(sealed.is_some().then_some(SEALED_HEADER_SENTINEL))

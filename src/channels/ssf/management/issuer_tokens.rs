@@ -84,6 +84,7 @@ impl IssuerTokens {
         {
             return Ok(cached);
         }
+
         let usable =
             self.cached_keys(MAX_STALE_JWKS_AGE).filter(|cached| cached.keys.iter().any(|key| key.matches(header)));
         let mut last_fetch = match (self.last_fetch.try_lock(), usable) {
@@ -92,6 +93,7 @@ impl IssuerTokens {
             (Err(_), Some(usable)) => return Ok(usable),
             (Err(_), None) => self.last_fetch.lock().await,
         };
+
         if last_fetch.is_none_or(|at| at.elapsed() >= MIN_FETCH_INTERVAL) {
             // The request may be dropped during the fetch, which must count all the same.
             *last_fetch = Some(Instant::now());

@@ -62,6 +62,7 @@ impl IntoResponse for StreamRequestError {
             Self::TooSoon => Some((RETRY_AFTER, MIN_VERIFICATION_INTERVAL_SECS.to_string())),
             _ => None,
         };
+
         let (status, error, why) = match self {
             Self::Invalid(why) => (StatusCode::BAD_REQUEST, "invalid_request", why),
             Self::NoToken => {
@@ -88,6 +89,7 @@ impl IntoResponse for StreamRequestError {
                 (StatusCode::SERVICE_UNAVAILABLE, "temporarily_unavailable", "try again later".into())
             }
         };
+
         let mut response = (status, Json(json!({ "error": error, "error_description": why }))).into_response();
         response.headers_mut().extend(header.and_then(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
         response

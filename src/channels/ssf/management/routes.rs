@@ -153,6 +153,7 @@ async fn try_change(
         (_, "DELETE") => before.prepare_delete(&stream_id(uri)?).await?,
         _ => {}
     }
+
     let mut transaction = connection.begin_with(third_party::BEGIN_SQL).await?;
     // A receiver's changes run one after another in all replicas, so none exceeds its limit of streams.
     sqlx::query(
@@ -161,6 +162,7 @@ async fn try_change(
     .bind(&client.id)
     .execute(&mut *transaction)
     .await?;
+
     let mut editor = StreamEditor { management, connection: &mut transaction, client };
     let response = match (uri.path(), method.as_str()) {
         (STATUS_PATH, _) => Json(editor.set_status(&parse_body()?).await?).into_response(),
