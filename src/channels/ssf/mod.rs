@@ -2,10 +2,9 @@
 //! 1.0, RISC 1.0).
 //!
 //! A *stream* leads to one receiver. Each event that its receiver asked for becomes a security event token (RFC 8417).
-//! The channel [`SsfPush`] pushes it to the receiver (RFC 8935), or the channel
-//! [`SsfPoll`] keeps it until the receiver fetches it from the [`router`](fn@router) (RFC
-//! 8936). A token is signed again each time it is handed out. All its claims come from the delivery's row, so they
-//! never change.
+//! The channel [`SsfPush`] pushes it to the receiver (RFC 8935), or the channel [`SsfPoll`] keeps it until the receiver
+//! fetches it (RFC 8936) from this module's `router`, which needs the feature `http`. A token is signed again each time
+//! it is handed out. All its claims come from the delivery's row, so they never change.
 //!
 //! Streams belong to the host: see [`StreamDirectory`](crate::identity::directory::StreamDirectory), and
 //! [`add_stream`](crate::identity::add_stream) of the reference domain.
