@@ -10,6 +10,9 @@ use sqlx::{FromRow, PgConnection, Row};
 use super::{EndpointDetails, EndpointId};
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 
+const MAX_CUSTOMER_BYTES: usize = 500;
+const MAX_EVENT_TYPES: usize = 100;
+
 /// An endpoint, as operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, sqlx::FromRow)]
 pub struct Endpoint {
@@ -73,12 +76,40 @@ pub enum EndpointRefused {
         /// The type.
         String,
     ),
-    /// The owner is empty or too long, or there are no or too many event types.
+    /// The owner is empty or too long, or there are no or too many event types. The error of
+    /// [`receivers::add`](crate::receivers::add()) says which.
     #[error("an endpoint needs a customer of up to 500 bytes and 1 to 100 event types")]
     Unfit,
     /// The database failed.
     #[error("database error")]
     Database(#[from] sqlx::Error),
+}
+
+/// The rule that an endpoint's customer or event types break.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EndpointSettingError {
+    #[error("the customer is empty; give the name of the customer that owns the endpoint")]
+    EmptyCustomer,
+    #[error("the customer's name has {0} bytes; shorten it to at most {MAX_CUSTOMER_BYTES}")]
+    LongCustomer(usize),
+    #[error("the list of event types is empty; name at least one, or * for all")]
+    NoEventTypes,
+    #[error("the list has {0} event types; name at most {MAX_EVENT_TYPES}, or cover several with one like invoice.*")]
+    TooManyEventTypes(usize),
+    #[error("{}", EndpointRefused::EventType(.0.clone()))]
+    MalformedEventType(String),
+}
+
+impl EndpointSettingError {
+    /// Hosts of [`add_endpoint`] match on `Unfit`, which is released without a field for the cause.
+    fn into_released(self) -> EndpointRefused {
+        match self {
+            Self::MalformedEventType(malformed) => EndpointRefused::EventType(malformed),
+            Self::EmptyCustomer | Self::LongCustomer(_) | Self::NoEventTypes | Self::TooManyEventTypes(_) => {
+                EndpointRefused::Unfit
+            }
+        }
+    }
 }
 
 /// Adds an endpoint. It gets the events from now on. `policy` judges an address in the URL here. Each send judges it
@@ -95,7 +126,16 @@ pub async fn add_endpoint(
     policy: &AddressPolicy,
 ) -> Result<EndpointId, EndpointRefused> {
     let url = Destination::parse_with(endpoint.url, policy)?;
-    validate_settings(Some(endpoint.owner), Some(endpoint.event_types))?;
+    validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(EndpointSettingError::into_released)?;
+    Ok(insert_endpoint(connection, endpoint, &url).await?)
+}
+
+/// Stores an endpoint whose settings are valid. `url` is its parsed URL.
+pub(super) async fn insert_endpoint(
+    connection: &mut PgConnection,
+    endpoint: &NewEndpoint<'_>,
+    url: &Destination,
+) -> Result<EndpointId, sqlx::Error> {
     let id = EndpointId::generate();
     sqlx::query(
         "with added as (
@@ -117,13 +157,24 @@ pub async fn add_endpoint(
 }
 
 /// Checks those settings that are given.
-pub(crate) fn validate_settings(customer: Option<&str>, event_types: Option<&[String]>) -> Result<(), EndpointRefused> {
-    let fits = customer.is_none_or(|customer| (1..=500).contains(&customer.len()));
-    if !fits || event_types.is_some_and(|types| !(1..=100).contains(&types.len())) {
-        return Err(EndpointRefused::Unfit);
+pub(crate) fn validate_settings(
+    customer: Option<&str>,
+    event_types: Option<&[String]>,
+) -> Result<(), EndpointSettingError> {
+    match customer.map(str::len) {
+        Some(0) => return Err(EndpointSettingError::EmptyCustomer),
+        Some(bytes) if bytes > MAX_CUSTOMER_BYTES => return Err(EndpointSettingError::LongCustomer(bytes)),
+        _ => {}
     }
+
+    match event_types.map(<[String]>::len) {
+        Some(0) => return Err(EndpointSettingError::NoEventTypes),
+        Some(count) if count > MAX_EVENT_TYPES => return Err(EndpointSettingError::TooManyEventTypes(count)),
+        _ => {}
+    }
+
     let malformed = event_types.unwrap_or_default().iter().find(|wanted| !is_event_type(wanted));
-    malformed.map_or(Ok(()), |malformed| Err(EndpointRefused::EventType(malformed.clone())))
+    malformed.map_or(Ok(()), |malformed| Err(EndpointSettingError::MalformedEventType(malformed.clone())))
 }
 
 /// Names separated by dots. The last one may be `*`.
@@ -187,6 +238,24 @@ pub async fn endpoint(connection: &mut PgConnection, id: EndpointId) -> Result<O
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_names_only_the_wrong_setting_and_keeps_its_released_variant() {
+        let types = |count: usize| vec!["invoice.paid".to_owned(); count];
+        assert!(validate_settings(Some(&"a".repeat(500)), Some(&types(100))).is_ok());
+
+        for (bytes, count, named, unnamed) in [
+            (0, 1, "customer is empty", "event type"),
+            (501, 1, "has 501 bytes", "event type"),
+            (4, 0, "event types is empty", "customer"),
+            (4, 101, "has 101 event types", "customer"),
+        ] {
+            let error = validate_settings(Some(&"a".repeat(bytes)), Some(&types(count))).unwrap_err();
+            let text = error.to_string();
+            assert!(text.contains(named) && !text.contains(unnamed), "{text}");
+            assert!(matches!(error.into_released(), EndpointRefused::Unfit), "{text}");
+        }
+    }
 
     #[test]
     fn an_event_type_has_names_and_a_star_only_at_its_end() {

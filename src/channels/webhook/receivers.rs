@@ -7,14 +7,14 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::endpoints::{endpoint_page, validate_settings};
+use super::endpoints::{endpoint_page, insert_endpoint, validate_settings};
 use super::sealing::{store_initial_credentials, update_credentials};
 use super::{
-    Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey,
-    add_endpoint, endpoint, send_test,
+    Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey, endpoint,
+    send_test,
 };
 use crate::model::names;
-use crate::outbound::AddressPolicy;
+use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::set_owner_rate;
 use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 
@@ -142,7 +142,10 @@ impl ReceiverKind for Endpoints {
             is_ordered: settings.is_ordered.unwrap_or_default(),
             per_second: settings.per_second.and_then(NonZeroU32::new),
         };
-        let id = add_endpoint(connection, &endpoint, policy).await?;
+        let url = Destination::parse_with(endpoint.url, policy).map_err(EndpointRefused::Url)?;
+        validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(ReceiverError::refused)?;
+
+        let id = insert_endpoint(connection, &endpoint, &url).await?;
         store_initial_credentials(connection, id, settings).await?;
         Ok(id.to_string())
     }
@@ -154,7 +157,8 @@ impl ReceiverKind for Endpoints {
         url: Option<&str>,
         settings: &EndpointSettings,
     ) -> Result<(), ReceiverError> {
-        validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())?;
+        validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())
+            .map_err(ReceiverError::refused)?;
         update_credentials(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
 
         // Failures at the old URL say nothing about the new one.

@@ -132,6 +132,7 @@ fn cases_of_own_endpoints(key: &WebhookKey) -> Vec<Case> {
         case("add a long URL", Add(json!({ "url": format!("{URL}/{}", "a".repeat(2048)) })), refused(422, "shorten")),
         case("add a long description", add("description", json!("a".repeat(1001))), refused(422, "shorten")),
         case("add a long event type", add("event_types", json!(["a".repeat(256)])), refused(422, "shorten")),
+        case("add no event type", add("event_types", json!([])), refused(422, "event types is empty")),
         case("add a malformed event type", add("event_types", json!(["a b"])), refused(422, "expected a name")),
         case("add a NUL", add("description", json!("a\0")), refused(422, "the database refuses")),
         case("add with order", add("is_ordered", json!(true)), refused(403, "may not change is_ordered")),

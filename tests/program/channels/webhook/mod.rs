@@ -388,6 +388,10 @@ async fn an_endpoint_that_can_never_be_reached_is_refused() {
     ] {
         site.webhooks(&words).await.failed(2, &[message]);
     }
+
+    let long_name = "a".repeat(501);
+    let words = ["add", "--owner", &long_name, "--url", "https://a.example/", "--event", "*"];
+    site.webhooks(&words).await.failed(2, &["has 501 bytes"]);
 }
 
 #[tokio::test]
