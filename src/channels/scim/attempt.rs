@@ -7,25 +7,20 @@ use std::time::Duration;
 use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 
+use super::attempt_report::AttemptReport;
 use super::authorization::OAuthClients;
-use super::content::is_enabled;
 use super::destinations::{ScimDestination, read_with_method};
-use super::dirty::{HandledMarkCounts, mark_memberships_dirty};
+use super::dirty::HandledMarkCounts;
 use super::failed_revocations::ordering_effect;
-use super::group_refresh::refresh_groups;
-use super::links::{RemoteObservation, store_observations};
-use super::method::MethodChoice;
 use super::order::StoredPayload;
 use super::peer::{RequestPurpose, ScimPeer};
-use super::provision::{Provisioner, read_error_outcome};
+use super::provision::{AttemptSettings, Provisioner, read_error_outcome};
 use super::quirks::QuirkCache;
 use super::send_decision::{SendDecision, decide_send, destination_id};
-use super::shared_ids::unlink_others;
 use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::identity::directory::ProvisioningDirectory;
-use crate::identity::directory::ids::DestinationId;
 use crate::identity::reference_lookups::track;
 use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::error_kinds::UP_TO_DATE;
@@ -41,12 +36,6 @@ const UNAUTHORIZED_DEFERRAL_DELAY: Duration = Duration::from_secs(60);
 
 /// A conflict that may be about an address is retried this often, so that its unknown holder has time to give it up.
 const MAX_CONFLICT_RETRIES: u32 = 3;
-
-/// The operator's settings that an attempt needs.
-pub(crate) struct AttemptSettings {
-    pub(super) linking_by_name: Vec<DestinationId>,
-    pub(super) has_rate_limit: bool,
-}
 
 /// The client, the secrets and the quirks of destinations, for every attempt.
 pub(crate) struct ScimSender {
@@ -80,173 +69,43 @@ impl ScimSender {
     ) -> Attempted<Effect> {
         let decision = reads
             .with_connection(async |connection| track(decide_send(connection, directory, reads, lease, subject)).await);
-        let decision =
-            match self.starts.read_in_turn(reads.with_visibility_checks(super::REQUIRED_TABLES, decision)).await {
-                Ok(decision) => decision,
-                Err(error) => return defer_for_overload(error).into(),
-            };
-        let (destination, method, state, earlier_failures) = match decision {
-            Ok(SendDecision::Send { destination, method, state, earlier_failures }) => {
-                (destination, method, state, earlier_failures)
-            }
-            Ok(SendDecision::OtherDirectory) => {
+        let decision = self.starts.read_in_turn(reads.with_visibility_checks(super::REQUIRED_TABLES, decision)).await;
+        let (start, earlier_failures) = match decision {
+            Ok(Ok(SendDecision::Send { start, earlier_failures })) => (start, earlier_failures),
+            Ok(Ok(SendDecision::OtherDirectory)) => {
                 return defer_to_other_directory(reads, lease, directory.tables()).into();
             }
-            Ok(SendDecision::End(attempted)) => return attempted,
-            Err(error) => return read_error_outcome(error).into(),
+            Ok(Ok(SendDecision::End(attempted))) => return attempted,
+            Ok(Err(error)) => return read_error_outcome(error).into(),
+            Err(overload) => return defer_for_overload(overload).into(),
         };
-        let id = destination.id;
-        let peer = match self.peer_for_attempt(&destination, lease) {
+
+        let peer = match self.peer_for_attempt(&start.destination, lease) {
             Ok(peer) => peer,
             Err(outcome) => return outcome.into(),
         };
-        let link = state.1.as_ref();
-        let handled = HandledMarkCounts::new(subject, link);
-        let may_be_disabled = link.is_some_and(|link| !is_enabled(link));
-        let mut provisioner = Provisioner {
-            directory,
-            reads,
-            peer,
-            method: MethodChoice::new(method, destination.patches),
-            destination,
-            links_by_name: settings.linking_by_name.contains(&id),
-            has_rate_limit: settings.has_rate_limit,
-            removed_external_id: external_id,
-            created: None,
-            age: lease.age,
-            is_retry: lease.attempt > 1,
-            prefetched_state: Some(*state),
-            observations: Vec::new(),
-            visited: Vec::new(),
-            has_progressed: false,
-            unconfirmed_write: None,
-            member_sync: None,
-            has_arrived: false,
-            may_lack_address: false,
-            lost: Vec::new(),
-            left_out: Vec::new(),
-            newly_linked: Vec::new(),
-            reassigned: Vec::new(),
-            may_be_disabled,
-            is_revocation: false,
-            is_sending_revocation: false,
-        };
+        let (_, link) = &start.state;
+        let marks = HandledMarkCounts::new(subject, link.as_ref());
+        let mut provisioner = Provisioner::new(directory, reads, peer, lease, settings, *start, external_id);
+
         // End the attempt before the engine does. The observations so far are then written, so that a slow destination
         // is brought up to date over several attempts.
         let timeout = self.client.total_timeout() * 8 / 10;
         let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, lease, running).await;
-        let outcome = match outcome {
-            // The next attempt goes on from there, so this one does not count.
-            Outcome::Retry { reason, not_before } if provisioner.has_progressed => {
-                Outcome::Deferred { reason, wait: not_before.unwrap_or_default() }
-            }
-            Outcome::Retry { reason: reason @ Reason::AuthenticationFailed, .. } => {
-                tracing::warn!(
-                    destination = %id,
-                    "a destination refuses its authorization; deliveries wait for a new one"
-                );
-                let counted = lease.attempt_since_retry <= MAX_COUNTED_AUTH_FAILURES;
-                if counted { outcome } else { Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY } }
-            }
-            Outcome::Retry { reason, .. }
-                if TokenError::is_from_issuer(reason) && lease.attempt_since_retry > MAX_COUNTED_AUTH_FAILURES =>
-            {
-                Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY }
-            }
-            Outcome::Failed { reason }
-                if provisioner.may_lack_address
-                    && is_conflict(reason)
-                    && lease.attempt_since_retry <= MAX_CONFLICT_RETRIES =>
-            {
-                Outcome::retry(reason)
-            }
-            outcome => provisioner.peer.retry_if_configured(outcome),
+        warn_if_unauthorized(outcome, &provisioner);
+        let outcome = adjust_outcome(outcome, lease, &provisioner);
+
+        let mut report = AttemptReport::new(provisioner, subject, outcome, marks);
+        limit_member_restores(&mut report, lease);
+        let refresh = match report.store(reads, lease, directory).await {
+            Ok(refresh) => refresh,
+            Err(error) => return read_error_outcome(error).into(),
         };
-        if let Some((subject, link)) = provisioner.unconfirmed_write.take() {
-            provisioner.observe(RemoteObservation::Linked(subject, link.invalidate_with_etag(None)));
-        }
-        provisioner.save_member_progress(None);
-        let Provisioner {
-            observations,
-            has_arrived,
-            lost,
-            mut left_out,
-            newly_linked,
-            reassigned,
-            may_be_disabled,
-            is_revocation,
-            peer,
-            ..
-        } = provisioner;
-        // Restoring a user marks the user's memberships dirty. Another restore could go on for ever, without any wait.
-        if !left_out.is_empty() && handled.members > 0 && lease.attempt == 1 {
-            tracing::warn!(
-                destination = %id,
-                group = %subject.id(),
-                "a group is sent without a member whom the destination has lost; `scim sync --read` restores her"
-            );
-            left_out.clear();
-        }
-        let has_succeeded = outcome == Outcome::Succeeded;
+
+        let effect = Effect::chain(refresh, ordering_effect(lease, outcome, report.is_revocation, earlier_failures));
         // An earlier attempt may have sent the change.
-        let is_unsent = has_succeeded && lease.attempt == 1 && !peer.has_sent_request.into_inner();
-        let ended = |refresh| {
-            let effect = Effect::chain(refresh, ordering_effect(lease, outcome, is_revocation, earlier_failures));
-            if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
-        };
-        let enabled = observations.iter().find_map(|observation| match observation {
-            RemoteObservation::Linked(of, link) if *of == subject && is_enabled(link) => Some(link.remote_id.as_str()),
-            _ => None,
-        });
-        // A user who was lost or disabled there may have left her groups.
-        let mut dirty: Vec<&str> = lost.iter().map(String::as_str).collect();
-        dirty.extend(enabled.filter(|_| may_be_disabled));
-        // Groups wait for a member whose link is dirty. They would wait in vain after a failed revocation.
-        let is_finished = has_succeeded || (is_revocation && matches!(outcome, Outcome::Failed { .. }));
-        let handled =
-            if is_finished || matches!(subject, Subject::Group(_)) { handled } else { HandledMarkCounts::default() };
-        let concerns_groups = match subject {
-            _ if !reassigned.is_empty() => true,
-            // Only this attempt knows of an arrival, whatever its outcome is. An earlier attempt may have ended between
-            // the writing of its observations and the search for groups.
-            Subject::User(_) => has_arrived || !dirty.is_empty() || (has_succeeded && lease.attempt > 1),
-            Subject::Group(_) => {
-                let lacks_members = |observation: &RemoteObservation| match observation {
-                    RemoteObservation::Linked(_, link) => !link.missing.is_empty(),
-                    _ => false,
-                };
-                !left_out.is_empty() || (has_succeeded && observations.iter().any(lacks_members))
-            }
-        };
-        if observations.is_empty() && !concerns_groups {
-            return ended(None);
-        }
-        let written = reads.with_connection(async |connection| {
-            // This comes first, because her link no longer tells afterwards that she was lost or disabled.
-            for remote_id in &dirty {
-                mark_memberships_dirty(&mut *connection, id, remote_id).await?;
-            }
-            for observation in &observations {
-                if let RemoteObservation::Linked(owner, link) = observation
-                    && newly_linked.contains(owner)
-                    && unlink_others(&mut *connection, id, *owner, &link.remote_id, &[*owner], Some(lease)).await?
-                    && matches!(owner, Subject::User(_))
-                {
-                    dirty.push(&link.remote_id);
-                }
-            }
-            store_observations(&mut *connection, lease, id, &observations, &newly_linked, handled).await?;
-            dirty.extend(reassigned.iter().map(String::as_str));
-            dirty.extend(enabled.filter(|_| !may_be_disabled && lease.attempt > 1));
-            match concerns_groups {
-                true => refresh_groups(connection, id, subject, &dirty, &left_out, directory.tables()).await,
-                false => Ok(None),
-            }
-        });
-        match written.await {
-            Ok(effect) => ended(effect),
-            Err(error) => read_error_outcome(error).into(),
-        }
+        let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !report.has_sent_request;
+        if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
     }
 
     /// Sends a test message, which shows whether the URL and the authorization work.
@@ -309,6 +168,52 @@ impl ScimSender {
 pub(super) enum PeerSetupError {
     Url(DestinationError),
     Secret(SecretError),
+}
+
+fn warn_if_unauthorized(outcome: Outcome, provisioner: &Provisioner<'_>) {
+    if matches!(outcome, Outcome::Retry { reason: Reason::AuthenticationFailed, .. }) && !provisioner.has_progressed {
+        tracing::warn!(
+            destination = %provisioner.destination.id,
+            "a destination refuses its authorization; deliveries wait for a new one"
+        );
+    }
+}
+
+/// Decides whether an attempt that did not succeed counts, and whether it is retried.
+fn adjust_outcome(outcome: Outcome, lease: &Lease, provisioner: &Provisioner<'_>) -> Outcome {
+    let attempts = lease.attempt_since_retry;
+    match outcome {
+        // The next attempt goes on from there, so this one does not count.
+        Outcome::Retry { reason, not_before } if provisioner.has_progressed => {
+            Outcome::Deferred { reason, wait: not_before.unwrap_or_default() }
+        }
+        Outcome::Retry { reason, .. } if is_about_authorization(reason) && attempts > MAX_COUNTED_AUTH_FAILURES => {
+            Outcome::Deferred { reason, wait: UNAUTHORIZED_DEFERRAL_DELAY }
+        }
+        Outcome::Failed { reason }
+            if provisioner.may_lack_address && is_conflict(reason) && attempts <= MAX_CONFLICT_RETRIES =>
+        {
+            Outcome::retry(reason)
+        }
+        outcome => provisioner.peer.retry_if_configured(outcome),
+    }
+}
+
+/// Restoring a user marks the user's memberships dirty. If the group's delivery for those marks restored the user
+/// again, that could go on for ever, without any wait.
+fn limit_member_restores(report: &mut AttemptReport, lease: &Lease) {
+    if !report.left_out.is_empty() && report.marks.members > 0 && lease.attempt == 1 {
+        tracing::warn!(
+            destination = %report.destination,
+            group = %report.subject.id(),
+            "a group is sent without a member whom the destination has lost; `scim sync --read` restores her"
+        );
+        report.left_out.clear();
+    }
+}
+
+fn is_about_authorization(reason: Reason) -> bool {
+    reason == Reason::AuthenticationFailed || TokenError::is_from_issuer(reason)
 }
 
 fn is_conflict(reason: Reason) -> bool {

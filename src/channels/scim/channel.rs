@@ -11,9 +11,9 @@ use sqlx::PgConnection;
 
 use crate::channels::defer_to_newer_replica;
 use crate::channels::origin::tables_for_event;
-use crate::channels::scim::attempt::AttemptSettings;
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::{StoredPayload, new_deliveries};
+use crate::channels::scim::provision::AttemptSettings;
 use crate::channels::scim::receivers::TestRequested;
 use crate::channels::scim::{ScimSender, Subject, SynchronisationRequested, destination, destinations};
 use crate::host::channel::{Channel, ChannelPolicy};

@@ -20,6 +20,7 @@ struct Guide;
 struct SyncGuide;
 
 mod attempt;
+mod attempt_report;
 mod authorization;
 mod backlog;
 mod body;

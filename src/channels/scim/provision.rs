@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
-use postrider_actors::{ErrorKind, Outcome, QueueError, Reason};
+use postrider_actors::{ErrorKind, Lease, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
 use super::body::SearchFilter;
 use super::conflicts::NameHolder;
-use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE};
-use super::destinations::ScimDestination;
+use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, is_enabled};
+use super::destinations::{ChangeMethod, ScimDestination};
 use super::links::{RemoteObservation, ResourceLink, has_links, read_link, resolve_members};
 use super::member_batches::MemberBatches;
 use super::method::MethodChoice;
@@ -35,6 +35,20 @@ pub(super) type StepResult<T> = Result<T, Outcome>;
 const MEMBER_WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The bounds of the wait for another delivery.
 const DEFERRAL_DELAY_BOUNDS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
+
+/// The operator's settings that an attempt needs.
+pub(crate) struct AttemptSettings {
+    pub(super) linking_by_name: Vec<DestinationId>,
+    pub(super) has_rate_limit: bool,
+}
+
+/// The values that an attempt reads before its first request.
+pub(super) struct StartingPoint {
+    pub(super) destination: ScimDestination,
+    pub(super) method: ChangeMethod,
+    /// The subject's wanted state and its link, so that they are read only once.
+    pub(super) state: DesiredAndLink,
+}
 
 /// One attempt at one destination.
 pub(super) struct Provisioner<'a> {
@@ -88,7 +102,49 @@ pub(super) struct Provisioner<'a> {
     pub(super) is_sending_revocation: bool,
 }
 
-impl Provisioner<'_> {
+impl<'a> Provisioner<'a> {
+    pub(super) fn new(
+        directory: &'a dyn ProvisioningDirectory,
+        reads: &'a Reads,
+        peer: ScimPeer<'a>,
+        lease: &Lease,
+        settings: &AttemptSettings,
+        StartingPoint { destination, method, state }: StartingPoint,
+        removed_external_id: Option<String>,
+    ) -> Self {
+        let (_, link) = &state;
+        let may_be_disabled = link.as_ref().is_some_and(|link| !is_enabled(link));
+
+        Self {
+            directory,
+            reads,
+            peer,
+            method: MethodChoice::new(method, destination.patches),
+            links_by_name: settings.linking_by_name.contains(&destination.id),
+            destination,
+            has_rate_limit: settings.has_rate_limit,
+            removed_external_id,
+            created: None,
+            age: lease.age,
+            is_retry: lease.attempt > 1,
+            prefetched_state: Some(state),
+            observations: Vec::new(),
+            visited: Vec::new(),
+            has_progressed: false,
+            unconfirmed_write: None,
+            member_sync: None,
+            has_arrived: false,
+            may_lack_address: false,
+            lost: Vec::new(),
+            left_out: Vec::new(),
+            newly_linked: Vec::new(),
+            reassigned: Vec::new(),
+            may_be_disabled,
+            is_revocation: false,
+            is_sending_revocation: false,
+        }
+    }
+
     /// Brings the resource of `subject` to its wanted state: creates, updates or deletes it, or does nothing.
     pub(super) async fn reconcile(&mut self, subject: Subject) -> StepResult<()> {
         self.visited.push(subject);

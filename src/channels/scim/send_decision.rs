@@ -5,10 +5,10 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::backlog::Backlog;
-use super::destinations::{ChangeMethod, ScimDestination, read_with_method};
+use super::destinations::read_with_method;
 use super::failed_revocations::{is_retried_without_order, rejoin_order};
 use super::other_directory::needs_other_tables;
-use super::provision::{DesiredAndLink, read_subject_state};
+use super::provision::{StartingPoint, read_subject_state};
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
@@ -16,10 +16,7 @@ use crate::queue::{Effect, Reads};
 
 pub(super) enum SendDecision {
     Send {
-        destination: ScimDestination,
-        method: ChangeMethod,
-        /// The wanted state and the link, so that they are read only once.
-        state: Box<DesiredAndLink>,
+        start: Box<StartingPoint>,
         /// The subject's failed revocations, which this delivery tries again.
         earlier_failures: Vec<Uuid>,
     },
@@ -68,5 +65,6 @@ pub(super) async fn decide_send(
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
 
-    Ok(SendDecision::Send { destination, method, state: Box::new(state), earlier_failures: backlog.failures })
+    let start = Box::new(StartingPoint { destination, method, state });
+    Ok(SendDecision::Send { start, earlier_failures: backlog.failures })
 }
