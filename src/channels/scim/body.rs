@@ -297,7 +297,9 @@ impl<'a> BodyReader<'a> {
                 if let Some(name) = self.path.last_mut() {
                     *name = Attribute::from_key(&key);
                 }
-                if let (Some(name), BodySelection::Resources) = (self.names.last_mut(), self.selection) {
+                if matches!(self.selection, BodySelection::Resources)
+                    && let Some(name) = self.names.last_mut()
+                {
                     *name = key.into_owned();
                 }
                 self.body.has_list |= self.path == [Attribute::Resources];

@@ -120,8 +120,8 @@ impl PagingState {
         let with_id = |mut resource: Resource| Some((resource.id.take()?, resource));
         let mut new: Vec<_> = resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(ListError::Malformed)?;
         new.retain(|(id, _)| !known(id));
-        new.sort_by(|entry, other| entry.0.cmp(&other.0));
-        new.dedup_by(|entry, other| entry.0 == other.0);
+        new.sort_by(|(id, _), (other, _)| id.cmp(other));
+        new.dedup_by(|(id, _), (other, _)| id == other);
 
         // Some destinations say 0 on a page that they fail to fill.
         let total = total.filter(|total| self.is_at_start() || *total > 0).or(self.total);
@@ -131,7 +131,9 @@ impl PagingState {
         let by_cursor = next_cursor.is_some() || self.cursor.is_some() || (has_size && !has_start && total.is_none());
         let cursor = next_cursor.map(|cursor| utf8_percent_encode(&cursor, NON_ALPHANUMERIC).to_string());
         self.idle_pages = if new.is_empty() { self.idle_pages + 1 } else { 0 };
-        (self.listed, self.distinct, self.total) = (self.listed + listed, self.distinct + new.len() as u64, total);
+        self.listed += listed;
+        self.distinct += new.len() as u64;
+        self.total = total;
 
         let repeats = (listed > 0 && new.is_empty() && !has_grown) || (cursor.is_some() && cursor == self.cursor);
         if repeats || self.idle_pages > MAX_IDLE_PAGES || self.listed > MAX_RESOURCES {

@@ -325,26 +325,7 @@ impl PollState {
                 continue;
             }
 
-            let issuer = self.issuer.clone();
-            let keys = self.keys.clone();
-            let signing =
-                self.threads.sign_polled_token(payload.algorithm, move || payload.sign(&issuer, delivery.id, &keys));
-            let signed = signing.await.ok_or_else(|| {
-                tracing::warn!(
-                    stream = %stream.id,
-                    "no thread was free to sign a security event token; the receiver is told to try again"
-                );
-                PollError::TryAgain
-            })?;
-            let token = signed.map_err(|reason| {
-                tracing::warn!(
-                    stream = %stream.id,
-                    %reason,
-                    "cannot sign a security event token; the receiver is told to try again"
-                );
-                PollError::TryAgain
-            })?;
-
+            let token = self.sign_token(stream, delivery.id, payload).await?;
             response.sets.insert(delivery.id.to_string(), token);
             // Even quick signatures add up.
             tokio::task::yield_now().await;
@@ -353,6 +334,33 @@ impl PollState {
         // If no token could be handed out, asking again at once would not help either.
         response.more_available &= max_events == 0 || !response.sets.is_empty();
         Ok(response)
+    }
+
+    async fn sign_token(
+        &self,
+        stream: &EventStream,
+        delivery: DeliveryId,
+        payload: StoredSetPayload,
+    ) -> Result<String, PollError> {
+        let issuer = self.issuer.clone();
+        let keys = self.keys.clone();
+        let signing = self.threads.sign_polled_token(payload.algorithm, move || payload.sign(&issuer, delivery, &keys));
+        let signed = signing.await.ok_or_else(|| {
+            tracing::warn!(
+                stream = %stream.id,
+                "no thread was free to sign a security event token; the receiver is told to try again"
+            );
+            PollError::TryAgain
+        })?;
+
+        signed.map_err(|reason| {
+            tracing::warn!(
+                stream = %stream.id,
+                %reason,
+                "cannot sign a security event token; the receiver is told to try again"
+            );
+            PollError::TryAgain
+        })
     }
 }
 

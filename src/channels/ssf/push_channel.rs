@@ -192,11 +192,11 @@ enum PushDecision {
 
 impl PushTransport {
     async fn send(&self, lease: &Lease) -> Attempted<Effect> {
-        let (Some(sender), Ok(payload)) =
-            (&self.sender, serde_json::from_str::<StoredSetPayload>(&lease.delivery.payload))
-        else {
+        let Some(sender) = &self.sender else { return defer_to_newer_replica().into() };
+        let Ok(payload) = serde_json::from_str::<StoredSetPayload>(&lease.delivery.payload) else {
             return defer_to_newer_replica().into();
         };
+
         let decision = match self.starts.read_in_turn(track(self.decide_push(lease, &payload))).await {
             Ok(decision) => decision,
             Err(error) => return defer_for_overload(error).into(),

@@ -150,35 +150,30 @@ impl Transport<Effect> for WebhookTransport {
 
 impl WebhookTransport {
     async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
-        match self.targets.get_for_lease(lease).await {
-            Ok(Some(target)) => {
-                if let Err(error) = self.starts.wait_for_processor().await {
-                    return defer_for_overload(error).into();
-                }
-                // A missing key is not the endpoint's failure, so it does not lead to a hold.
-                let Ok(headers) = self.sender.build_headers(lease, &target) else {
-                    return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
-                };
+        let target = match self.targets.get_for_lease(lease).await {
+            Ok(Some(target)) => target,
+            Ok(None) => return Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
+            Err(error) => return defer_after_read_error("the endpoint", Some(lease), &error).into(),
+        };
 
-                // If the sender ended the attempt, a silent endpoint would never be held.
-                let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
-                let time = time.saturating_sub(TIMEOUT_MARGIN);
-                let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
-                let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
-
-                let effect = self.failures.effect_for_outcome(
-                    &self.targets,
-                    &target,
-                    lease,
-                    &outcome,
-                    self.sender.hold_after,
-                    running.map_or(Duration::MAX, RunningAttempt::longest_backoff),
-                );
-                Attempted { outcome, effect }
-            }
-            Ok(None) => Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
-            Err(error) => defer_after_read_error("the endpoint", Some(lease), &error).into(),
+        if let Err(error) = self.starts.wait_for_processor().await {
+            return defer_for_overload(error).into();
         }
+        // A missing key is not the endpoint's failure, so it does not lead to a hold.
+        let Ok(headers) = self.sender.build_headers(lease, &target) else {
+            return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
+        };
+
+        // If the sender ended the attempt, a silent endpoint would never be held.
+        let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
+        let time = time.saturating_sub(TIMEOUT_MARGIN);
+        let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
+        let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
+
+        let hold_after = self.sender.hold_after;
+        let max_backoff = running.map_or(Duration::MAX, RunningAttempt::longest_backoff);
+        let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, hold_after, max_backoff);
+        Attempted { outcome, effect }
     }
 }
 
@@ -191,7 +186,9 @@ impl WebhookSender {
         let mut headers = HeaderMap::new();
         // `HeaderChanges` has checked these, and the signature's are printable ASCII.
         for (name, value) in credentials.headers(&self.key, &lease.delivery.destination)? {
-            if let (Ok(name), Ok(mut value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+            if let Ok(name) = HeaderName::try_from(name)
+                && let Ok(mut value) = HeaderValue::try_from(value)
+            {
                 value.set_sensitive(true);
                 headers.insert(name, value);
             }

@@ -26,7 +26,12 @@ const BATCH_SIZE: i64 = 1_000;
 /// use sqlx::PgConnection;
 /// use std::error::Error;
 ///
-/// async fn manage(post: &Postrider, tx: &mut PgConnection, id: EndpointId, by: &Operator) -> Result<String, Box<dyn Error>> {
+/// async fn manage(
+///     post: &Postrider,
+///     tx: &mut PgConnection,
+///     id: EndpointId,
+///     by: &Operator,
+/// ) -> Result<String, Box<dyn Error>> {
 ///     let endpoint = receivers::get(&Endpoints, tx, &id.to_string()).await?.ok_or("no such endpoint")?;
 ///
 ///     // Pause it, record a test message, and resume it.

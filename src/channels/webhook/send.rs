@@ -48,7 +48,8 @@ pub async fn send(
 /// An event for the endpoints of a customer, with the optional arguments of `postrider.send_webhook`.
 ///
 /// ```no_run
-/// # async fn host(post: postrider::send::Outbox, transaction: &mut sqlx::PgConnection) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn host(post: postrider::send::Outbox, transaction: &mut sqlx::PgConnection)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// let data = serde_json::json!({ "invoice": 7 });
 /// post.send(transaction, postrider::WebhookEvent::new("acme", "invoice.paid", &data)).await?;
 /// # Ok(()) }

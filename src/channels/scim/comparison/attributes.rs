@@ -101,7 +101,9 @@ impl AttributeComparer {
                 |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
             return remote.attributes.iter().any(|(path, _)| is_below(path)).then_some(None).into_iter().collect();
         }
-        if let ("emails", Some(emails)) = (attribute, value.as_array()) {
+        if attribute == "emails"
+            && let Some(emails) = value.as_array()
+        {
             self.seen_paths.extend((1..=remote.emails.len()).map(|count| (kind, email_count_label(count))));
             return compare_emails(emails, remote).into_iter().collect();
         }

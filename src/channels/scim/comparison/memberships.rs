@@ -60,7 +60,9 @@ impl MembershipComparer {
 
     pub(super) fn note_unlinked(&mut self, content: &DesiredResource, difference: &Difference, index: usize) {
         self.unlinked.insert(content.subject.id(), index);
-        if let (Action::Link | Action::TakeOver, Some(remote_id)) = (difference.action, &difference.remote_id) {
+        if matches!(difference.action, Action::Link | Action::TakeOver)
+            && let Some(remote_id) = &difference.remote_id
+        {
             self.note_user(content, remote_id);
         }
     }

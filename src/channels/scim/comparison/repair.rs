@@ -95,19 +95,9 @@ async fn correct_links(
         let Some(subject) = difference.id.map(|id| Subject::from_kind(difference.kind, id)) else { continue };
         match (difference.action, &difference.remote_id) {
             (Action::Link | Action::TakeOver, Some(remote_id)) => {
-                // This spares the search for the groups of a user who is enabled again.
-                let content = Json(if difference.is_enabled { enabled_user_digests() } else { Default::default() });
-                let link =
-                    ResourceLink { content, ..ResourceLink::for_adopted_resource(subject, remote_id.clone(), None) };
-                // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
-                let link = link.with_found_name(subject, &difference.name);
-                if insert_if_absent(&mut transaction, id, subject, &link).await?
-                    && difference.action == Action::TakeOver
-                {
+                let is_new = link_found_resource(&mut transaction, id, subject, remote_id, difference).await?;
+                if is_new && difference.action == Action::TakeOver {
                     taken_over.push(subject.id());
-                }
-                if let Some(members) = &difference.members {
-                    mark_dirty(&mut transaction, id, subject, &[], members).await?;
                 }
             }
             // The resource has another id by now.
@@ -123,7 +113,9 @@ async fn correct_links(
         }
     }
 
-    if let (Some(by), false) = (&comparison.takeover_by, taken_over.is_empty()) {
+    if let Some(by) = &comparison.takeover_by
+        && !taken_over.is_empty()
+    {
         // No names and no former ids, so that `erase` has nothing to find here.
         let action = json!({
             "receiver": Destinations::NOUN, "owner": id, "name": name, "by": by.name(),
@@ -133,6 +125,27 @@ async fn correct_links(
     }
     transaction.commit().await?;
     Ok(taken_over.len() as u64)
+}
+
+/// Links `subject` to a resource that the destination has already. Returns false if the subject has a link by now.
+async fn link_found_resource(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+    remote_id: &str,
+    difference: &Difference,
+) -> Result<bool, sqlx::Error> {
+    // This spares the search for the groups of a user who is enabled again.
+    let content = Json(if difference.is_enabled { enabled_user_digests() } else { Default::default() });
+    let link = ResourceLink { content, ..ResourceLink::for_adopted_resource(subject, remote_id.to_owned(), None) };
+    // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
+    let link = link.with_found_name(subject, &difference.name);
+
+    let is_new = insert_if_absent(connection, destination, subject, &link).await?;
+    if let Some(members) = &difference.members {
+        mark_dirty(connection, destination, subject, &[], members).await?;
+    }
+    Ok(is_new)
 }
 
 /// Returns the destination's name. Its removal, which locks all links in any order, waits until the transaction ends.
