@@ -102,6 +102,7 @@ pub(super) async fn find_primary(
         });
     };
     (0..url.hosts().len()).for_each(|index| spawn_probe(&mut probes, index, Duration::ZERO));
+
     let head_start = Instant::now() + PREFERRED_HOST_TIMEOUT;
     let mut best = None::<usize>;
     loop {
@@ -113,6 +114,7 @@ pub(super) async fn find_primary(
                 Err(_) => return index,
             },
         };
+
         match result {
             Some(Ok((index, Ok(())))) if Some(index) == current => return index,
             Some(Ok((index, Ok(())))) => best = Some(best.map_or(index, |best| best.min(index))),

@@ -51,11 +51,13 @@ impl ReconnectingSession<'_> {
                 ));
                 return Err(error);
             }
+
             // A second stall means a slow link and not a lost one. With the same limit, the command would never finish.
             if retries > 0 {
                 self.timeouts.idle_in_transaction =
                     (self.timeouts.idle_in_transaction * 2).min(DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT);
             }
+
             let Ok(next) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.timeouts).await else {
                 return Err(error);
             };
@@ -139,6 +141,7 @@ async fn with_session<T>(
                     done => done,
                 }
             };
+
             let unfinished = || database.timeout_failure(timeouts.command).advise(hint);
             let done = tokio::time::timeout(timeouts.command, work).await.unwrap_or_else(|_| Err(unfinished()));
             // The work is done, so an error while closing does not matter.

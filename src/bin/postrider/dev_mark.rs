@@ -29,6 +29,7 @@ pub(crate) async fn served_by(connection: &mut PgConnection) -> Result<ServedBy,
     if !has_queue {
         return Ok(ServedBy::Nobody);
     }
+
     let names: Vec<String> = built_in().iter().map(|channel| channel.name.to_string()).collect();
     if has_channels {
         let (is_marked, is_declared_later): (bool, bool) = sqlx::query_as(
@@ -46,6 +47,7 @@ pub(crate) async fn served_by(connection: &mut PgConnection) -> Result<ServedBy,
             (false, false) => {}
         }
     }
+
     // The first release declared no channels.
     let attempted = "select exists (select from postrider.deliveries d where d.channel = any ($1) and d.attempt > 0)";
     let was_attempted: bool = sqlx::query_scalar(attempted).bind(&names).fetch_one(connection).await?;

@@ -58,18 +58,21 @@ fn main() -> ExitCode {
     if let Some(help) = arguments::help::usage_if_no_arguments(&argv) {
         help.exit();
     }
+
     let settings::ParsedArguments { matches, admin_accounts, warnings } =
         match settings::read(arguments::help::build_command(&argv), argv) {
             Ok(read) => read,
             Err(failure) => return report_failure(&failure),
         };
     suggestions::store_database_flags(&matches);
+
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match &mut arguments.command {
         Command::Serve { settings, .. } => settings.admin_accounts = admin_accounts,
         Command::Doctor(doctor) => doctor.serve.admin_accounts = admin_accounts,
         _ => {}
     }
+
     let has_usual_log =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
     if matches!(&arguments.command, Command::Demo(demo) if !demo.admin) && has_usual_log {
@@ -80,6 +83,7 @@ fn main() -> ExitCode {
         // `dev` describes each failure itself.
         arguments.global.log = "warn,postrider::failures=off".into();
     }
+
     match run(&arguments, &warnings).and_then(|output| write_stdout(&output.text).map(|()| output.exit)) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(exit)) => ExitCode::from(exit as u8),

@@ -198,11 +198,13 @@ async fn run_smtp_session(
     let mut from = None;
     let mut to = None;
     let mut logged_in = false;
+
     write_reply(&mut stream, "220 mailbox.example.com ESMTP").await?;
     while let Some(line) = read_line(&mut stream).await? {
         if state.down.load(Ordering::SeqCst) {
             return Ok(());
         }
+
         let command = line.get(..4).unwrap_or_default().to_ascii_uppercase();
         let reply = match command.as_str() {
             "EHLO" => EHLO_REPLY,
@@ -230,9 +232,11 @@ async fn run_smtp_session(
                     write_reply(&mut stream, "503 5.5.1 MAIL and RCPT first").await?;
                     continue;
                 };
+
                 write_reply(&mut stream, "354 go on").await?;
                 let bytes = read_message(&mut stream).await?;
                 state.store(Received { from, to, bytes, connection });
+
                 if state.should_drop_reply() {
                     return Ok(());
                 }

@@ -91,6 +91,7 @@ impl PrivatePostgres {
         if complete {
             check_major_version(&cluster, &options.binaries)?;
         }
+
         let account = SystemAccount::choose(&options.binaries, folder.root())?;
         if complete {
             leftover::stop_orphaned_server(&cluster)?;
@@ -98,6 +99,7 @@ impl PrivatePostgres {
         } else {
             run_initdb(&options, &folder, account)?;
         }
+
         let run_folder = folder.create_socket_folder(account)?;
         let deadline = Instant::now() + options.start_timeout;
         loop {
@@ -109,6 +111,7 @@ impl PrivatePostgres {
                 let running = Arc::new(RunningServer { server, run_folder, log, log_start, folder });
                 return Ok(Self { running });
             };
+
             server.stop();
             let tail = folder::log_tail(&log, log_start);
             // Backends of a killed server end by themselves, but one with a long statement finishes it first. Wait for

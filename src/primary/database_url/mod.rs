@@ -119,6 +119,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         both => both,
     };
     let lists = [names, addresses, given("port").or_else(|| variable("PGPORT"))].map(Option::unwrap_or_default);
+
     parameters.retain(|(key, _)| {
         let is_passed_on = PASSTHROUGH_PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
         if !is_passed_on && !matches!(key.as_str(), "host" | "hostaddr" | "port") {
@@ -127,6 +128,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         is_passed_on
     });
     defaults::add_user_and_database(&mut parameters);
+
     let [names, addresses, ports] = lists.each_ref().map(|list| list.split(',').collect::<Vec<_>>());
     let count = names.len().max(addresses.len()).max(ports.len());
     let host_options = |index: usize| {
@@ -138,6 +140,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         let has_no_host = name.is_empty() && address.is_empty();
         let name = if has_no_host { defaults::LOCALHOST } else { name };
         let own = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
+
         // sqlx reads the password file only when it parses a URL.
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
@@ -150,6 +153,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         }
         security.apply(options)
     };
+
     let hosts = (0..count).map(host_options).collect::<Result<Vec<_>, UrlError>>()?;
     let tls_files = TlsFiles::new(&hosts, security.roots_file(), &parameters, variable);
     Ok(DatabaseUrl { hosts, needs_writable, tls_files })

@@ -49,6 +49,7 @@ impl TlsSettings {
             }
             parameters.retain(|(key, _)| key != name);
         }
+
         let mut mode =
             variable("PGSSLMODE").or(variable("PGREQUIRESSL").filter(|on| on == "1").map(|_| "require".into()));
         let mut roots = variable("PGSSLROOTCERT");
@@ -71,8 +72,10 @@ impl TlsSettings {
                 _ => parameters.push((key, value)),
             }
         }
+
         let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
         let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
+
         if mode.as_deref() == Some("no-verify") {
             return Err(url_error("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
                 .with_advice("write sslmode=require&uselibpqcompat=true, which means the same to both"));
@@ -81,6 +84,7 @@ impl TlsSettings {
             url_error("or PGSSLMODE has an unknown sslmode")
                 .with_advice("use disable, prefer, require, verify-ca or verify-full")
         })?;
+
         let mode = match (mode, roots.as_deref()) {
             (None | Some(PgSslMode::VerifyFull), Some("system")) => PgSslMode::VerifyFull,
             (_, Some("system")) => {

@@ -13,9 +13,11 @@ pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
     if !["postgresql", "postgres"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
         return Err(malformed_url_error("is not a postgresql:// URL"));
     }
+
     let (login, addresses, rest) = rest.strip_prefix("//").map_or(("", "", rest), split_authority);
     let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
     let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+
     // The real host is behind such an `@`, and a part of the password would be looked up in its place.
     let after_hash = query.split_once('#').map_or("", |(_, after)| after);
     let is_cut = pairs.clone().map(|(key, _)| key).chain([path, after_hash]).any(|part| part.contains('@'));
@@ -23,6 +25,7 @@ pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
         return Err(malformed_url_error("has a special character in the password, which cuts the URL off")
             .with_advice("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
     }
+
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<&str>, Vec<&str>) = addresses.split(',').map(split_address).collect::<Result<_, _>>()?;
     let hosts = hosts.join(",");
@@ -35,6 +38,7 @@ pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
         ("port", ports.as_str()),
         ("dbname", database),
     ];
+
     let mut parameters = Parameters::new();
     for (key, value) in parts.into_iter().filter(|(_, value)| !value.is_empty()) {
         parameters.push((key.to_owned(), percent_decode(value)?));

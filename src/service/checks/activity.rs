@@ -43,11 +43,13 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
     )
     .fetch_optional(&mut *connection)
     .await?;
+
     let slot: Option<String> = sqlx::query_scalar(
         "select s.slot_name::text from pg_replication_slots s where not s.active order by s.slot_name limit 1",
     )
     .fetch_optional(&mut *connection)
     .await?;
+
     let hidden: i64 = sqlx::query_scalar(
         "select count(*) from pg_stat_activity a
           where a.datname = current_database() and a.backend_type is null and a.usesysid is not null
@@ -55,6 +57,7 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
     )
     .fetch_one(connection)
     .await?;
+
     Ok(match (oldest, slot) {
         (Some(OldestTransaction { what, name, minutes, ended_by }), _) => CheckResult::warn(
             CHECK_NAME,

@@ -23,12 +23,14 @@ pub(super) async fn check_changed_settings(
         channels.iter_with_policies().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
     let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
     let now: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
+
     let before = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
     let Json(before): Json<ValuesByFlag> = before.fetch_one(&mut *connection).await?;
     if now.iter().any(|(flag, values)| before.get(flag) != Some(values)) {
         let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
         remember.bind(Json(&now)).execute(connection).await?;
     }
+
     // One value in common is enough, so that a rotation gets no warning.
     let change = |(flag, values): (&String, &Vec<String>)| {
         let old = before.get(flag).filter(|old| !old.iter().any(|value| values.contains(value)))?;
@@ -38,6 +40,7 @@ pub(super) async fn check_changed_settings(
     if changes.is_empty() {
         return Ok(Vec::new());
     }
+
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
     let next = format!(

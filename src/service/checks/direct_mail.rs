@@ -32,6 +32,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
         EmailAddress::parse_with_name(to)
             .map_err(|error| Failure::new(Exit::Usage, "--to is not an e-mail address").because(&error))?;
         let letter = Letter { to: to.to_owned(), content: test_content(page).into(), unsubscribe: None };
+
         let mut lines = Vec::new();
         let mut has_failed = false;
         for (relay, mailer) in settings.mailer_for_each_relay()? {
@@ -42,6 +43,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
                 Err(details) => format!("{relay} did not accept the message\n  {}", details.join("\n  ")),
             });
         }
+
         let report = lines.join("\n");
         if has_failed {
             Err(Failure::new(Exit::Failed, format!("the test failed\n{report}")))

@@ -84,6 +84,7 @@ fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str)
     let algorithm = key.algorithm().as_str();
     let text = |jwk: &Value, member: &str| jwk.get(member).and_then(Value::as_str).map(str::to_owned);
     let publish = format!("add this key to the issuer's key set: {}", key.jwk());
+
     let named = published.iter().find(|jwk| text(jwk, "kid").as_deref() == Some(kid));
     let (found, fix) = match (named, published.iter().find(|jwk| key.is_published_as(jwk))) {
         (Some(named), _) if key.is_published_as(named) => match text(named, "alg") {
@@ -107,6 +108,7 @@ fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str)
         (None, None) if signs => (format!("{jwks_uri} lacks {kid}, which signs: clients refuse its tokens"), publish),
         (None, None) => (format!("{jwks_uri} lacks {kid}, which does not sign yet"), publish),
     };
+
     // A key that does not sign yet does no harm.
     Some(if signs { CheckResult::fail(CHECK_NAME, found, fix) } else { CheckResult::warn(CHECK_NAME, found, fix) })
 }

@@ -56,8 +56,10 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
     if !privileges.is_pass() {
         return Ok(vec![privileges]);
     }
+
     let held = holds(&mut *connection, None, None, MAX_HELD_OWNERS).await?;
     let owners = check_held_owners(&Vec::from_iter(held.iter().map(|hold| hold.hold_kind)));
+
     let channels = declared::policies(&mut *connection, &built_in()).await?;
     let policy = AuditPolicy { channels, older_than: Duration::from_secs(60), rows: MAX_AUDITED_ROWS };
     let findings = audit(&mut *connection, &policy, Duration::from_secs(5)).await?.findings;
@@ -73,10 +75,12 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
             )
         }
     };
+
     let mut checks = vec![privileges, check_function_access(connection).await?, owners, audited];
     let hidden = row_security::check_hidden_rows(&mut *connection, &[], row_security::RowAccess::Change).await?;
     let policy = hidden.or(row_security::check_conditional_policies(&mut *connection).await?);
     checks.extend(policy.map(|policy| CheckResult::warn("row security", policy.problem, policy.fix)));
+
     checks.extend(check_held_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(CheckResult::warn(

@@ -84,6 +84,7 @@ pub async fn check_webhook_key(
     const CHECK_NAME: &str = "webhook key";
     const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
+
     let WebhookKeyCheck {
         undecryptable: unopened,
         derived,
@@ -91,6 +92,7 @@ pub async fn check_webhook_key(
         has_previous_key: has_a_last_key,
     } = WebhookKeyCheck::read(connection, key).await?;
     let is_another = lacks_a_last_key && !has_a_last_key;
+
     let check = if unopened > 0 {
         CheckResult::fail(
             CHECK_NAME,

@@ -31,6 +31,7 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
             .bind(CHECKED_PG_SETTINGS.as_slice())
             .fetch_all(&mut *connection)
             .await?;
+
     let standbys: StandbyCounts = sqlx::query_as(
         "select count(*) filter (where r.state = 'streaming') as connected,
                 count(*) filter (where r.state = 'streaming' and r.sync_state in ('sync', 'quorum')) as synchronous,
@@ -39,6 +40,7 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
     )
     .fetch_one(&mut *connection)
     .await?;
+
     let without_vacuum: bool = sqlx::query_scalar(
         "select exists (select from pg_class c
                            join pg_namespace n on n.oid = c.relnamespace -- to_regclass would need a privilege
@@ -47,6 +49,7 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
     )
     .fetch_one(connection)
     .await?;
+
     Ok(evaluate_settings(&settings.into_iter().collect(), &standbys, without_vacuum))
 }
 

@@ -165,6 +165,7 @@ async fn check_roots_and_dns(settings: &Settings) -> Vec<CheckResult> {
         Err(failure) => return vec![CheckResult::from_failure("way out", &failure)],
     };
     let roots = CheckResult::pass("roots", "found root certificates to verify receivers");
+
     // Any name shows whether a server answers. The issuer's host should have an address too.
     let host = match url_host(&settings.issuer) {
         host if host.is_empty() => "example.com".to_owned(),

@@ -33,6 +33,7 @@ impl Settings {
         if !self.admin_page {
             return Ok(None);
         }
+
         if let Some(value) = &self.admin_accounts {
             let setting = self.admin_accounts_name();
             if self.admin_credentials.is_some() {
@@ -47,6 +48,7 @@ impl Settings {
         if let Some(file) = &self.admin_credentials {
             return Ok(Some(AdminAuthentication::Credentials(Arc::new(ReloadingCredentials::read(file.clone())?))));
         }
+
         let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };
         if !listen.ip().is_loopback() {
             let what = format!(
@@ -74,12 +76,14 @@ impl AdminAuthentication {
         };
         let admin = admin.map_err(|error| Failure::of(Exit::Failed, &error))?;
         let admin = admin.with_address_policy(settings.networks.policy());
+
         let admin = match settings.admin_notice.clone() {
             // The headline of a process that sends nothing on purpose would report that as a fault.
             Some(text) => admin.with_notice(Notice { text, replaces_headline: !settings.send }),
             None => admin,
         };
         let admin = read_key(&settings.webhook_key)?.into_iter().fold(admin, Admin::with_webhook_key);
+
         Ok(match self {
             Self::Credentials(logins) => {
                 let known = Arc::clone(&logins);

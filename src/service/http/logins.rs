@@ -73,6 +73,7 @@ impl ReloadingCredentials {
         if stamp == current.stamp && !current.is_unreadable {
             return Some(current);
         }
+
         current.stamp = stamp;
         match AdminCredentials::read(file) {
             Ok(CredentialsFile { credentials, bad_line }) => {

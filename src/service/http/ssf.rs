@@ -63,11 +63,13 @@ impl StreamManagementConfig {
             );
         }
         Management::check(&url, keys).map_err(management_failure)?;
+
         let no_key = || {
             Failure::new(Exit::Usage, format!("{MANAGEMENT_FLAG} needs --ssf-key (POSTRIDER_SSF_KEYS)"))
                 .advise(GENERATE_KEY_HINT)
         };
         let key = settings.read_stream_key()?.ok_or_else(no_key)?;
+
         let policy = settings.networks.policy();
         let private = PRIVATE_NETWORKS.iter().filter_map(|network| network.parse().ok()).collect();
         let to_issuer =
@@ -77,6 +79,7 @@ impl StreamManagementConfig {
                 Failure::new(Exit::Usage, "cannot use --ssf-token-keys (POSTRIDER_SSF_TOKEN_KEYS)").because(&error)
             );
         }
+
         let audience = settings.ssf_token_audience.as_ref().unwrap_or(&url);
         let tokens = IssuerTokens::new(build_client_with_policy(to_issuer, settings)?, &settings.issuer, audience);
         let tokens = match &settings.ssf_token_keys {

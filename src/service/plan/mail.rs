@@ -47,6 +47,7 @@ impl MailChannels {
             return Err(Failure::new(Exit::Usage, what)
                 .advise("set it to the URL that e-mails link to, such as https://example.com"));
         }
+
         let from = settings.default_sender(&settings.default_mail_host())?;
         let letterhead = settings.build_letterhead(&from, pages.as_ref());
         let links = match (pages, link_keys.clone()) {
@@ -55,6 +56,7 @@ impl MailChannels {
             (Some(pages), None) if !settings.has_relay() => Some(Links { pages, keys: placeholder_link_keys()? }),
             _ => None,
         };
+
         let dkim = settings.build_dkim_signer(&from)?;
         let renderer = settings.build_renderer(&letterhead)?;
         let smtp = settings.build_smtp(&from)?;
@@ -70,6 +72,7 @@ impl MailChannels {
             })
         };
         let description = settings.describe_mail(&from, &settings.read_seal_keys()?)?;
+
         let email_mailer = mailer(RelayList::Main)?;
         let bulk_mailer = mailer(RelayList::Bulk)?;
         let channels: Vec<Arc<dyn Channel>> = match links {

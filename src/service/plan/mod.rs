@@ -157,14 +157,17 @@ impl StartupPlan {
             .chain(&settings.mail_domains)
             .chain(&settings.bounce_addresses)
             .for_each(|text| redaction::register_secrets(text));
+
         check_enabled_channels(settings, parts)?;
         let identity = settings.is_signing_enabled().then(|| TokenIssuer::new(settings)).transpose()?;
         check_secrets_folder(settings)?;
         settings.networks.validate()?;
         settings.check_retry_statuses()?;
+
         let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), identity.as_ref().map(|one| &one.keys))?;
         let config =
             SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.subsystem_config() };
+
         let mut channels: Vec<Arc<dyn Channel>> = Vec::new();
         let mut link_keys = None;
         let mut mail_description = "e-mail is left to other processes, because --smtp-url is not set".to_owned();
@@ -181,21 +184,25 @@ impl StartupPlan {
         if let Some(TokenIssuer { issuer, keys }) = identity.as_ref().filter(|_| settings.ssf) {
             channels.extend(ssf::build_channels(settings, issuer, keys)?);
         }
+
         channels.extend(scim::build_channel(settings)?);
         let webhook_key = webhooks::read_key(&settings.webhook_key)?;
         if let Some(key) = &webhook_key {
             channels.push(webhooks::build_channel(settings, key.clone())?);
         }
+
         let host_client = LazyHttpsClient::new(settings);
         let custom_channels =
             parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
         let host_channels: Vec<ChannelName> = custom_channels.iter().map(|own| own.policy().name().clone()).collect();
         channels.retain(|built_in| !host_channels.contains(built_in.policy().name()));
         channels.extend(custom_channels);
+
         let channels = Channels::new(channels).map_err(|error| engine::invalid_config_failure(&error.into()))?;
         settings.check_channel_names(&channels)?;
         let channels = channels.with_policies(|policy| settings.apply_to_policy(policy));
         config.prove(&channels).map_err(|error| engine::invalid_config_failure(&error))?;
+
         Ok(Self {
             channels,
             config,
@@ -217,6 +224,7 @@ impl StartupPlan {
         if !settings.send {
             lines.push("nothing is sent, because --send is off: deliveries wait".into());
         }
+
         if let Some(keys) = &self.keys {
             lines.extend(keys.iter().map(|key| {
                 let signs = keys.signer(key.algorithm()).is_some_and(|signer| signer.kid() == key.kid());
@@ -228,6 +236,7 @@ impl StartupPlan {
                     .into(),
             );
         }
+
         lines.push(self.mail_description.clone());
         if self.monitor.is_some() {
             lines.push("the monitor is pinged twice a minute, unless resets or logouts are stopped".into());

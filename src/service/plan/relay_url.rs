@@ -94,6 +94,7 @@ fn describe_stray_text(url: &str) -> Option<&'static str> {
         let before_scheme = url[..*at].trim_end_matches(|c: char| c.is_ascii_alphabetic());
         !before_scheme.ends_with('=') && !before_scheme.ends_with("%20")
     };
+
     Some(if url.trim().is_empty() {
         "it is empty"
     } else if url.split_once("://").is_some_and(|(scheme, _)| scheme.contains('=')) {
@@ -132,6 +133,7 @@ fn describe_wrong_part(url: &str, error: RelayError) -> String {
     if let Some(error) = find_option_error(url) {
         return error.to_string();
     }
+
     let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
     let cause = match error {
         _ if address.is_empty() || address.starts_with([':', '/']) => "the host is missing",
@@ -192,10 +194,12 @@ fn describe_wrong_login(scheme: &str, login: &str, address: &str, is_api: bool) 
     } else {
         "password"
     };
+
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let names_file = address.contains("-file=");
     let decoded_bytes = percent_decode_str(user).count() + percent_decode_str(password).count();
     let is_domain = user.contains('.') && !user.contains(['@', '%']);
+
     if login.contains(['/', '?', '#']) {
         format!("the user name or the {secret} has a /, ? or # that is not percent-encoded")
     } else if user.is_empty() {

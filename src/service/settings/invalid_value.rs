@@ -20,11 +20,13 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
         let failure = Failure::new(Exit::Usage, format!("there is no command {name:?} here"));
         return Some(failure.advise("`postrider deliveries summary` lists what is wrong now"));
     }
+
     if !matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue) {
         return None;
     }
     let ContextValue::String(argument) = error.get(ContextKind::InvalidArg)? else { return None };
     let ContextValue::String(value) = error.get(ContextKind::InvalidValue)? else { return None };
+
     let flag = argument.split(' ').next()?;
     let typed = argv
         .iter()
@@ -35,6 +37,7 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
         Some(variable) => variable.display().to_string(),
         None => argument.clone(),
     };
+
     redaction::register_secrets(value);
     let what = match value.as_str() {
         "" => format!("{source} needs a value"),
@@ -42,6 +45,7 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
         _ => format!("{source} cannot be {value:?}"),
     };
     let failure = Failure::new(Exit::Usage, what);
+
     let failure = match error.source() {
         Some(cause) => match cause.downcast_ref::<ParseIntError>().map(ParseIntError::kind) {
             Some(IntErrorKind::Zero) => failure.advise("use 1 or more, or leave the setting out for its default"),
@@ -51,6 +55,7 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
         },
         None => failure,
     };
+
     Some(match error.get(ContextKind::ValidValue) {
         Some(ContextValue::Strings(accepted)) if !accepted.is_empty() => {
             failure.advise(format!("use one of: {}", accepted.join(", ")))

@@ -66,6 +66,7 @@ impl Networks {
         if let (DestinationError::Userinfo, Some(login)) = (error, login) {
             return Err(refused.advise(format!("take the credentials out of the URL; {login}")));
         }
+
         if self.is_confined {
             return Ok(());
         }

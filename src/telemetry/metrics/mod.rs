@@ -74,6 +74,7 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
     );
     describe_histogram!(CLAIM_SIZE_HISTOGRAM, "Deliveries per claim. Idle claimers look every second and get none.");
     describe_histogram!(OUTCOME_BATCH_SIZE_HISTOGRAM, "Outcomes per write.");
+
     describe_counter!(
         RELAY_CONNECTIONS_COUNTER,
         "New sessions with a mail relay. Relays are numbered in the order of the settings, from 0."
@@ -86,6 +87,7 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
         UNSENT_MAIL_COUNTER,
         "E-mail deliveries that ended without a message: moot (nothing left to send), no_relay (dropped)."
     );
+
     describe_gauge!(PENDING_GAUGE, "Deliveries that wait or are being sent, over all replicas.");
     describe_gauge!(
         OLDEST_PENDING_AGE_GAUGE,
@@ -97,6 +99,7 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
         "Problems that the last audit found in the queue, by kind. The same in all replicas."
     );
     describe_gauge!(LAST_AUDIT_TIME_GAUGE, "Time of the last completed audit, by the database's clock.");
+
     describe_histogram!(
         DB_CALL_DURATION_HISTOGRAM,
         Unit::Seconds,
@@ -105,10 +108,12 @@ pub(crate) fn register_metrics(channels: &[ChannelPolicy]) {
     describe_counter!(DB_ERRORS_COUNTER, "Calls to the database that failed, by kind of error.");
     describe_gauge!(DB_CONNECTIONS_GAUGE, "The actors' connections to the database: in_use, idle.");
     describe_gauge!(MAX_DB_CONNECTIONS_GAUGE, "Limit of the actors' connections to the database.");
+
     describe_gauge!(ACTORS_GAUGE, "Actors of this process by kind and state.");
     describe_counter!(ACTOR_RESTARTS_COUNTER, "Restarts of actors after a failure, by kind.");
     describe_gauge!(MAX_AGE_GAUGE, "Maximum age of a channel's deliveries. Older ones fail unsent.");
     describe_gauge!(BUILD_INFO_GAUGE, "Always 1, with the running version as a label.");
+
     gauge!(BUILD_INFO_GAUGE, "version" => env!("CARGO_PKG_VERSION")).set(1);
     for channel in channels {
         gauge!(MAX_AGE_GAUGE, "channel" => channel.name.to_string()).set(channel.max_age.as_secs_f64());

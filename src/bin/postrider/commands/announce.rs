@@ -55,6 +55,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
     let text = read_text_file(&arguments.text_file)?;
     let AnnounceArguments { subject, essential, dry_run, .. } = arguments;
     let draft = AnnouncementDraft { subject, text: &text, essential: *essential, created_by: by.name() };
+
     if let Some(character) = draft.refused_in_subject() {
         let what = format!("--subject contains U+{:04X}, which no subject may contain", u32::from(character));
         return Err(Failure::new(Exit::Usage, what).advise("remove this invisible character"));
@@ -63,6 +64,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
     if let Some(problem) = text.is_empty().then_some(TextProblem::Empty).or_else(control) {
         return Err(text_file_failure(&arguments.text_file, problem));
     }
+
     if let Some(address) = &arguments.only_to {
         return with_locking_session(
             COMMAND_TIMEOUT,
@@ -79,6 +81,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
         )
         .await;
     }
+
     with_connection_within(BULK_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
         // The draft is rolled back, so that no transaction is open while the operator reads the question.
         let mut preview = connection.begin().await.map_err(query_failure("announcing"))?;
@@ -88,12 +91,14 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
         if reach.recipients == 0 {
             print_stderr(explain_no_recipients(connection).await.map_err(query_failure("reading the accounts"))?);
         }
+
         if *dry_run {
             return Ok(format!("would reach {}\n", describe_reach(&reach)));
         }
         if is_terminal() {
             confirm(&format!("Announce to {}?", describe_reach(&reach)), arguments.yes).await?;
         }
+
         let mut transaction = connection.begin().await.map_err(query_failure("announcing"))?;
         let announcement = draft_announcement(&mut transaction, &draft).await.map_err(to_failure)?;
         let mut progress = ProgressBar::new("writing to the inboxes", "e-mails recorded", reach.mailed());
@@ -101,6 +106,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
         progress.finish();
         let reach = sent?;
         transaction.commit().await.map_err(query_failure("committing"))?;
+
         let is_held = queue::is_held(connection, &Announcement::channel_name(), None).await.unwrap_or_default();
         print_stderr(match is_held {
             true => "recorded; the e-mails wait, because the channel announcement is held",

@@ -52,12 +52,14 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AuditArguments) ->
             with_connection_within(BULK_TIMEOUT, global, "run it again", repair).await?
         ));
     }
+
     let audit = with_connection(global, "read fewer rows with a lower --limit", async |connection| {
         let channels = declared::policies(connection, &built_in()).await.map_err(query_failure("auditing"))?;
         let policy = AuditPolicy { channels, older_than: arguments.older_than, rows: arguments.limit };
         audit(connection, &policy, STATEMENT_TIMEOUT).await.map_err(query_failure("auditing"))
     })
     .await?;
+
     let text = if arguments.json { render_json(&audit)? } else { render_findings(&audit.findings) };
     if !arguments.json {
         audit

@@ -62,8 +62,10 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
     let by = arguments.by.operator_or_uid()?;
     let is_interactive = !dry_run && !yes;
     let may_name = dry_run || is_interactive;
+
     let passed = [&arguments.name, &arguments.account, &arguments.address];
     let may_print = |name: &String| may_name || passed.into_iter().flatten().any(|value| value == name);
+
     if is_interactive && !is_terminal() {
         confirm(CONFIRMATION_PROMPT, false).await?;
     }
@@ -75,14 +77,17 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
             (Some(id), None) => ignore_permission_denied(Account::find(session, Key::Handle(id)).await)?,
             _ => None,
         };
+
         if account.is_none() && !is_stored(session, &person).await? {
             report_not_found(&person, confusable.as_ref())?;
             return Ok(ErasureReport::default());
         }
+
         if may_name {
             print_stderr(format!("found {}", describe_person(&person, account.as_ref())));
         }
         confusable.iter().for_each(|other| print_stderr(handle_as_id_hint(other, &person)));
+
         if is_interactive {
             confirm(CONFIRMATION_PROMPT, false).await?;
             if ignore_permission_denied(person.her_account(session).await)? != account {
@@ -93,11 +98,13 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
                 .advise("run the command again"));
             }
         }
+
         let erasing = session.run_with_retry(async |connection| match dry_run {
             true => person.preview(connection).await,
             false => person.erase(connection, &by).await,
         });
         let erasure = erasing.await.map_err(to_failure)?;
+
         if erasure.remaining > 0 && !dry_run {
             // Her account is gone now, so neither its handle nor its address finds the rest.
             let id = person.account.clone().or(account.as_ref().map(|account| account.id.clone()));
@@ -110,6 +117,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
                 "some messages must still be sent, or some rows are in use; run {again}{addition} until nothing remains"
             ));
         }
+
         if let Some(account) = &mut account {
             account.address.take_if(|address| !may_print(address));
             if !may_print(&account.handle) {
@@ -123,6 +131,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
         Ok(ErasureReport { erasure, account })
     });
     let report = report.await?;
+
     let Erasure { erased, remaining, .. } = report.erasure;
     let deliveries = if erased == 1 { "delivery" } else { "deliveries" };
     match (json, dry_run) {

@@ -67,6 +67,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
                 KeyProblem::Unwritable(ErrorKind::AlreadyExists) => file_exists_failure(file),
                 _ => Failure::of(Exit::Failed, &error),
             })?;
+
             print_stderr(format!("wrote an {algorithm} key to {}", file.display()));
             print_stderr(format!(
                 "before you sign tokens with it, add it to the key set that your issuer publishes: {}",

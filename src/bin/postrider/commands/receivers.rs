@@ -299,6 +299,7 @@ async fn change_receiver<F: ReceiverFlags>(
     let mut change = Change::default();
     (change.url, change.redirect_waiting, change.settings) =
         (arguments.url.clone(), redirect, arguments.flags.settings(None));
+
     let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
     networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
     arguments.flags.read_files(&mut change.settings, arguments.url.is_some())?;
@@ -306,6 +307,7 @@ async fn change_receiver<F: ReceiverFlags>(
         let help = format!("name a setting; `postrider {} set --help` lists them", F::COMMAND_NAME);
         return Err(Failure::new(Exit::Usage, "there is nothing to change").advise(help));
     }
+
     let receiver = find_receiver::<F>(connection, id).await?;
     let policy = networks.policy();
     let by = arguments.by.operator_or_uid()?;
@@ -314,6 +316,7 @@ async fn change_receiver<F: ReceiverFlags>(
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
         })
         .await?;
+
     print_stderr(format!("changed {} {}", F::Kind::NOUN, format_shell_argument::<F>(connection, &receiver).await));
     networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
     if redirect {
@@ -376,6 +379,7 @@ pub(super) async fn find_receiver<F: ReceiverFlags>(
     if found.is_some() || !F::HAS_UUID {
         return found.ok_or_else(|| not_found_failure::<F>(text));
     }
+
     let mut named = receivers::named(kind, connection, text).await.map_err(query_failure("reading the receiver"))?;
     if named.len() > 1 {
         let what =
@@ -385,6 +389,7 @@ pub(super) async fn find_receiver<F: ReceiverFlags>(
     if let Some(only) = named.pop() {
         return Ok(only);
     }
+
     let mut failure = not_found_failure::<F>(text);
     for channel in Receivers::channels(kind).iter().filter_map(|channel| channel.parse().ok()) {
         let similar = similar_names(connection, &channel, text).await.unwrap_or_default();

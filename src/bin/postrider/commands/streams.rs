@@ -139,6 +139,7 @@ async fn change_status_or_verify(
     let receiver = receivers::find_receiver::<StreamFlags>(connection, id).await?;
     let stream = receiver.id.parse().map(StreamId).map_err(|_| not_found_failure::<StreamFlags>(id))?;
     let name = receivers::format_shell_argument::<StreamFlags>(connection, &receiver).await;
+
     let recorder = Streams::recorder()?;
     let mut transaction = connection.begin().await.map_err(query_failure("beginning"))?;
     let message = match status {
@@ -155,11 +156,13 @@ async fn change_status_or_verify(
             .await
             .map(|_| "recorded a verification event; it is sent after the events that already wait".to_owned()),
     };
+
     let message = message.map_err(|error| match error {
         ActError::NoSuch(_) => not_found_failure::<StreamFlags>(id),
         ActError::Database(error) => query_failure("changing the stream")(error),
         error => Failure::of(Exit::Failed, &error),
     })?;
+
     transaction.commit().await.map_err(query_failure("committing"))?;
     print_stderr(message);
     Ok(String::new())

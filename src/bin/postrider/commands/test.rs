@@ -62,6 +62,7 @@ pub(crate) async fn run(global: &GlobalArguments, command: &TestCommand) -> Resu
         );
         return Ok(report);
     }
+
     with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
         let (sent, receiver) = match command {
             TestCommand::Email { to, page, .. } => (
@@ -103,6 +104,7 @@ pub(crate) async fn report_first_attempt(
     let tested = connection
         .run_with_retry(async |connection| receivers::first_attempt(connection, delivery, ATTEMPT_TIMEOUT).await)
         .await;
+
     let failure = match tested.map_err(query_failure("reading the attempt"))? {
         Tested::Accepted => return Ok(format!("{delivery} {receiver} accepted the message\n")),
         Tested::NotAccepted { error, .. }

@@ -76,6 +76,7 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
             (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
             (scope.permissions, scope.is_send_only, scope.expires_in) = (allow.clone(), *send_only, *expires_in);
             let text = tokens::add(connection, name, &scope, &by.operator_or_uid()?).await.map_err(to_failure)?;
+
             print_stderr(
                 "save the token now, because only its digest is stored; use the token for requests to /api/v1 of \
                  `serve`",

@@ -94,18 +94,21 @@ async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
 pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<usize> {
     // A demo that was killed has not done this. In the demo's own folder, no hold protects anything.
     release_holds(connection, if is_in_own_folder { "" } else { DEMO_NAME_PREFIX }).await?;
+
     let mut transaction = connection.begin().await?;
     let owners = find_earlier_owners(&mut transaction, is_in_own_folder).await?;
     let mut deleted = 0;
     for channel in DEMO_CHANNELS {
         deleted += purge_owners(&mut transaction, &channel.parse()?, &owners).await?;
     }
+
     for statement in [
         "delete from postrider.webhook_endpoints where id::text = any ($1)",
         "delete from postrider_identity.oidc_clients where id = any ($1)",
     ] {
         sqlx::query(statement).bind(&owners).execute(&mut *transaction).await?;
     }
+
     for statement in [
         // Only one account can have verified an address, and each demo uses the same addresses.
         "delete from postrider_identity.accounts a
@@ -115,6 +118,7 @@ pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bo
     ] {
         sqlx::query(statement).bind(DEMO_NAME_PREFIX).execute(&mut *transaction).await?;
     }
+
     for statement in [
         // A killed demo would be reported as silent. A replica that runs writes its row again.
         "delete from postrider.replicas r where r.channels ?| $1",
@@ -123,6 +127,7 @@ pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bo
     ] {
         sqlx::query(statement).bind(DEMO_CHANNELS).execute(&mut *transaction).await?;
     }
+
     transaction.commit().await?;
     Ok(deleted)
 }

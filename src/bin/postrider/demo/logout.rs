@@ -98,6 +98,7 @@ impl LogoutDemo {
         for client in CLIENTS.into_iter().chain([KILLED_SENDER_CLIENT]) {
             receivers.push((client, self.start_client(demo, client).await?));
         }
+
         let alone = sign_in(demo, "ada", &[KILLED_SENDER_CLIENT]).await?;
         let kept = sign_in(demo, "bob", &CLIENTS).await?;
         let ended = sign_in(demo, "carol", &CLIENTS).await?;
@@ -125,6 +126,7 @@ impl LogoutDemo {
             results.check_delivery((client.name, client.behaviour), client.expected, &found, arrivals);
             sessions.extend(tokens.iter().map(|token| token["sid"].clone()));
         }
+
         results.check(
             "no client heard of the sign-out that was rolled back",
             !sessions.contains(&kept.to_string().into()),
@@ -151,6 +153,7 @@ impl LogoutDemo {
             response
         });
         let receiver = receiver.await?;
+
         let uri = format!("https://{}/logout", std::net::SocketAddr::from((client.address, receiver.address().port())));
         let new = NewClient {
             id: &id,

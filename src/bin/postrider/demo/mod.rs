@@ -67,11 +67,13 @@ pub(crate) async fn run(
          \x20 - times are short: send timeout {SEND_TIMEOUT:?} (default 10s), backoff up to {:?} (1h).",
         BACKOFF.cap
     ));
+
     let ca = create_ca()?;
     let mut settings = base_settings(&ca);
     let logouts = LogoutDemo::new(&mut settings)?;
     let mail = MailDemo::new(&mut settings, &ca).await?;
     let webhooks = WebhookDemo::new(&mut settings)?;
+
     let post = start_afresh(Postrider::builder(settings).following(primary), &mut connection, &mut guard).await?;
     let run_id = Uuid::new_v4().simple().to_string()[..8].to_owned();
     let mut demo = DemoContext { connection, post, ca, narrator, receivers: Vec::new(), run_id };
@@ -84,6 +86,7 @@ pub(crate) async fn run(
         failure = guard.wait_for_real_service() => Err(failure.into()),
         () = stop.cancelled() => Err(Failure::interrupted().into()),
     };
+
     demo.post.shut_down().await;
     let finished = database::finish(&mut demo.connection).await;
     let as_expected = as_expected?;

@@ -41,6 +41,7 @@ impl WebhookDemo {
             Answer::with(status)
         });
         let receiver = receiver.await?;
+
         let new = NewEndpoint {
             owner: &customer,
             url: &receiver.url("/events"),
@@ -69,6 +70,7 @@ impl WebhookDemo {
                 |id: &str| requests.iter().filter(|request| request.header("webhook-id") == Some(id)).count();
             results.check_delivery(("acme", event), expected, delivery, arrivals);
         }
+
         let mut arrived: Vec<String> = requests.iter().map(event_type).collect();
         arrived.dedup();
         results.check("no event overtook an earlier one", arrived == EVENT_TYPES);

@@ -48,6 +48,7 @@ async fn run_connected_checks(
     checks.extend(run_with_timeout("clock", check_clock(connection)).await);
     checks.extend(run_with_timeout("activity", activity::run_checks(connection, serve)).await);
     checks.extend(run_with_timeout("notifications", check_notifications(&database.options)).await);
+
     let mut needs_identity = serve.needs_identity();
     if serve.without_identity && needs_identity == Some("--link-key") {
         needs_identity = None;
@@ -60,6 +61,7 @@ async fn run_connected_checks(
     let schema = queue::check_migrations(connection, database, needs_identity).await;
     let fits = schema.is_pass();
     checks.push(schema);
+
     if fits {
         checks.extend(run_with_timeout("secrets", receivers::check_secrets(connection, &serve.local_secrets())).await);
         checks.extend(run_with_timeout("queue", queue::run_checks(connection)).await);

@@ -53,6 +53,7 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &DoctorArguments) -
     checks.extend(settings_checks);
     checks.extend(arguments.public.check(&arguments.serve));
     checks.extend(settings::unreadable_default_file().map(unreadable_settings_warning));
+
     let is_migrated = checks.iter().any(|check| check.name == "migrations" && check.is_pass());
     if let Some((keys, with_streams)) = arguments.serve.signing().filter(|_| is_migrated) {
         let checked = with_connection(global, "run the command again", async |connection| {
@@ -67,6 +68,7 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &DoctorArguments) -
         });
         checks.extend(checked.await.unwrap_or_else(|failure| Some(CheckResult::from_failure("algorithms", &failure))));
     }
+
     let count = |verdict| checks.iter().filter(|check| check.verdict == verdict).count();
     let warned = count(CheckVerdict::Warn);
     let failed = count(CheckVerdict::Fail);

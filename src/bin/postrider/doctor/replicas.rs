@@ -16,6 +16,7 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
     let fix = "fix this fault of the database; the replica then goes on by itself";
     let mut checks: Vec<CheckResult> =
         replicas.faults().into_iter().map(|fault| CheckResult::fail(CHECK_NAME, fault, fix)).collect();
+
     let status = read_status(&mut *connection, None, None).await?;
     for problem in status.problems() {
         let Some(step) = next_step(&problem) else { continue };
@@ -28,6 +29,7 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
             _ => CheckResult::warn(CHECK_NAME, format!("{channel} has {count} waiting: {cause}"), step),
         });
     }
+
     // Without a replica, the headline warns even before the first start.
     if !running.is_empty() {
         checks.extend(check_headline(status));
@@ -36,6 +38,7 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
         let running = if running.is_empty() { "none".to_owned() } else { running.join(", ") };
         checks.push(CheckResult::pass(CHECK_NAME, format!("running: {running}; no delivery is late")));
     }
+
     for replica in replicas_in_trouble(connection).await? {
         checks.push(CheckResult::warn(
             CHECK_NAME,

@@ -44,6 +44,7 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     // From here on, SIGHUP no longer ends the process.
     let mut hangups = listen(SignalKind::hangup())?;
+
     let is_joining = Cell::new(false);
     let start = async {
         let public_address = public.address(settings)?;
@@ -52,6 +53,7 @@ pub(super) async fn run(
             Some(address) => Some(prepared.listen_in_public(address).await?),
             None => None,
         };
+
         let database = CommandDatabase::open_or_create(global).await?;
         let starting = prepared.start_on(&database, || is_joining.set(true));
         let post = match guarded {
@@ -64,12 +66,14 @@ pub(super) async fn run(
         };
         Ok(RunningService { post, database, public_address })
     };
+
     let running = match start_unless_interrupted(signals, &is_joining, Box::pin(start)).await? {
         StartResult::Done(running) => running,
         StartResult::MustDrain(running) => return running.drain(signals).await,
         StartResult::Aborted => return Ok(()),
     };
     running.print_banner(settings);
+
     let reloading = async {
         loop {
             hangups.recv().await;

@@ -68,6 +68,7 @@ pub(super) fn apply_as_defaults(
     let known = warnings::known_variables(&command);
     let ParsedSettingsFile { raw_values, mut warnings } =
         parse(&text, &known, secrets).map_err(|problem| refused().because(&problem))?;
+
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let repeats = |name: &str| variable(name).is_some_and(|value| is_same_value(&value, &raw_values[name]));
     if let Some(copies) = VARIABLES_COPIED_FROM_FILE.get() {
@@ -77,6 +78,7 @@ pub(super) fn apply_as_defaults(
     }
     let copies =
         VARIABLES_COPIED_FROM_FILE.get_or_init(|| raw_values.keys().filter(|name| repeats(name)).cloned().collect());
+
     let command = map_arguments(command, &|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
         let argument = if copies.contains(&name) { argument.env(Resettable::Reset) } else { argument };
@@ -85,6 +87,7 @@ pub(super) fn apply_as_defaults(
             None => argument,
         }
     });
+
     let lines = raw_values.iter().filter(|(name, _)| copies.contains(*name) || variable(name).is_none());
     let lines = lines.map(|(name, text)| (name.clone(), strip_comment(text).to_owned())).collect();
     let warnings = warnings.iter().map(|warning| format!("{}: {warning}", path.display())).collect();
@@ -105,12 +108,14 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
+
         let mut line = line.to_owned();
         while strip_comment(&line).ends_with('\\') {
             let next = lines.next().map_or("", |(_, next)| next);
             let start = strip_comment(&line).trim_end_matches(|c: char| c == '\\' || c.is_whitespace());
             line = format!("{start} {next}");
         }
+
         let (name, raw_value) = line.split_once('=').ok_or(ParseLineError::NoName(number))?;
         let name = parse_variable_name(name).ok_or(ParseLineError::NoName(number))?;
         let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));

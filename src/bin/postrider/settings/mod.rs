@@ -57,6 +57,7 @@ pub(crate) fn unreadable_default_file() -> Option<&'static str> {
 fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments, clap::Error>, Failure> {
     let argv = clean_command_line(&command, argv);
     let with_names = command.clone();
+
     let named = explicit_file_path(&argv);
     let installed = || {
         Some(PathBuf::from(DEFAULT_FILE_PATH))
@@ -66,6 +67,7 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
         Some(file) => (Some(file), SecretLinePolicy::Refused),
         None => (installed(), SecretLinePolicy::Ignored),
     };
+
     let mut warnings = Vec::new();
     let command = systemd::with_credentials(command, file.as_deref(), &mut warnings);
     let (command, file::AppliedSettingsFile { lines, warnings: file_warnings }) = match file {
@@ -73,6 +75,7 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
         None => (command, file::AppliedSettingsFile::default()),
     };
     warnings.extend(file_warnings);
+
     let command = key_variables::with_inline_keys(command, &lines);
     let read = with_clean_variables(command).try_get_matches_from(&argv);
     match read {

@@ -47,6 +47,7 @@ pub(super) fn draw(
         rows if lines.len() + channels.len() + alone + unhealthy <= rows => |actor| !is_healthy(actor),
         _ => |_| false,
     };
+
     let (root, others): (Vec<&ActorJson>, Vec<&ActorJson>) = snapshot
         .tree
         .actors
@@ -68,6 +69,7 @@ pub(super) fn draw(
     for (nth, actor) in others.iter().enumerate() {
         lines.push(render_actor(if nth + 1 == others.len() { "└── " } else { "├── " }, actor));
     }
+
     if lines.len() > size.rows {
         let more = lines.len() + 1 - size.rows.max(1);
         lines.truncate(size.rows.saturating_sub(1));

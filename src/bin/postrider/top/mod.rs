@@ -64,6 +64,7 @@ async fn run_live(
     let mut ticker = interval(REFRESH_INTERVAL);
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticker.reset();
+
     let address = client.address().to_string();
     let mut before = None;
     let mut snapshot = first;
@@ -78,6 +79,7 @@ async fn run_live(
             };
         }
         terminal.draw(&lines)?;
+
         tokio::select! {
             next = next_snapshot(client, &mut ticker) => match next {
                 Ok(next) => (before, silent) = (Some(std::mem::replace(&mut snapshot, next)), false),

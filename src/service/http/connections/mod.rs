@@ -82,6 +82,7 @@ pub(super) async fn serve(
             }
         }
     }
+
     drop(listener);
     connections.close();
     connections.wait().await;
@@ -104,6 +105,7 @@ async fn serve_connection(
     let service = service_fn(|request| handle_request(router.clone(), request, limits, Arc::clone(&phase)));
     let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
     let mut serving = pin!(serving);
+
     let mut is_closing = false;
     loop {
         let phase = *phases.borrow_and_update();

@@ -79,10 +79,12 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &SyncArguments) -> 
             if !arguments.dry_run {
                 reassign_free_addresses(connection).await?;
             }
+
             let output = match reads {
                 true => read_and_repair_all(connection, &recorder, &found, arguments).await?,
                 false => record_differences(connection, &recorder, &found, arguments.resend).await?.into(),
             };
+
             for held in found.iter().filter(|destination| destination.is_paused) {
                 print_stderr(format!(
                     "{} is held, so nothing is sent until it is released",
@@ -145,10 +147,12 @@ async fn record_differences(
             }
             SynchroniseError::Record(_) => Failure::of(Exit::Failed, &error),
         })?;
+
         text.push_str(&format!(
             "{name}: compared {compared} accounts and groups; changes to send: {recorded}; older deliveries cancelled: {superseded}\n"
         ));
     }
+
     if !resends && !destinations.is_empty() {
         print_stderr("compared with what was last sent; --read also finds what was changed at the destination");
     }
@@ -189,6 +193,7 @@ async fn read_and_repair(
 ) -> Result<SyncReport, Failure> {
     let takeover_by = arguments.take_over.then(|| arguments.by.operator_or_uid()).transpose()?;
     let name = escape_controls(&destination.name);
+
     let mut last_printed = Instant::now();
     let mut progress = |ComparisonProgress { read, compared, .. }| {
         print_throttled(&mut last_printed, || format!("{name}: read {read} users and groups, compared {compared}"));
@@ -200,12 +205,14 @@ async fn read_and_repair(
     if arguments.dry_run {
         return Ok(report);
     }
+
     let count = report.comparison.count(Action::TakeOver);
     if count > 0 {
         let what = if count == 1 { "user or group" } else { "users and groups" };
         let warning = "This overwrites attributes and members, and cannot be undone.";
         confirm(&format!("Take over {count} {what} at {name}? {warning}"), arguments.yes).await?;
     }
+
     let mut progress = |Repaired { recorded, taken_over, .. }| {
         print_throttled(&mut last_printed, || match recorded {
             0 if taken_over > 0 => format!("{name}: took over {taken_over} of {count}"),

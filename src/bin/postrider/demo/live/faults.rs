@@ -132,6 +132,7 @@ impl FaultScript<'_> {
         if backlog.is_empty() {
             return;
         }
+
         poll_until(BACKLOG_TIMEOUT, || self.tally.count_ids(&backlog).waiting == 0).await;
         let counts = self.tally.count_ids(&backlog);
         if counts.arrived == backlog.len() {

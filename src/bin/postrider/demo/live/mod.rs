@@ -68,6 +68,7 @@ impl LiveDemo {
         if guard.is_in_own_folder() {
             settings.keep_succeeded = KEEP_SUCCEEDED;
         }
+
         let tally = Tally::default();
         let receivers = Receivers::start(&mut settings, ca, &tally).await?;
         let builder = Postrider::builder(settings)
@@ -75,6 +76,7 @@ impl LiveDemo {
             .listener(listener)
             .install_metrics()
             .local_operator(Some(database::operator("viewer")?));
+
         let started_at = sqlx::query_scalar("select now()").fetch_one(&mut connection).await?;
         let post = start_afresh(builder, &mut connection, guard).await?;
         let mut demo = Self { post, connection, receivers, tally, screen: Screen::new(address), started_at };
@@ -89,6 +91,7 @@ impl LiveDemo {
         let mut traffic = Traffic::new(connection, post, receivers, tally, screen).await?;
         let mut actions = ActionWatcher::new(connection).await?;
         screen.print_introduction();
+
         // A stop waits for the end of a tick, because an interrupted commit would leave the count in doubt.
         let ticks = async {
             let mut clock = interval(TICK);
@@ -104,6 +107,7 @@ impl LiveDemo {
             }
             Ok(())
         };
+
         let script = FaultScript { post, receivers, tally, screen };
         let ended: Result<()> = tokio::select! {
             ended = ticks => ended,
@@ -111,6 +115,7 @@ impl LiveDemo {
             failure = post.failed() => Err(failure.into()),
             failure = guard.wait_for_real_service() => Err(failure.into()),
         };
+
         screen.clear_progress();
         post.shut_down().await;
         if ended.is_err() {
@@ -118,6 +123,7 @@ impl LiveDemo {
             let _ = with_deadline(database::finish(connection)).await;
             return ended;
         }
+
         with_deadline(traffic.observe(connection)).await?;
         screen.print_totals(tally);
         with_deadline(database::finish(connection)).await?;

@@ -51,6 +51,7 @@ impl Observer for FailureObserver {
                 return Ok(());
             }
         };
+
         let Topic { event_type, address, .. } = self.read_topic(transition).await.unwrap_or_default();
         let channel = transition.channel.as_str();
         let subject = match event_type.filter(|kind| kind != "mail") {
@@ -59,6 +60,7 @@ impl Observer for FailureObserver {
             None => channel.to_owned(),
         };
         let to = address.unwrap_or_else(|| transition.owner.clone());
+
         self.inbox.add_failure(DevInboxEntry::from_failure(
             kind,
             delivery,

@@ -130,6 +130,7 @@ async fn start(
     address::check_listen_address(dev.listen, dev.in_container)?;
     let (listener, bound) = bind(dev.listen).await?;
     let listen = connectable_address(bound);
+
     let folder = DevFolder::open(&dev.folder)?;
     let mailbox = Mailbox::start(None).await;
     let mailbox = mailbox.or_fail("cannot start the mailbox")?;
@@ -149,12 +150,15 @@ async fn start(
     let database = CommandDatabase::open_or_create(&global).await?;
     let mut guard = DatabaseGuard::acquire(&database, GuardedCommand::Dev { take_over: dev.take_over }).await?;
     migrate(&database, false).await?;
+
     folder.write_settings(&global, database.private_url().as_deref(), listen)?;
     let url = database.private_url().or_else(|| global.database_url.clone()).unwrap_or_default();
     let seal_key = folder.write_env_file(&url)?;
+
     pool.get_or_init(|| queue::pool(&database.primary, TOPIC_QUERY_TIMEOUT, 1));
     let post = guard.start(prepared.start_on(&database, || is_joining.set(true))).await?;
     let running = RunningService { post, database, public_address: None };
+
     let seal_key = dev.seal_keys.is_empty().then_some(seal_key.as_str());
     print_banner(&running.database, &folder, &issuer, bound, seal_key, &commands);
     Ok((running, DevResources { guard, _mail_catcher: mail_catcher }))
@@ -186,6 +190,7 @@ fn print_banner(
         Some(url) => format!("DATABASE_URL={}", shell_quote(&url)),
         None => format!("DATABASE_URL stays as it is: {}", database.describe()),
     };
+
     print_stderr(format!(
         "postrider dev {version} catches all e-mail, and sends nothing off this machine.
 

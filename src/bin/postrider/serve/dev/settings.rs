@@ -21,16 +21,19 @@ pub(super) fn build_serve_settings(
     let given = |name: &PathBuf| Key::from(name.clone().into_os_string());
     let mut settings = Settings::default().named_as_flags();
     settings.listen = Some(listen);
+
     settings.issuer = dev.issuer.clone().unwrap_or_else(|| format!("http://{listen}"));
     settings.signing_keys = match dev.issuer_keys.as_slice() {
         [] => SIGNING_KEY_FILES.map(|(name, _)| own(name)).into(),
         files => files.iter().map(given).collect(),
     };
+
     settings.smtp_urls = vec![format!("smtp+plain://{mailbox}")];
     settings.mail_from = Some(dev.mail_from.clone());
     settings.service_name = Some(dev.service_name.clone());
     settings.pages = dev.pages.clone();
     settings.mail_templates = dev.mail_templates.clone();
+
     // The shell may have the variable of a service with channels of its own.
     for given in &dev.max_age {
         match parse_max_age(given) {
@@ -38,11 +41,13 @@ pub(super) fn build_serve_settings(
             Err(why) => tracing::warn!("--max-age (POSTRIDER_MAX_AGE) {given} is ignored: {why}"),
         }
     }
+
     settings.allows_any_domain = true;
     settings.seal_keys = [own(SEAL_KEY_FILE)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
     settings.link_keys = vec![own(LINK_KEY_FILE)];
     settings.webhook_key = vec![own(WEBHOOK_KEY_FILE)];
     settings.secrets = Some(folder.path(SECRETS_FOLDER));
+
     (settings.ssf, settings.scim) = (true, true);
     settings.networks.is_confined = true;
     // A developer who restarts a receiver should not wait for an hour.
