@@ -40,15 +40,7 @@ impl TlsSettings {
         parameters: &mut Parameters,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, UrlError> {
-        for (name, variable_name, harmless) in UNSUPPORTED_PARAMETERS {
-            let value = last_value(parameters, name).map(str::to_owned).or_else(|| variable(variable_name));
-            if value
-                .is_some_and(|value| !value.is_empty() && !harmless.iter().any(|ok| ok.eq_ignore_ascii_case(&value)))
-            {
-                return Err(unsupported_parameter_error(name, variable_name, harmless));
-            }
-            parameters.retain(|(key, _)| key != name);
-        }
+        remove_unsupported_parameters(parameters, &variable)?;
 
         let mut mode =
             variable("PGSSLMODE").or(variable("PGREQUIRESSL").filter(|on| on == "1").map(|_| "require".into()));
@@ -75,26 +67,7 @@ impl TlsSettings {
 
         let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
         let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
-
-        if mode.as_deref() == Some("no-verify") {
-            return Err(url_error("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
-                .with_advice("write sslmode=require&uselibpqcompat=true, which means the same to both"));
-        }
-        let mode = mode.map(|mode| mode.parse()).transpose().map_err(|_| {
-            url_error("or PGSSLMODE has an unknown sslmode")
-                .with_advice("use disable, prefer, require, verify-ca or verify-full")
-        })?;
-
-        let mode = match (mode, roots.as_deref()) {
-            (None | Some(PgSslMode::VerifyFull), Some("system")) => PgSslMode::VerifyFull,
-            (_, Some("system")) => {
-                return Err(
-                    url_error("has sslrootcert=system with a weak sslmode").with_advice("write sslmode=verify-full")
-                );
-            }
-            (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
-            (mode, _) => mode.unwrap_or_default(),
-        };
+        let mode = resolve_mode(mode.as_deref(), roots.as_deref())?;
         Ok(Self { mode, roots })
     }
 
@@ -131,6 +104,44 @@ impl TlsSettings {
             None => options,
         })
     }
+}
+
+/// Fails if such a parameter, or its variable, has a value that is not harmless.
+fn remove_unsupported_parameters(
+    parameters: &mut Parameters,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<(), UrlError> {
+    for (name, variable_name, harmless) in UNSUPPORTED_PARAMETERS {
+        let value = last_value(parameters, name).map(str::to_owned).or_else(|| variable(variable_name));
+        if value.is_some_and(|value| !value.is_empty() && !harmless.iter().any(|ok| ok.eq_ignore_ascii_case(&value))) {
+            return Err(unsupported_parameter_error(name, variable_name, harmless));
+        }
+        parameters.retain(|(key, _)| key != name);
+    }
+    Ok(())
+}
+
+/// The mode that applies, given the values of `sslmode` and `sslrootcert`.
+fn resolve_mode(mode: Option<&str>, roots: Option<&str>) -> Result<PgSslMode, UrlError> {
+    if mode == Some("no-verify") {
+        return Err(url_error("or PGSSLMODE has the sslmode no-verify, which only the driver pg of Node.js knows")
+            .with_advice("write sslmode=require&uselibpqcompat=true, which means the same to both"));
+    }
+    let mode = mode.map(str::parse).transpose().map_err(|_| {
+        url_error("or PGSSLMODE has an unknown sslmode")
+            .with_advice("use disable, prefer, require, verify-ca or verify-full")
+    })?;
+
+    Ok(match (mode, roots) {
+        (None | Some(PgSslMode::VerifyFull), Some("system")) => PgSslMode::VerifyFull,
+        (_, Some("system")) => {
+            return Err(
+                url_error("has sslrootcert=system with a weak sslmode").with_advice("write sslmode=verify-full")
+            );
+        }
+        (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
+        (mode, _) => mode.unwrap_or_default(),
+    })
 }
 
 fn unsupported_parameter_error(name: &str, variable: &str, harmless: &[&str]) -> UrlError {

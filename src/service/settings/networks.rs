@@ -63,7 +63,9 @@ impl Networks {
         let Some(url) = url else { return Ok(()) };
         let Err(error) = Destination::parse_with(url, &self.policy()) else { return Ok(()) };
         let refused = Failure::new(Exit::Usage, format!("cannot use the URL: {error}"));
-        if let (DestinationError::Userinfo, Some(login)) = (error, login) {
+        if matches!(error, DestinationError::Userinfo)
+            && let Some(login) = login
+        {
             return Err(refused.advise(format!("take the credentials out of the URL; {login}")));
         }
 

@@ -55,31 +55,10 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
     let text = read_text_file(&arguments.text_file)?;
     let AnnounceArguments { subject, essential, dry_run, .. } = arguments;
     let draft = AnnouncementDraft { subject, text: &text, essential: *essential, created_by: by.name() };
-
-    if let Some(character) = draft.refused_in_subject() {
-        let what = format!("--subject contains U+{:04X}, which no subject may contain", u32::from(character));
-        return Err(Failure::new(Exit::Usage, what).advise("remove this invisible character"));
-    }
-    let control = || draft.refused_in_text().map(|(line, character)| TextProblem::Control { line, character });
-    if let Some(problem) = text.is_empty().then_some(TextProblem::Empty).or_else(control) {
-        return Err(text_file_failure(&arguments.text_file, problem));
-    }
+    check_draft(&draft, &arguments.text_file)?;
 
     if let Some(address) = &arguments.only_to {
-        return with_locking_session(
-            COMMAND_TIMEOUT,
-            global,
-            "nothing was sent; run the command again",
-            async |connection| {
-                let sent = connection
-                    .run_with_retry(async |connection| {
-                        send_test_announcement(connection, address, subject, &text).await
-                    })
-                    .await;
-                report_first_attempt(connection, sent.map_err(refused_by_database)?, "the relay").await
-            },
-        )
-        .await;
+        return send_test(global, address, &draft).await;
     }
 
     with_connection_within(BULK_TIMEOUT, global, "nothing was announced; run the command again", async |connection| {
@@ -114,6 +93,31 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
         });
         print_stderr(format!("to withdraw it: `postrider deliveries cancel --announcement {announcement}`"));
         Ok(format!("{announcement} reaches {}\n", describe_reach(&reach)))
+    })
+    .await
+}
+
+fn check_draft(draft: &AnnouncementDraft<'_>, text_file: &Path) -> Result<(), Failure> {
+    if let Some(character) = draft.refused_in_subject() {
+        let what = format!("--subject contains U+{:04X}, which no subject may contain", u32::from(character));
+        return Err(Failure::new(Exit::Usage, what).advise("remove this invisible character"));
+    }
+    let control = || draft.refused_in_text().map(|(line, character)| TextProblem::Control { line, character });
+    if let Some(problem) = draft.text.is_empty().then_some(TextProblem::Empty).or_else(control) {
+        return Err(text_file_failure(text_file, problem));
+    }
+    Ok(())
+}
+
+/// Sends the draft to one address, and records no announcement.
+async fn send_test(global: &GlobalArguments, address: &str, draft: &AnnouncementDraft<'_>) -> Result<String, Failure> {
+    with_locking_session(COMMAND_TIMEOUT, global, "nothing was sent; run the command again", async |connection| {
+        let sent = connection
+            .run_with_retry(async |connection| {
+                send_test_announcement(connection, address, draft.subject, draft.text).await
+            })
+            .await;
+        report_first_attempt(connection, sent.map_err(refused_by_database)?, "the relay").await
     })
     .await
 }

@@ -58,7 +58,7 @@ struct ErasureReport {
 }
 
 pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) -> Result<String, Failure> {
-    let EraseArguments { dry_run, yes, json, .. } = *arguments;
+    let EraseArguments { dry_run, yes, .. } = *arguments;
     let by = arguments.by.operator_or_uid()?;
     let is_interactive = !dry_run && !yes;
     let may_name = dry_run || is_interactive;
@@ -91,11 +91,8 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
         if is_interactive {
             confirm(CONFIRMATION_PROMPT, false).await?;
             if ignore_permission_denied(person.her_account(session).await)? != account {
-                return Err(Failure::new(
-                    Exit::Failed,
-                    "nothing was erased, because the account has changed meanwhile",
-                )
-                .advise("run the command again"));
+                let what = "nothing was erased, because the account has changed meanwhile";
+                return Err(Failure::new(Exit::Failed, what).advise("run the command again"));
             }
         }
 
@@ -106,38 +103,46 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
         let erasure = erasing.await.map_err(to_failure)?;
 
         if erasure.remaining > 0 && !dry_run {
-            // Her account is gone now, so neither its handle nor its address finds the rest.
-            let id = person.account.clone().or(account.as_ref().map(|account| account.id.clone()));
-            let mut again = person;
-            again.account = id;
-            let withheld = again.address.take_if(|address| !may_print(address));
-            let again = format_erase_command(&again);
-            let addition = withheld.map_or("", |_| " with the person's --address");
-            print_stderr(format!(
-                "some messages must still be sent, or some rows are in use; run {again}{addition} until nothing remains"
-            ));
+            print_stderr(how_to_erase_the_rest(person, account.as_ref(), may_print));
         }
-
         if let Some(account) = &mut account {
-            account.address.take_if(|address| !may_print(address));
-            if !may_print(&account.handle) {
-                account.handle.clear();
-            }
-            // A script needs the id to erase the rest.
-            if !may_print(&account.id) && erasure.remaining == 0 {
-                account.id.clear();
-            }
+            withhold_names(account, &erasure, may_print);
         }
         Ok(ErasureReport { erasure, account })
     });
-    let report = report.await?;
+    format_report(&report.await?, arguments)
+}
 
+fn how_to_erase_the_rest(mut person: Person, account: Option<&Account>, may_print: impl Fn(&String) -> bool) -> String {
+    // Her account is gone now, so neither its handle nor its address finds the rest.
+    person.account = person.account.or_else(|| account.map(|account| account.id.clone()));
+    let withheld = person.address.take_if(|address| !may_print(address));
+    let command = format_erase_command(&person);
+    let addition = withheld.map_or("", |_| " with the person's --address");
+    format!("some messages must still be sent, or some rows are in use; run {command}{addition} until nothing remains")
+}
+
+/// Removes from `account` the names that the report may not print.
+fn withhold_names(account: &mut Account, erasure: &Erasure, may_print: impl Fn(&String) -> bool) {
+    account.address.take_if(|address| !may_print(address));
+    if !may_print(&account.handle) {
+        account.handle.clear();
+    }
+    // A script needs the id to erase the rest.
+    if !may_print(&account.id) && erasure.remaining == 0 {
+        account.id.clear();
+    }
+}
+
+fn format_report(report: &ErasureReport, arguments: &EraseArguments) -> Result<String, Failure> {
     let Erasure { erased, remaining, .. } = report.erasure;
     let deliveries = if erased == 1 { "delivery" } else { "deliveries" };
-    match (json, dry_run) {
-        (true, _) => to_json(&report),
-        (_, true) => Ok(format!("would erase {erased} {deliveries}; {remaining} would remain\n")),
-        _ => Ok(format!("erased {erased} {deliveries}; {remaining} remaining\n")),
+    if arguments.json {
+        to_json(report)
+    } else if arguments.dry_run {
+        Ok(format!("would erase {erased} {deliveries}; {remaining} would remain\n"))
+    } else {
+        Ok(format!("erased {erased} {deliveries}; {remaining} remaining\n"))
     }
 }
 

@@ -161,133 +161,70 @@ pub(crate) async fn run<F: ReceiverFlags>(
         .await
 }
 
-pub(super) async fn run_in_session<F: ReceiverFlags>(
+async fn run_in_session<F: ReceiverFlags>(
     connection: &mut ReconnectingSession<'_>,
     subcommand: &ReceiverCommand<F>,
 ) -> Result<String, Failure> {
-    let kind = &F::Kind::default();
-    let noun = F::Kind::NOUN;
-    let command = F::COMMAND_NAME;
     match subcommand {
-        ReceiverCommand::List { name, json } => {
-            let listed = receivers::list(kind, connection, name.as_deref()).await;
-            let listed = listed.map_err(query_failure("listing receivers"))?;
-            for channel in listed.iter().map(|entry| entry.receiver.channel.as_str()).collect::<BTreeSet<_>>() {
-                report_held_channels(connection, Some(channel)).await?;
-            }
-            return if *json { to_json(&listed) } else { Ok(render_table::<F>(listed)) };
+        ReceiverCommand::List { name, json } => list_receivers::<F>(connection, name.as_deref(), *json).await,
+        ReceiverCommand::Add { only, given } => add_receiver(connection, only, given).await,
+        ReceiverCommand::Set { id, given, redirect_waiting } => {
+            change_receiver(connection, id, given, *redirect_waiting).await
         }
-        ReceiverCommand::Add { only, given: arguments } => {
-            let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
-            let mut settings = arguments.flags.settings(Some(only));
-            let policy = networks.policy();
-            let by = arguments.by.operator_or_uid()?;
-            networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
-            arguments.flags.read_files(&mut settings, false)?;
-            let (id, duplicate) = connection
-                .run_with_retry(async |connection| {
-                    let duplicate = kind.duplicate(connection, arguments.url.as_deref(), &settings).await?;
-                    let added =
-                        receivers::add(kind, connection, arguments.url.as_deref(), &settings, &policy, &by).await;
-                    added.map(|id| (id, duplicate))
-                })
-                .await?;
-            if let Some((_, why)) = duplicate {
-                print_stderr(format!("warning: {why}"));
-            }
-            let added = receivers::get(kind, connection, &id).await.ok().flatten();
-            let name = match added {
-                Some(added) => format_shell_argument::<F>(connection, &added).await,
-                None => shell_quote(&id),
-            };
-            print_stderr(format!("the {noun} gets events from now on; {}", arguments.flags.hint_after_add(&name)));
-            networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
-            return Ok(format!("{id}\n"));
-        }
-        ReceiverCommand::Set { id, given: arguments, redirect_waiting } => {
-            change_receiver(connection, id, arguments, *redirect_waiting).await?
-        }
-        ReceiverCommand::Test { id } => {
-            let receiver = find_receiver::<F>(connection, id).await?;
-            let delivery = connection
-                .run_with_retry(async |connection| receivers::test(kind, connection, &receiver).await)
-                .await?;
-            if receiver.url.is_some() {
-                return report_first_attempt(connection, delivery, &format!("the {noun}")).await;
-            }
-            return Ok(format!("{delivery} waits until the receiver fetches it\n"));
-        }
-        ReceiverCommand::Hold(ActionArguments { id, by }) => {
-            let receiver = find_receiver::<F>(connection, id).await?;
-            let by = by.operator_or_uid()?;
-            let held = connection
-                .run_with_retry(async |connection| receivers::hold(connection, &receiver, &by).await)
-                .await
-                .map_err(query_failure("holding"))?;
-            let is = if held { "is now" } else { "was already" };
-            let name = format_shell_argument::<F>(connection, &receiver).await;
-            print_stderr(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
-        }
-        ReceiverCommand::Release(ActionArguments { id, by }) => {
-            let receiver = find_receiver::<F>(connection, id).await?;
-            let by = by.operator_or_uid()?;
-            let released = connection
-                .run_with_retry(async |connection| receivers::release(kind, connection, &receiver, &by).await)
-                .await;
-            let name = format_shell_argument::<F>(connection, &receiver).await;
-            let channel = &receiver.channel;
-            let retry = format!("`postrider deliveries retry --channel {channel} --owner {name} --status failed`");
-            print_stderr(match released.map_err(query_failure("releasing"))? {
-                true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
-                false => format!("{noun} {name} is not held"),
-            });
-            report_remaining_hold(connection, channel, &receiver.id)
-                .await
-                .map_err(query_failure("reading the hold"))?;
-            report_held_channels(connection, Some(receiver.channel.as_str())).await?;
-            warn_of_old_url::<F>(connection, &receiver.id).await?;
-        }
-        ReceiverCommand::Remove { act: action, dry_run: true } => {
-            return plan_removal::<F>(connection, &action.id).await;
-        }
-        ReceiverCommand::Remove { act: ActionArguments { id, by }, dry_run: false } => {
-            let receiver = find_receiver::<F>(connection, id).await?;
-            let by = by.operator_or_uid()?;
-            let mut cancelled = 0;
-            let last = connection
-                .run_with_retry(async |connection| {
-                    receivers::prepare_removal(connection, &receiver, &mut cancelled).await?;
-                    receivers::remove(kind, connection, &receiver, &by).await
-                })
-                .await;
-            let so_far = || format!("deliveries cancelled so far: {cancelled}; run the command again to continue");
-            let last = last.map_err(|error| query_failure("removing")(error).advise(so_far()))?;
-            print_stderr(format!(
-                "removed {noun} {}; deliveries cancelled: {}",
-                describe_receiver::<F>(&receiver),
-                cancelled + last
-            ));
-        }
+        ReceiverCommand::Test { id } => test_receiver::<F>(connection, id).await,
+        ReceiverCommand::Hold(action) => hold_receiver::<F>(connection, action).await,
+        ReceiverCommand::Release(action) => release_receiver::<F>(connection, action).await,
+        ReceiverCommand::Remove { act: action, dry_run: true } => plan_removal::<F>(connection, &action.id).await,
+        ReceiverCommand::Remove { act: action, dry_run: false } => remove_receiver::<F>(connection, action).await,
     }
-    Ok(String::new())
 }
 
-async fn plan_removal<F: ReceiverFlags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
-    let receiver = find_receiver::<F>(connection, id).await?;
-    let filter =
-        Filter { channel: Some(receiver.channel.clone()), owner: Some(receiver.id.clone()), ..Filter::default() };
-    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: BULK_TIMEOUT };
-    let plan = planning.plan_matches(connection, &Criteria::new(filter, Period::default())).await;
-    let plan = plan.map_err(query_failure("counting its deliveries"))?;
-    plan.parts.iter().for_each(print_stderr);
-    print_stderr(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
-    let count = format_delivery_count(plan.ids.len(), plan.more);
-    Ok(format!("would remove {} {} and cancel {count}\n", F::Kind::NOUN, describe_receiver::<F>(&receiver)))
+async fn list_receivers<F: ReceiverFlags>(
+    connection: &mut PgConnection,
+    name: Option<&str>,
+    as_json: bool,
+) -> Result<String, Failure> {
+    let listed = receivers::list(&F::Kind::default(), connection, name).await;
+    let listed = listed.map_err(query_failure("listing receivers"))?;
+    for channel in listed.iter().map(|entry| entry.receiver.channel.as_str()).collect::<BTreeSet<_>>() {
+        report_held_channels(connection, Some(channel)).await?;
+    }
+    if as_json { to_json(&listed) } else { Ok(render_table::<F>(listed)) }
 }
 
-/// A removal names the id too, because only the id finds the receiver's deliveries afterwards.
-fn describe_receiver<F: ReceiverFlags>(Receiver { id, name, .. }: &Receiver) -> String {
-    escape_controls(&if F::HAS_UUID { format!("{id} of {name}") } else { id.clone() })
+async fn add_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    add_arguments: &F::AddArguments,
+    arguments: &SettingsArguments<F>,
+) -> Result<String, Failure> {
+    let kind = &F::Kind::default();
+    let url = arguments.url.as_deref();
+    let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
+    let mut settings = arguments.flags.settings(Some(add_arguments));
+    let by = arguments.by.operator_or_uid()?;
+    networks.check(url, F::CREDENTIALS_HINT)?;
+    arguments.flags.read_files(&mut settings, false)?;
+
+    let policy = networks.policy();
+    let (id, duplicate) = connection
+        .run_with_retry(async |connection| {
+            let duplicate = kind.duplicate(connection, url, &settings).await?;
+            let added = receivers::add(kind, connection, url, &settings, &policy, &by).await;
+            added.map(|id| (id, duplicate))
+        })
+        .await?;
+    if let Some((_, why)) = duplicate {
+        print_stderr(format!("warning: {why}"));
+    }
+
+    let added = receivers::get(kind, connection, &id).await.ok().flatten();
+    let name = match added {
+        Some(added) => format_shell_argument::<F>(connection, &added).await,
+        None => shell_quote(&id),
+    };
+    print_stderr(format!("the {} gets events from now on; {}", F::Kind::NOUN, arguments.flags.hint_after_add(&name)));
+    networks.reminder(url).into_iter().for_each(print_stderr);
+    Ok(format!("{id}\n"))
 }
 
 async fn change_receiver<F: ReceiverFlags>(
@@ -295,11 +232,11 @@ async fn change_receiver<F: ReceiverFlags>(
     id: &str,
     arguments: &SettingsArguments<F>,
     redirect: bool,
-) -> Result<(), Failure> {
+) -> Result<String, Failure> {
     let mut change = Change::default();
-    (change.url, change.redirect_waiting, change.settings) =
-        (arguments.url.clone(), redirect, arguments.flags.settings(None));
-
+    change.url = arguments.url.clone();
+    change.redirect_waiting = redirect;
+    change.settings = arguments.flags.settings(None);
     let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
     networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
     arguments.flags.read_files(&mut change.settings, arguments.url.is_some())?;
@@ -324,7 +261,108 @@ async fn change_receiver<F: ReceiverFlags>(
     } else if arguments.url.is_some() {
         warn_of_old_url::<F>(connection, &receiver.id).await?;
     }
-    Ok(())
+    Ok(String::new())
+}
+
+pub(super) async fn test_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    id: &str,
+) -> Result<String, Failure> {
+    let kind = &F::Kind::default();
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let delivery =
+        connection.run_with_retry(async |connection| receivers::test(kind, connection, &receiver).await).await?;
+    if receiver.url.is_some() {
+        report_first_attempt(connection, delivery, &format!("the {}", F::Kind::NOUN)).await
+    } else {
+        Ok(format!("{delivery} waits until the receiver fetches it\n"))
+    }
+}
+
+async fn hold_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    ActionArguments { id, by }: &ActionArguments,
+) -> Result<String, Failure> {
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let by = by.operator_or_uid()?;
+    let is_newly_held = connection
+        .run_with_retry(async |connection| receivers::hold(connection, &receiver, &by).await)
+        .await
+        .map_err(query_failure("holding"))?;
+
+    let noun = F::Kind::NOUN;
+    let command = F::COMMAND_NAME;
+    let is = if is_newly_held { "is now" } else { "was already" };
+    let name = format_shell_argument::<F>(connection, &receiver).await;
+    print_stderr(format!("{noun} {name} {is} held; `postrider {command} release {name}` sends again"));
+    Ok(String::new())
+}
+
+async fn release_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    ActionArguments { id, by }: &ActionArguments,
+) -> Result<String, Failure> {
+    let kind = &F::Kind::default();
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let by = by.operator_or_uid()?;
+    let released =
+        connection.run_with_retry(async |connection| receivers::release(kind, connection, &receiver, &by).await).await;
+
+    let noun = F::Kind::NOUN;
+    let name = format_shell_argument::<F>(connection, &receiver).await;
+    let channel = &receiver.channel;
+    let retry = format!("`postrider deliveries retry --channel {channel} --owner {name} --status failed`");
+    print_stderr(match released.map_err(query_failure("releasing"))? {
+        true => format!("released {noun} {name}; {retry} also sends the failed deliveries"),
+        false => format!("{noun} {name} is not held"),
+    });
+
+    report_remaining_hold(connection, channel, &receiver.id).await.map_err(query_failure("reading the hold"))?;
+    report_held_channels(connection, Some(channel.as_str())).await?;
+    warn_of_old_url::<F>(connection, &receiver.id).await?;
+    Ok(String::new())
+}
+
+async fn remove_receiver<F: ReceiverFlags>(
+    connection: &mut ReconnectingSession<'_>,
+    ActionArguments { id, by }: &ActionArguments,
+) -> Result<String, Failure> {
+    let kind = &F::Kind::default();
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let by = by.operator_or_uid()?;
+
+    let mut cancelled_before = 0;
+    let removed = connection
+        .run_with_retry(async |connection| {
+            receivers::prepare_removal(connection, &receiver, &mut cancelled_before).await?;
+            receivers::remove(kind, connection, &receiver, &by).await
+        })
+        .await;
+    let so_far = || format!("deliveries cancelled so far: {cancelled_before}; run the command again to continue");
+    let cancelled_at_removal = removed.map_err(|error| query_failure("removing")(error).advise(so_far()))?;
+
+    let cancelled = cancelled_before + cancelled_at_removal;
+    let description = describe_receiver::<F>(&receiver);
+    print_stderr(format!("removed {} {description}; deliveries cancelled: {cancelled}", F::Kind::NOUN));
+    Ok(String::new())
+}
+
+async fn plan_removal<F: ReceiverFlags>(connection: &mut PgConnection, id: &str) -> Result<String, Failure> {
+    let receiver = find_receiver::<F>(connection, id).await?;
+    let filter =
+        Filter { channel: Some(receiver.channel.clone()), owner: Some(receiver.id.clone()), ..Filter::default() };
+    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: BULK_TIMEOUT };
+    let plan = planning.plan_matches(connection, &Criteria::new(filter, Period::default())).await;
+    let plan = plan.map_err(query_failure("counting its deliveries"))?;
+    plan.parts.iter().for_each(print_stderr);
+    print_stderr(format!("a removal cannot be undone. {}", F::Kind::REMOVAL));
+    let count = format_delivery_count(plan.ids.len(), plan.more);
+    Ok(format!("would remove {} {} and cancel {count}\n", F::Kind::NOUN, describe_receiver::<F>(&receiver)))
+}
+
+/// A removal names the id too, because only the id finds the receiver's deliveries afterwards.
+fn describe_receiver<F: ReceiverFlags>(Receiver { id, name, .. }: &Receiver) -> String {
+    escape_controls(&if F::HAS_UUID { format!("{id} of {name}") } else { id.clone() })
 }
 
 /// Says so if unfinished deliveries of a receiver keep an earlier URL.

@@ -14,7 +14,7 @@ use postrider::receivers::{self, ReceiverError, Tested};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use super::receivers::{ReceiverCommand, TIMEOUT_HINT, run_in_session};
+use super::receivers::{TIMEOUT_HINT, test_receiver};
 use super::webhooks::EndpointFlags;
 use crate::arguments::GlobalArguments;
 use crate::connection::{COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
@@ -63,30 +63,29 @@ pub(crate) async fn run(global: &GlobalArguments, command: &TestCommand) -> Resu
         return Ok(report);
     }
 
-    with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, async |connection| {
-        let (sent, receiver) = match command {
-            TestCommand::Email { to, page, .. } => (
-                connection.run_with_retry(async |connection| mail::send_test(connection, to, page).await).await,
-                "the relay",
-            ),
-            TestCommand::Logout { client } => {
-                let known = receivers::get(&logout::Clients, connection, client).await;
-                // Unlike `clients test`, this command exits with 2 for an unknown client, as it always has.
-                let known = known.map_err(query_failure("reading the client"))?;
-                let recording = connection.run_with_retry(async |connection| match &known {
-                    Some(known) => receivers::test(&logout::Clients, connection, known).await,
-                    None => receivers::Receivers::record_test(&logout::Clients, connection, client).await,
-                });
-                let sent = recording.await?;
-                return report_first_attempt(connection, sent, "the client").await;
-            }
-            TestCommand::Webhook { id } => {
-                return run_in_session(connection, &ReceiverCommand::<EndpointFlags>::Test { id: id.clone() }).await;
-            }
-        };
-        report_first_attempt(connection, sent.map_err(recording_failure)?, receiver).await
+    with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, async |connection| match command {
+        TestCommand::Email { to, page, .. } => test_email(connection, to, page).await,
+        TestCommand::Logout { client } => test_logout(connection, client).await,
+        TestCommand::Webhook { id } => test_receiver::<EndpointFlags>(connection, id).await,
     })
     .await
+}
+
+async fn test_email(connection: &mut ReconnectingSession<'_>, to: &str, page: &str) -> Result<String, Failure> {
+    let sent = connection.run_with_retry(async |connection| mail::send_test(connection, to, page).await).await;
+    report_first_attempt(connection, sent.map_err(recording_failure)?, "the relay").await
+}
+
+async fn test_logout(connection: &mut ReconnectingSession<'_>, client: &str) -> Result<String, Failure> {
+    let known = receivers::get(&logout::Clients, connection, client).await;
+    // Unlike `clients test`, this command exits with 2 for an unknown client, as it always has.
+    let known = known.map_err(query_failure("reading the client"))?;
+    let recording = connection.run_with_retry(async |connection| match &known {
+        Some(known) => receivers::test(&logout::Clients, connection, known).await,
+        None => receivers::Receivers::record_test(&logout::Clients, connection, client).await,
+    });
+    let sent = recording.await?;
+    report_first_attempt(connection, sent, "the client").await
 }
 
 /// Repeats the reason and the next step of the function that refused to record a message.

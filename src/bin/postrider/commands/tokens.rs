@@ -73,8 +73,11 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
     match command {
         TokensCommand::Add { name, customer, read_only, allow, send_only, expires_in, by } => {
             let mut scope = Scope::default();
-            (scope.customer, scope.is_read_only) = (customer.clone(), *read_only);
-            (scope.permissions, scope.is_send_only, scope.expires_in) = (allow.clone(), *send_only, *expires_in);
+            scope.customer = customer.clone();
+            scope.is_read_only = *read_only;
+            scope.permissions = allow.clone();
+            scope.is_send_only = *send_only;
+            scope.expires_in = *expires_in;
             let text = tokens::add(connection, name, &scope, &by.operator_or_uid()?).await.map_err(to_failure)?;
 
             print_stderr(

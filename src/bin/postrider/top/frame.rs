@@ -38,15 +38,7 @@ pub(super) fn draw(
 ) -> Vec<ScreenLine> {
     let mut lines = render_header(address, snapshot);
     let channels = &snapshot.tree.channels;
-    let channel_actors = || snapshot.tree.actors.iter().filter(|actor| actor.channel.is_some());
-    let alone = snapshot.tree.actors.len() - channel_actors().count();
-    let full = lines.len() + channels.len() + snapshot.tree.actors.len();
-    let unhealthy = channel_actors().filter(|actor| !is_healthy(actor)).count();
-    let shows: fn(&ActorJson) -> bool = match size.rows {
-        rows if full <= rows => |_| true,
-        rows if lines.len() + channels.len() + alone + unhealthy <= rows => |actor| !is_healthy(actor),
-        _ => |_| false,
-    };
+    let shows = choose_actor_filter(snapshot, lines.len(), size.rows);
 
     let (root, others): (Vec<&ActorJson>, Vec<&ActorJson>) = snapshot
         .tree
@@ -58,8 +50,12 @@ pub(super) fn draw(
     for (nth, channel) in channels.iter().enumerate() {
         let is_last = nth + 1 == channels.len() && others.is_empty();
         lines.push(render_channel(if is_last { "└── " } else { "├── " }, channel, snapshot, before));
-        let children: Vec<&ActorJson> =
-            channel_actors().filter(|actor| actor.channel.as_ref() == Some(&channel.name) && shows(actor)).collect();
+        let children: Vec<&ActorJson> = snapshot
+            .tree
+            .actors
+            .iter()
+            .filter(|actor| actor.channel.as_ref() == Some(&channel.name) && shows(actor))
+            .collect();
         for (nth, actor) in children.iter().enumerate() {
             let trunk = if is_last { "    " } else { "│   " };
             let branch = if nth + 1 == children.len() { "└── " } else { "├── " };
@@ -77,6 +73,21 @@ pub(super) fn draw(
     }
     lines.iter_mut().for_each(|line| line.text = truncate(line.text.trim_end(), size.columns));
     lines
+}
+
+/// Chooses the channels' actors for which the screen has room: all, only the unhealthy ones, or none.
+fn choose_actor_filter(snapshot: &ServeSnapshot, header_rows: usize, screen_rows: usize) -> fn(&ActorJson) -> bool {
+    let actors = &snapshot.tree.actors;
+    let channel_actors = || actors.iter().filter(|actor| actor.channel.is_some());
+    let rows_for_all = header_rows + snapshot.tree.channels.len() + actors.len();
+    let healthy = channel_actors().filter(|actor| is_healthy(actor)).count();
+    if rows_for_all <= screen_rows {
+        |_| true
+    } else if rows_for_all - healthy <= screen_rows {
+        |actor| !is_healthy(actor)
+    } else {
+        |_| false
+    }
 }
 
 fn render_header(address: &str, snapshot: &ServeSnapshot) -> Vec<ScreenLine> {

@@ -144,9 +144,8 @@ fn parse_problems(metrics: &str) -> Vec<ChannelProblem> {
 fn parse_attempts(metrics: &str) -> BTreeMap<String, AttemptMetrics> {
     let mut attempts: BTreeMap<String, AttemptMetrics> = BTreeMap::new();
     for (labels, value) in parse_samples(metrics, "postrider_deliveries_attempts_total") {
-        let (Some(channel), Some(outcome)) = (label_value(labels, "channel"), label_value(labels, "outcome")) else {
-            continue;
-        };
+        let Some(channel) = label_value(labels, "channel") else { continue };
+        let Some(outcome) = label_value(labels, "outcome") else { continue };
         let totals = attempts.entry(channel.to_owned()).or_default();
         match outcome {
             "succeeded" => totals.succeeded += value,

@@ -57,7 +57,10 @@ impl SyncReport {
 
 fn format_difference(difference: &Difference) -> String {
     let Difference { action, kind, name, remote_id, attributes, joining, leaving, .. } = difference;
-    if let (Action::Conflict, Some(id), false) = (action, remote_id, attributes.is_empty()) {
+    if matches!(action, Action::Conflict)
+        && !attributes.is_empty()
+        && let Some(id) = remote_id
+    {
         return format!("conflict   {kind:<5}  {name}: its id {id} may be someone else's by now, so nothing is sent");
     }
 

@@ -43,7 +43,9 @@ impl Observer for FailureObserver {
             (Status::Pending, Some(reason)) => (EntryKind::Retrying, reason),
             (status, reason) => {
                 let had_failed = self.inbox.take_failure(delivery).is_some();
-                if let (Status::Succeeded, Some(why)) = (status, reason) {
+                if status == Status::Succeeded
+                    && let Some(why) = reason
+                {
                     print_stderr(format!("delivery {delivery} was not sent: {}", error_in_words(&why.to_string())));
                 } else if had_failed && status == Status::Succeeded {
                     print_stderr(format!("delivery {delivery} has arrived now"));

@@ -48,10 +48,12 @@ pub(super) fn build_serve_settings(
     settings.webhook_key = vec![own(WEBHOOK_KEY_FILE)];
     settings.secrets = Some(folder.path(SECRETS_FOLDER));
 
-    (settings.ssf, settings.scim) = (true, true);
+    settings.ssf = true;
+    settings.scim = true;
     settings.networks.is_confined = true;
     // A developer who restarts a receiver should not wait for an hour.
-    (settings.backoff_first, settings.backoff_cap) = (Duration::from_secs(1), Duration::from_secs(30));
+    settings.backoff_first = Duration::from_secs(1);
+    settings.backoff_cap = Duration::from_secs(30);
     // `dev` migrates before the start, because it must mark the database in between.
     settings.migrate = false;
     settings
