@@ -14,6 +14,7 @@ pub use self::connection::*;
 pub use self::migration::migrate;
 use super::failure::{Exit, Failure, is_permission_denied};
 use super::settings::Settings;
+use super::settings::naming::SettingNameStyle;
 use crate::model::time::duration;
 use crate::primary::{DatabaseUrl, NotPrimaryError, Primary, TlsFiles, UrlError};
 use crate::queue::{SchemaError, check_rights};
@@ -26,6 +27,10 @@ pub struct Database {
     pub(super) connect_timeout: Duration,
     is_private: bool,
     tls_files: TlsFiles,
+    /// How the log names settings while it waits for the database.
+    naming: SettingNameStyle,
+    /// Replaces the URL setting in the log, if the host's code has given the database.
+    source: Option<&'static str>,
 }
 
 impl std::fmt::Debug for Database {
@@ -35,14 +40,23 @@ impl std::fmt::Debug for Database {
 }
 
 impl Database {
-    /// The one that the host has `given` in code, or else the one that the settings name.
-    pub(super) async fn from_settings(settings: &Settings, given: Option<Primary>) -> Result<Self, Failure> {
-        match (given, settings.database_url.as_deref().filter(|url| !url.is_empty())) {
-            (Some(primary), _) => Ok(Self::new(primary, settings.database_timeout)),
-            (None, Some(url)) => Self::from_url(url, settings.database_timeout).await,
-            (None, None) => Err(Failure::new(Exit::Usage, "no database: --database-url (DATABASE_URL) is not set")
-                .advise("set it to the database of your own transactions, such as postgresql://app@db.internal/app")),
-        }
+    /// The one that the host has `given` in code, which `source` describes, or else the one that the settings name.
+    pub(super) async fn from_settings(
+        settings: &Settings,
+        given: Option<Primary>,
+        source: Option<&'static str>,
+    ) -> Result<Self, Failure> {
+        let database = match (given, settings.database_url.as_deref().filter(|url| !url.is_empty())) {
+            (Some(primary), _) => Self::new(primary, settings.database_timeout),
+            (None, Some(url)) => Self::from_url(url, settings.database_timeout).await?,
+            (None, None) => {
+                let next = "set it to the database of your own transactions, such as postgresql://app@db.internal/app";
+                return Err(
+                    Failure::new(Exit::Usage, "no database: --database-url (DATABASE_URL) is not set").advise(next)
+                );
+            }
+        };
+        Ok(Self { naming: settings.naming, source, ..database })
     }
 
     pub async fn from_url(url: &str, timeout: Duration) -> Result<Self, Failure> {
@@ -75,6 +89,8 @@ impl Database {
             connect_timeout: timeout.min(duration::MAX_DURATION),
             is_private: false,
             tls_files: TlsFiles::default(),
+            naming: SettingNameStyle::Flags,
+            source: None,
         }
     }
 

@@ -46,7 +46,8 @@ impl Settings {
             return Ok(Some(AdminAuthentication::Credentials(Arc::new(logins))));
         }
         if let Some(file) = &self.admin_credentials {
-            return Ok(Some(AdminAuthentication::Credentials(Arc::new(ReloadingCredentials::read(file.clone())?))));
+            let logins = ReloadingCredentials::read(file.clone())?.with_naming(self.naming);
+            return Ok(Some(AdminAuthentication::Credentials(Arc::new(logins))));
         }
 
         let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };

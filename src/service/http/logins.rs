@@ -11,6 +11,7 @@ use std::time::{Instant, SystemTime};
 use crate::model::mutex::IgnorePoison;
 use crate::service::failure::Failure;
 use crate::service::http::credentials::{AdminCredentials, CredentialsFile};
+use crate::service::settings::naming::SettingNameStyle;
 use crate::web::admin::Visitor;
 
 /// When a file was changed, and its size. `None` if it cannot be looked at.
@@ -21,6 +22,7 @@ pub(crate) struct ReloadingCredentials {
     /// `None` if a setting holds the logins themselves.
     file: Option<PathBuf>,
     current: Mutex<LoadedCredentials>,
+    naming: SettingNameStyle,
 }
 
 struct LoadedCredentials {
@@ -38,12 +40,17 @@ impl ReloadingCredentials {
         let CredentialsFile { credentials, bad_line } = AdminCredentials::read(&file)?;
         bad_line.map_or(Ok(()), Err)?;
         let current = LoadedCredentials { stamp, credentials, is_unreadable: false, changed_at: HashMap::new() };
-        Ok(Self { file: Some(file), current: Mutex::new(current) })
+        Ok(Self { file: Some(file), current: Mutex::new(current), naming: SettingNameStyle::Flags })
     }
 
     pub(super) fn without_file(credentials: AdminCredentials) -> Self {
         let current = LoadedCredentials { stamp: None, credentials, is_unreadable: false, changed_at: HashMap::new() };
-        Self { file: None, current: Mutex::new(current) }
+        Self { file: None, current: Mutex::new(current), naming: SettingNameStyle::Flags }
+    }
+
+    /// Sets how the log names the setting of a file that becomes damaged or unreadable.
+    pub(super) fn with_naming(self, naming: SettingNameStyle) -> Self {
+        Self { naming, ..self }
     }
 
     /// The visitor with this name and password.
@@ -79,7 +86,7 @@ impl ReloadingCredentials {
             Ok(CredentialsFile { credentials, bad_line }) => {
                 current.replace(credentials);
                 if let Some(failure) = bad_line {
-                    let (error, next) = failure.told();
+                    let (error, next) = self.naming.rewrite_failure(failure).told();
                     tracing::error!(
                         error,
                         next,
@@ -90,7 +97,7 @@ impl ReloadingCredentials {
             }
             Err(failure) => {
                 if !current.is_unreadable {
-                    let (error, next) = failure.told();
+                    let (error, next) = self.naming.rewrite_failure(failure).told();
                     tracing::error!(
                         error,
                         next,
@@ -189,5 +196,24 @@ mod tests {
 
         std::fs::write(&file, format!("{both}carl:vie")).unwrap();
         assert!(ReloadingCredentials::read(file).is_err(), "a start refuses a damaged line");
+    }
+
+    #[test]
+    fn the_log_names_the_setting_of_a_faulty_file_as_the_host_wrote_it() {
+        let folder = support::temp_dir();
+        let file = folder.path().join("logins");
+        std::fs::write(&file, "").unwrap();
+        let logins = ReloadingCredentials::read(file.clone()).unwrap().with_naming(SettingNameStyle::Variables);
+        let log = support::outbound::Captured::default();
+        let _capturing = log.everything_of_ours();
+
+        std::fs::write(&file, "carl:vie").unwrap();
+        assert!(logins.password_hash("carl").is_none());
+        std::fs::remove_file(&file).unwrap();
+        assert!(logins.password_hash("carl").is_none());
+
+        let log = log.text();
+        assert_eq!(log.matches("cannot use POSTRIDER_ADMIN_CREDENTIALS").count(), 2, "{log}");
+        assert!(!log.contains("--admin-credentials"), "{log}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use postrider::service::Builder;
 use postrider::{Key, Postrider, Settings};
 use postrider_actors::ChildId;
 use tokio::net::TcpListener;
@@ -9,6 +10,7 @@ use tokio::process::Command;
 
 use super::{no_channel, secret, with_own_channel};
 use support::eventually;
+use support::outbound::Captured;
 use support::program::{Serve, TIMEOUT, run_command};
 use support::relay::{Line, Relay};
 
@@ -69,6 +71,39 @@ async fn errors_name_the_pool_that_stands_in_place_of_the_url() {
     let missing = sqlx::PgPool::connect_lazy_with(database.options().database("missing"));
     let told = Postrider::builder(settings).database_of(&missing).start().await.unwrap_err().to_string();
     assert!(told.contains("check the pool of `database_of`") && !told.contains("database_url"), "{told}");
+}
+
+/// Starts with a database `server` that hangs up, and returns the log once it says that the start waits.
+async fn log_of_waiting_start(builder: Builder, server: &TcpListener) -> String {
+    let log = Captured::default();
+    let _capturing = log.everything_of_ours();
+    let hanging_up = async {
+        while !log.text().contains("waiting for the database") {
+            drop(server.accept().await.unwrap());
+        }
+    };
+    tokio::select! {
+        started = builder.start() => panic!("the start did not wait: {:?}", started.err()),
+        logged = tokio::time::timeout(TIMEOUT, hanging_up) => logged.unwrap(),
+    }
+    log.text()
+}
+
+#[tokio::test]
+async fn the_wait_for_the_database_is_logged_with_the_names_that_the_host_can_set() {
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("postgresql://app@{}/app", server.local_addr().unwrap());
+    let (mut settings, _dns) = no_channel().await;
+    settings.scim = true;
+    settings.database_timeout = Duration::from_secs(3600);
+
+    let pool = sqlx::PgPool::connect_lazy(&url).unwrap();
+    let log = log_of_waiting_start(Postrider::builder(settings.clone()).database_of(&pool), &server).await;
+    assert!(log.contains("check the pool of `database_of`") && !log.contains("--database"), "{log}");
+
+    settings.database_url = Some(url);
+    let log = log_of_waiting_start(Postrider::builder(settings), &server).await;
+    assert!(log.contains("check Settings.database_url") && !log.contains("--database"), "{log}");
 }
 
 #[tokio::test]
