@@ -24,7 +24,7 @@ pub(crate) use self::health::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CH
 pub use self::label::StateLabel;
 pub(crate) use self::replaced::{counts_replaced, first_replaced_faults, retain_unrefuted};
 pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
-pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause};
+pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause, with_variables};
 pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::test_result::{describe_for_customer, describe_test_error};

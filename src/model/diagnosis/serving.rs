@@ -8,6 +8,23 @@ pub(crate) const SEND_OFF_FLAG: &str = "--send off";
 /// Follows the name of a replica whose calls to the database fail.
 pub(crate) const CANNOT_SEND_MESSAGE: &str = "cannot send";
 
+/// The settings for which a replica can leave a channel to others. Replicas compare the flags, so those are stored.
+const VARIABLES: [(&str, &str); 7] = [
+    ("--issuer", "POSTRIDER_ISSUER"),
+    ("--link-key", "POSTRIDER_LINK_KEYS"),
+    ("--seal-key", "POSTRIDER_SEAL_KEYS"),
+    (SEND_OFF_FLAG, "POSTRIDER_SEND=off"),
+    ("--signing-key", "POSTRIDER_SIGNING_KEYS"),
+    ("--smtp-url", "POSTRIDER_SMTP_URLS"),
+    ("--webhook-key", "POSTRIDER_WEBHOOK_KEY"),
+];
+
+/// Adds its variable to each such flag in `text`, because a host that embeds Postrider has no flags.
+pub(crate) fn with_variables(text: &str) -> String {
+    let add = |text: String, (flag, variable): &(&str, &str)| text.replace(flag, &format!("{flag} or {variable}"));
+    VARIABLES.iter().fold(text.to_owned(), add)
+}
+
 /// Says how to start a process that sends in `channel`.
 #[doc(hidden)]
 pub fn how_to_serve(channel: &str) -> String {

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::vitals::{PROGRAM_NAME, StoredActor, host_name};
 use super::{HEARTBEAT_TIMEOUT, Replica, Replicas};
+use crate::model::diagnosis::with_variables;
 use crate::model::directory::DirectoryTables;
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::ChannelServingState;
@@ -99,7 +100,7 @@ impl Membership {
 
         let mut before = self.left_to_others.locked();
         for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
-            tracing::warn!(%channel, "this process leaves the channel to others: {why}");
+            tracing::warn!(%channel, "this process leaves the channel to others: {}", with_variables(why));
         }
         for channel in before.iter().filter(|channel| !left.contains_key(*channel)) {
             tracing::info!(%channel, "this process sends in the channel now");

@@ -90,6 +90,7 @@ async fn a_replica_without_a_relay_leaves_all_mail_to_one_with_a_relay() {
     }
     eventually(TIMEOUT, "all arrived", async || mailbox.received().len() == 20).await;
     eventually(TIMEOUT, "it says so", async || without.stderr().contains("leaves the channel to others")).await;
+    assert!(without.stderr().contains("(--smtp-url or POSTRIDER_SMTP_URLS)"), "{}", without.stderr());
 
     with.terminate().await;
     site.send_mail().await;
