@@ -60,6 +60,7 @@ impl Headline {
                 clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
             }
         }
+
         if let Some(why) = scene.why_stopped() {
             clauses.push((Severity::Critical, why));
         } else if !scene.has_replicas() {
@@ -67,6 +68,7 @@ impl Headline {
         } else if clauses.is_empty() {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }
+
         for (channel, verdict) in verdicts {
             if verdict.health == DeliveryHealth::Down
                 && LOGIN_CRITICAL_CHANNELS.iter().all(|(urgent, ..)| urgent != channel)

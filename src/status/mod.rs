@@ -117,6 +117,7 @@ pub fn read_status<'a>(
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
         }
+
         let has_scim = channel.is_none_or(|channel| channel == names::SCIM);
         let access = if has_scim { read_access_warnings(connection, owner).await? } else { Vec::new() };
 
@@ -127,9 +128,11 @@ pub fn read_status<'a>(
             .iter()
             .filter_map(|report| Some((report.problem_summary(), report.problem_report()?)))
             .collect();
+
         let mut incidents = group_into_incidents(current, owner.is_some(), now);
         let mut old = group_into_incidents(old, owner.is_some(), now);
         scope::separate_commands(incidents.iter_mut().chain(&mut old));
+
         Ok(StatusReport {
             now,
             recent,
@@ -177,6 +180,7 @@ fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: Date
         let whose = problem.owner.clone().filter(|_| is_own).ok_or(reason.clone());
         grouped.entry((problem.channel.clone(), whose)).or_default().entry(reason).or_default().push(problem);
     }
+
     let incident = |reasons: BTreeMap<_, Vec<Problem>>| {
         let reasons = reasons.into_values().filter_map(|parts| IncidentReason::from_problems(&parts, is_of_one_owner));
         let mut reasons: Vec<IncidentReason> = reasons.collect();
@@ -189,6 +193,7 @@ fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: Date
         let severity = first.diagnosis.severity;
         Some(Incident { channel, owner, affected, role, severity, reasons })
     };
+
     let mut incidents: Vec<Incident> = grouped.into_values().filter_map(incident).collect();
     incidents.sort_by_key(|incident| incident.reasons.first().map(|first| urgency_sort_key(&first.problem, now)));
     incidents

@@ -78,6 +78,7 @@ pub async fn read_explanation(
         return Ok(None);
     };
     let receipt = read_receipt(connection, id).await?;
+
     let reason = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
         text: diagnosis.sentence.clone(),
         other: None,
@@ -88,6 +89,7 @@ pub async fn read_explanation(
         let text = with_receipt.or_else(|| why.detail_for_diagnosis(diagnosis, now))?;
         Some(ExplanationLine { text, other: why.other(), is_about_other })
     };
+
     // Only this query finds out that a due mail waits for an earlier one.
     let is_overruled = diagnosis.label == StateLabel::Due && matches!(reasons[..], [Why::Behind(..)]);
     let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
@@ -137,6 +139,7 @@ impl DeliveryReasons {
             let Some((finding, details)) = finding.zip(read_wait_details(connection, id).await?) else {
                 return Ok(None);
             };
+
             let known = || policies.iter().find(|policy| policy.name.as_str() == finding.group.channel);
             let max_age = match details.max_age_millis {
                 Some(millis) => TimeDelta::try_milliseconds(millis),
@@ -149,6 +152,7 @@ impl DeliveryReasons {
                 .chain(details.expires_at)
                 .min()
                 .filter(|_| finding.group.status == DeliveryState::Pending);
+
             let reasons = build_reasons(&finding, &details, expires_at.is_some_and(|at| at <= details.now));
             Ok(Some(Self {
                 diagnosis: finding.diagnosis,
@@ -184,6 +188,7 @@ async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Res
                          limit $2) k) k
           where w.id = $1",
     ));
+
     details
         .bind(id.as_uuid())
         .bind(MAX_COUNTED_DELIVERIES)
@@ -199,6 +204,7 @@ fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) ->
     let since = facts.counts.since;
     let due_at = facts.counts.due_at;
     let behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
+
     match (situation, details.head) {
         (DeliverySituation::Delivered, _) => return vec![Why::Succeeded(since)],
         (DeliverySituation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
@@ -221,6 +227,7 @@ fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) ->
         (_, Some(head)) if !facts.is_head && details.before > 0 => return behind(head, details.before),
         _ => {}
     }
+
     let mut reasons = Vec::from_iter(restraint_reason(finding, details.now));
     reasons.extend(facts.is_claimed.then_some(Why::LeaseEnded(due_at)));
     if !facts.is_due {
@@ -233,6 +240,7 @@ fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) ->
         let takes_turns = details.owners_attempts > 0 || details.is_in_lane || restraint.turn_at > Some(details.now);
         reasons.push(if takes_turns { Why::OwnersTurn(details.owners_attempts) } else { Why::Due(due_at) });
     }
+
     if let DeliverySituation::Late(DelayCause::Unserved(_) | DelayCause::ActorsDown) = situation {
         reasons.push(Why::NobodyServes(facts.channel.clone()));
     }

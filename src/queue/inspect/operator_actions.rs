@@ -51,6 +51,7 @@ pub(crate) async fn merge_action_batches(
     let batches =
         actions.into_iter().filter_map(|action| Some((Uuid::try_parse(action.text_field("act")).ok()?, action)));
     let (firsts, mut actions): (Vec<Uuid>, Vec<&mut OperatorAct>) = batches.unzip();
+
     let rows = sqlx::query_as(
         "select a.nth - 1, b.payload
            from rows from (pg_catalog.unnest($1::uuid[]), pg_catalog.unnest($2::uuid[])) with ordinality as a (first, last, nth)
@@ -64,6 +65,7 @@ pub(crate) async fn merge_action_batches(
     let lasts: Vec<Uuid> = firsts.iter().copied().map(last_event_id).collect();
     let rows = rows.bind(&firsts).bind(lasts).bind(with_deliveries).persistent(false);
     let rows: Vec<(i64, Value)> = rows.fetch_all(connection).await?;
+
     let mut previous = None;
     for (nth, batch) in rows {
         let Some(action) = usize::try_from(nth).ok().and_then(|nth| actions.get_mut(nth)) else { continue };
@@ -111,6 +113,7 @@ impl OperatorAct {
             (Some(number), _) => format!("{number} deliveries"),
         };
         let of_owner = if owner.is_empty() { String::new() } else { format!(" of {owner}") };
+
         match self.kind.as_str() {
             "delivery_retried" => format!("retried delivery {}", self.text_field("delivery")),
             "delivery_cancelled" => format!("cancelled delivery {}", self.text_field("delivery")),

@@ -61,6 +61,7 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
         .persistent(false)
         .fetch_one(&mut *connection)
         .await?;
+
         let counted = |column: &str| row.try_get(column).map(Counted::from_count);
         all.push(ChannelOverview {
             channel: channel.clone(),

@@ -69,6 +69,7 @@ pub async fn backlogs(
     .persistent(false)
     .fetch_all(connection)
     .await?;
+
     let limit = u64::from(limit);
     let counted = |count: i64| Counted { least: count.unsigned_abs().min(limit), more: count.unsigned_abs() > limit };
     let backlog = |row: &PgRow| {
@@ -137,5 +138,6 @@ pub async fn activity_of_owner(
     .persistent(false)
     .fetch_all(&mut *connection)
     .await?;
+
     Ok((activity, read_scan_cutoff(connection, &[channel.to_owned()], &[Status::Succeeded]).await?))
 }

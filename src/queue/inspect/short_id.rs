@@ -93,6 +93,7 @@ pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Resu
         .bind(ending)
         .bind(SCAN_LIMIT)
     };
+
     let found: Vec<Uuid> = search.persistent(false).fetch_all(connection).await?;
     Ok(found.into_iter().map(DeliveryId::from_uuid).collect())
 }

@@ -96,6 +96,7 @@ impl Why {
             MAX_COUNTED_DELIVERIES.. => "1,000 or more deliveries".to_owned(),
             count => format!("{count} deliveries"),
         };
+
         Some(match self {
             Self::Succeeded(since) => format!("It was accepted {}.", when(since)),
             Self::Cancelled(since, _) => format!("It ended {}, and is not sent.", when(since)),

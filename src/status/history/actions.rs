@@ -163,6 +163,7 @@ pub(super) async fn read_action_page(
                   then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_OPERATOR_ACTION_SQL} end"
         ),
     };
+
     // The first batch that matches stands for its entry, so no other page has that entry again.
     let statement = format!(
         "select e.id, e.recorded_at, e.kind, e.payload, e.nth, e.matches
@@ -188,6 +189,7 @@ pub(super) async fn read_action_page(
           order by e.recorded_at desc, e.id desc
           limit $11"
     );
+
     let rows = sqlx::query_as(AssertSqlSafe(statement))
         .bind(filter.topic.map(|topic| topic.name_and_kind_pattern().1))
         .bind(is_of_sign_ins)
@@ -203,12 +205,14 @@ pub(super) async fn read_action_page(
         .bind(filter.topic == Some(ActionTopic::Announcements))
         .persistent(false);
     let mut rows: Vec<ActionRow> = rows.fetch_all(&mut *connection).await?;
+
     let cursor = |row: &ActionRow| ActionCursor { at: row.action.recorded_at, id: row.id };
     let cut = rows.last().filter(|row| row.nth == MAX_SCANNED_ROWS).map(cursor);
     rows.retain(|row| row.matches);
     let has_more = rows.len() > limit as usize;
     rows.truncate(limit as usize);
     let next = if has_more { rows.last().map(cursor) } else { cut };
+
     merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.action), filter.with_deliveries).await?;
     let actions = rows.into_iter().map(|row| (row.id, row.action)).collect();
     Ok(ActionPage { actions, next, is_truncated: !has_more && next.is_some() })

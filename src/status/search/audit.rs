@@ -34,6 +34,7 @@ impl Criteria {
             || channel.as_ref().is_some_and(|channel| channel.as_str() == WEBHOOK);
         let key = |text: &str| redact_unless(is_of_webhooks || is_plain_address(text), text);
         let receiver = |text: &str| if text.parse::<Uuid>().is_ok() { text.to_owned() } else { key(text) };
+
         let columns = [
             ("channel", json!(channel.as_ref().map(ToString::to_string))),
             ("status", json!(status.map(|status| status.as_str()))),
@@ -45,6 +46,7 @@ impl Criteria {
             ("since", json!(self.period.since)),
             ("until", json!(self.period.until)),
         ];
+
         let texts = self.texts.iter().map(|(criterion, text)| {
             let kept = match criterion {
                 Criterion::To => {
@@ -57,6 +59,7 @@ impl Criteria {
             };
             (criterion.name(), json!(kept))
         });
+
         columns.into_iter().chain(texts).map(|(name, value)| (name.to_owned(), value)).collect()
     }
 }

@@ -102,6 +102,7 @@ async fn filters_for_spelling(
             return Ok(found);
         }
     }
+
     let mut found = receiver_filters(connection, names, text).await?;
     for (criterion, value) in [
         (Criterion::To, Some(text)),
@@ -117,12 +118,14 @@ async fn filters_for_spelling(
             found.extend(candidate);
         }
     }
+
     if !text.contains(char::is_whitespace) {
         found.extend(keyword_filters(connection, &text.to_lowercase()).await?);
     }
     if !found.is_empty() && is_key_of_other_delivery(connection, text, &found).await? {
         found.push((Criterion::Text, text.to_owned()));
     }
+
     if let Some(id) = short_id.filter(|_| is_ending && found.is_empty()) {
         found.extend(delivery_id_filters(connection, &id).await?);
     }
@@ -177,6 +180,7 @@ async fn receiver_filters(
         }
     }
     customers.sort_unstable_by_key(|customer| (customer != text, customer.clone()));
+
     let name = strip_url_query(text);
     let is_receiver = match filter_by_id_name_or_url(names.receivers.clone(), name).as_slice() {
         [] => {
@@ -191,6 +195,7 @@ async fn receiver_filters(
         // An endpoint without a description has the name of its customer.
         found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != WEBHOOK),
     };
+
     let customers = customers.into_iter().map(|customer| (Criterion::Customer, customer));
     Ok(customers.chain(is_receiver.then(|| (Criterion::Receiver, name.to_owned()))).collect())
 }

@@ -48,15 +48,18 @@ pub fn interpret<'a>(
         let names = MatchedNames::load(connection, &[&[text], splits.as_flattened()].concat()).await?;
         let mut interpreter =
             Interpreter { connection, names, cache: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
+
         let whole = single_filter_interpretations(interpreter.cached_filters(text).await?);
         if whole.len() == 1 && splits.is_empty() {
             return Ok(whole);
         }
+
         interpreter.try_all(whole.clone()).await?;
         interpreter.try_known_pairs(&splits).await?;
         if interpreter.found.is_empty() {
             interpreter.try_guesses(text, &splits).await?;
         }
+
         let Interpreter { mut found, mut not_found, .. } = interpreter;
         // A delivery's id says everything, and the page leads straight to it.
         if found.first().is_some_and(|first| first.delivery_id().is_some()) {
@@ -64,6 +67,7 @@ pub fn interpret<'a>(
             found.dedup_by(|later, other| later.delivery_id() == other.delivery_id());
             return Ok(found);
         }
+
         // A search without an index has seen only the latest deliveries, so an interpretation without a match may be
         // right.
         if found.is_empty() {
@@ -72,6 +76,7 @@ pub fn interpret<'a>(
                 single_filter_interpretations(guess_filters(text)).into_iter().take(usize::from(found[0].0.len() > 1)),
             );
         }
+
         let others: Vec<Interpretation> =
             whole.into_iter().filter(|interpretation| !found.contains(interpretation)).collect();
         Ok([found, others].concat())
@@ -140,11 +145,13 @@ impl<'a> Interpreter<'a> {
         let mut half_known = Vec::new();
         let mut of_one_filter = Vec::new();
         let mut unknown = single_filter_interpretations(guess_filters(text));
+
         for &[first, second] in splits {
             let firsts = self.cached_filters(first).await?;
             let seconds = self.cached_filters(second).await?;
             half_known.push((first.len(), pair_candidates(&firsts, &guess_filters(second))));
             half_known.push((second.len(), pair_candidates(&guess_filters(first), &seconds)));
+
             // An address and its account's handle are both the filter `to`.
             let shared = |candidate: &CandidateFilter, others: &[CandidateFilter]| {
                 others.iter().any(|other| other.0 == candidate.0)
@@ -155,8 +162,10 @@ impl<'a> Interpreter<'a> {
             unknown
                 .push(Interpretation(vec![(Criterion::Text, format!("{} {}", normalize(first), normalize(second)))]));
         }
+
         half_known.sort_by_key(|(known_length, _)| std::cmp::Reverse(*known_length));
         of_one_filter.retain(|(criterion, _)| *criterion != Criterion::Text);
+
         for interpretations in half_known
             .into_iter()
             .map(|(_, interpretations)| interpretations)

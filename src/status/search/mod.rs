@@ -158,6 +158,7 @@ impl Criteria {
             Some(customer) => Some([customer_endpoint_ids(connection, customer).await?, gone.clone()].concat()),
             None => None,
         };
+
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {

@@ -53,9 +53,11 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
     let plan = build_plan(context, action, scope).await?;
     let count = plan.ids.len();
     let fields = context.query.filter_fields();
+
     let mut connection = context.connection().await?;
     let stored = if count > 0 && context.can_write() { Some(plan.store(&mut connection).await?) } else { None };
     let channels = context.channels(&mut connection).await?;
+
     let same = [fields.clone(), context.query.only(&["act", "id", "include"])].concat();
     let remark = |remark: &Remark, may_include: bool| {
         let Remark { rule, count } = remark;
@@ -109,10 +111,12 @@ async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &Actio
     if count >= TYPED_CONFIRMATION_THRESHOLD && form.parse_value("typed")? != Some(count) {
         return Err(PageError::NotConfirmed);
     }
+
     let plan_request = PlanRequest { action, include: &RetryRisk::ALL, time_budget: PLANNING_TIME_BUDGET };
     let mut connection = context.connection().await?;
     let elapsed =
         (queue::database_now(&mut connection).await? - at).to_std().map_err(|_| PageError::MalformedField("at"))?;
+
     let mut plan = if scope == SelectionScope::Selected {
         plan_request.plan_ids(&mut connection, &form.parse_delivery_ids()?).await?
     } else {
@@ -122,6 +126,7 @@ async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &Actio
         criteria.period.until = Some(criteria.period.until.map_or(at, |until| until.min(at)));
         plan_request.plan_matches(&mut connection, &criteria).await?
     };
+
     if plan.ids.len() > count {
         return Err(PageError::NotAllowed(format!(
             "{} deliveries match now, and you confirmed {count}",

@@ -32,12 +32,15 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     let mut connection = context.connection().await?;
     let channel = context.require_channel(&mut connection, name.parse().ok()).await?;
     let owner = context.query.get("owner");
+
     let status = read_status(&mut connection, Some(name), owner).await?;
     let now = status.now;
     let incidents = incidents_view(context, &status, false);
+
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = queue::search(&mut connection, &filter, MAX_LATEST_DELIVERIES).await?.rows;
     let latest = build_delivery_rows(context, &mut connection, &latest, now).await?;
+
     let held = queue::is_held(&mut connection, &channel, owner).await?;
     let parts = match owner {
         Some(owner) => receiver::build_page_sections(context, &mut connection, (name, owner), now).await?,
@@ -53,6 +56,7 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
             })
         }
     };
+
     // The recipient of a mail may be known only from its deliveries.
     let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
     let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
@@ -130,6 +134,7 @@ async fn perform_action(request: &ActionRequest, name: &str) -> Result<String, P
     let channel: ChannelName = request.context.require_channel(&mut connection, name.parse().ok()).await?;
     let owner = request.form.get("owner");
     let by = request.operator();
+
     let done = match (request.form.get("act"), owner) {
         (Some("test"), _) => {
             let tested = testable_receivers(name, owner).ok_or(PageError::MalformedField("channel"))?;
@@ -159,6 +164,7 @@ async fn perform_action(request: &ActionRequest, name: &str) -> Result<String, P
         (Some("release"), _) => holds::release(request, &mut connection, &channel, owner).await?,
         _ => return Err(PageError::MalformedField("action")),
     };
+
     let owner = owner.map(|owner| ("owner", owner));
     Ok(format!("/channels/{name}?{}", build_query(&[], &owner.into_iter().chain([("done", done)]).collect::<Vec<_>>())))
 }

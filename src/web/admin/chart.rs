@@ -55,6 +55,7 @@ pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime
     let step = range.step.0;
     let first = (now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step);
     let last = now.timestamp().div_euclid(step);
+
     let mut periods: BTreeMap<i64, [i64; 3]> = BTreeMap::new();
     for bucket in activity {
         let [succeeded, retried, failed] = periods.entry(bucket.began_at.timestamp().div_euclid(step)).or_default();
@@ -62,12 +63,14 @@ pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime
             (*succeeded + bucket.succeeded, *retried + bucket.retried, *failed + bucket.failed);
     }
     periods.retain(|period, _| (first..=last).contains(period));
+
     let top = y_axis_max(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
     let width = 100.0 / (last - first + 1) as f64;
     let left = |period: i64| (period - first) as f64 * width;
     let label = |period: i64, format: &str| {
         DateTime::from_timestamp(period * step, 0).unwrap_or_default().format(format).to_string()
     };
+
     let bars = periods.iter().map(|(period, counts)| {
         json!({
             "x": round_to_hundredths(left(*period) + width * 0.12),
@@ -79,12 +82,14 @@ pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime
             "failed": format_count(counts[2]),
         })
     });
+
     let (tick, format) = range.tick;
     let ticks = (first..=last).filter(|period| period * step % tick == 0).map(|period| {
         let minor = period * step / tick % 2 == 1;
         json!({ "x": round_to_hundredths(left(period)), "below": PLOT_HEIGHT_PX + 4.0, "label": label(period, format), "minor": minor })
     });
     let levels = [(0, PLOT_HEIGHT_PX), (top / 2, PLOT_HEIGHT_PX / 2.0), (top, 0.0)];
+
     let ranges = TIME_RANGES.map(|TimeRange { name, .. }| {
         json!({ "name": name, "chosen": name == range.name, "query": build_query(fields, &[("range", name)]) })
     });

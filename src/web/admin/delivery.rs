@@ -125,8 +125,10 @@ fn detail_rows(
             (context.mask(value) == value).then(|| format!("/deliveries?{}", build_query(&[], &[(field, value)])));
         detail_row(name, &context.mask(value), path)
     };
+
     let original = row.metadata.as_ref().and_then(|metadata| parse_delivery_id(metadata["copy_of"].as_str()?).ok());
     let reference = row.metadata.as_ref().and_then(|metadata| metadata["reference"].as_str());
+
     let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
     let message = &about.payload["message"];
     let is_bulk = row.channel == names::ANNOUNCEMENT && message["kind"] == "mail";
@@ -137,12 +139,14 @@ fn detail_rows(
     };
     // "Subject" would be taken for a mail's subject line.
     let subject_name = if message["kind"] == "mail" { "Account" } else { "Subject" };
+
     let only_reference = reference.is_some_and(|reference| row.metadata == Some(json!({ "reference": reference })));
     let metadata = about
         .metadata_text
         .as_deref()
         .filter(|_| !only_reference)
         .map(|json| pretty_print(json, |text| context.mask(text)));
+
     let facts = [
         reference.map(|reference| linked("Reference", "reference", reference)),
         Some(linked("Channel", "channel", &row.channel)),
@@ -181,6 +185,7 @@ fn attempt_view(attempt: &Attempt, channel: &str, meanings: &HashMap<String, Str
         ..10_000 => format!("{millis} ms"),
         _ => format!("{:.1} s", f64::from(millis) / 1000.0),
     };
+
     // An error that is a number repeats the code.
     let error = attempt.error.as_deref().filter(|error| error.parse::<u16>().is_err());
     json!({

@@ -26,16 +26,19 @@ pub(super) async fn show(context: RequestContext) -> Response {
 async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     // A filter that is ignored would show actions that the reader takes for matches.
     context.query.refuse_unknown(&FILTER_NAMES, &NON_FILTER_PARAMETERS)?;
+
     let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
     let fields = context.query.with_absolute_times(now);
     let period = fields.parse_period()?;
     EmptyRangeError::check_start(period.since, None, now)?;
+
     let text = |name| context.query.get(name).map(str::to_owned);
     let topic = context.query.parse_value("topic")?;
     let filter = ActionFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
     let after = context.query.parse_value("after")?;
     let page = history::read_page(&mut connection, &filter, after, PAGE_SIZE).await?;
+
     let filters = fields.only(&FILTER_NAMES);
     let addresses = context.masking_params();
     let tab = |topic: Option<ActionTopic>| {
@@ -44,6 +47,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         json!({ "name": tab_name(topic), "chosen": filter.topic == topic, "query": query })
     };
     let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(DATETIME_INPUT_FORMAT).to_string());
+
     Ok(json!({
         "acts": page.actions.iter().map(|action| entry_view(context, action, now)).collect::<Value>(),
         "topics": std::iter::once(None).chain(ActionTopic::ALL.iter().copied().map(Some)).map(tab).collect::<Value>(),

@@ -27,11 +27,13 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
             .map(|entry| incident_view(context, status, entry))
             .collect::<Value>()
     };
+
     let up_to = |severity| status.incidents.partition_point(|incident| incident.severity <= severity);
     let (wrong, ordinary) = status.incidents.split_at(up_to(Severity::Warning));
     let (critical, wrong) = wrong.split_at(up_to(Severity::Critical));
     let (first, further) = wrong.split_at(wrong.len().min(MAX_VISIBLE_INCIDENTS));
     let (ordinary, further_ordinary) = ordinary.split_at(ordinary.len().min(MAX_VISIBLE_INCIDENTS));
+
     let replicas = if has_replicas { &status.replicas[..] } else { &[] };
     let mut ailing = Vec::new();
     let mut recovered = Vec::new();
@@ -43,6 +45,7 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
             "step": to_sentence(replica.next_step),
         }));
     }
+
     json!({
         "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty() && status.access.is_empty()),
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,
@@ -110,6 +113,7 @@ fn reason_view(
 ) -> Value {
     let IncidentReason { problem, diagnosis, count_message: tally, cause_filter } = reason;
     let has_failed = problem.state == ProblemState::Failed;
+
     let field = |name: &str, value: &str| FormField { name: name.to_owned(), value: value.to_owned() };
     let mut fields = vec![field("channel", &problem.channel)];
     fields.extend(owner.map(|owner| field("owner", owner)));
@@ -118,6 +122,7 @@ fn reason_view(
         fields.extend(cause_filter.as_deref().map(|causes| field("cause", causes)));
     }
     fields.extend(reason.cancel_until(status.now).map(|end| field("until", &end)));
+
     let recent = format_timestamp(status.recent);
     let list = match has_failed {
         true => {
@@ -125,6 +130,7 @@ fn reason_view(
         }
         false => build_query(&fields, &[("status", "pending")]),
     };
+
     let (event, when) = reason.labelled_time();
     json!({
         "severity": if problem.is_stale() { Severity::Notice } else { diagnosis.severity },

@@ -12,6 +12,7 @@ pub(super) fn pretty_print(json: &str, mask: impl Fn(&str) -> String) -> String 
     let mut rest = tokens(json).peekable();
     let mut depth = 0_usize;
     let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(MAX_INDENT_DEPTH)));
+
     while let Some(token) = rest.next() {
         match token {
             "{" if rest.next_if_eq(&"}").is_some() => result += "{}",

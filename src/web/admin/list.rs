@@ -60,11 +60,13 @@ async fn build_response(context: &mut RequestContext) -> Result<ListResponse, Pa
     if context.query.get("before").is_some() {
         context.query = context.query.without(&["since"]);
     }
+
     let connection = &mut *context.connection().await?;
     let alternative = take_named_filters(context, connection).await?;
     if let Some(path) = redirect_for_owner_name(context, connection).await? {
         return Ok(ListResponse::Redirect(path));
     }
+
     let interpretations = match search_text(context) {
         Some(text) => interpret(connection, text).await?,
         None => Vec::new(),
@@ -85,6 +87,7 @@ async fn build_page(
 ) -> Result<Value, PageError> {
     let now = queue::database_now(connection).await?;
     let channels = context.channels(connection).await?;
+
     // An ending that several ids share has no filter of its own.
     let chosen = interpretations.first().filter(|interpretation| delivery_path(interpretation).is_none());
     let given = context.query.without(&["q", "id"]).with_absolute_times(now);
@@ -93,6 +96,7 @@ async fn build_page(
         (None, Some(text)) => given.with("text", text),
         (None, None) => given.clone(),
     };
+
     let mut text = search_text(context).unwrap_or_default().to_owned();
     let ((rows, results), wrong) = match load_results(context, connection, &fields, &channels, now).await {
         Ok(results) => (results, None),
@@ -104,6 +108,7 @@ async fn build_page(
             ((Value::Null, Value::Null), Some(advice))
         }
     };
+
     let other = |interpretation: &Interpretation| {
         let path = delivery_path(interpretation)
             .unwrap_or_else(|| list_path(context, &apply_interpretation(&given, interpretation)));
@@ -115,11 +120,13 @@ async fn build_page(
         .skip(chosen.iter().len())
         .map(other)
         .chain(alternative.map(|alternative| alternative.link));
+
     // The next search keeps these, and replaces the filters that came from the text.
     let mut kept = given.filter_fields();
     kept.retain(|field| fields.get(&field.name) == Some(field.value.as_str()));
     let receiver = context.filtered_receiver_name(connection, &channels).await;
     let announcement = announcements::subject_for_filter(context, connection).await.ok().flatten();
+
     let preset = |(hours, name): (i64, &str)| {
         // The link has the time itself, so that the range stays the same until an action is confirmed.
         let since = (now - TimeDelta::hours(hours)).to_rfc3339_opts(SecondsFormat::Secs, true);
@@ -190,11 +197,13 @@ async fn take_named_filters(
     }
     let given = context.query.without(&["q", "id"]);
     let filtered = named.iter().fold(given.with("q", &rest), |fields, (name, value)| fields.with(name, value));
+
     if is_stored_value(connection, &text).await? {
         let words: Vec<String> = named.iter().map(|(name, value)| format!("{name} “{value}”")).collect();
         let link = json!({ "words": words.join(" and "), "path": list_path_with_search(context, &filtered) });
         return Ok(Some(OtherInterpretation { link, is_stored: true }));
     }
+
     let quoted = list_path_with_search(context, &given.with("q", &format!("“{text}”")));
     context.query = filtered;
     let link = json!({ "words": format!("text “{text}”"), "path": quoted });
@@ -268,11 +277,13 @@ async fn load_results(
     if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|known| known != channel.as_str())) {
         return Err(PageError::MalformedField("channel"));
     }
+
     let after = fields.parse_value::<Uuid>("after")?.or(fields.parse_value("before")?);
     let status = criteria.filter.status;
     let search = criteria.build_search(connection).await?;
     let timeout = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
     let page = search.clone().for_up_to(timeout).page(connection, after, PAGE_SIZE).await?;
+
     let counts = count_by_status(connection, &search, status, &page, after.is_none()).await?;
     let count =
         counts.iter().find(|(tab_status, _)| *tab_status == status).map(|(_, count)| *count).unwrap_or_default();
@@ -281,6 +292,7 @@ async fn load_results(
         let name = tab_status.map_or("all", Status::as_str);
         json!({ "name": name, "count": count.to_string(), "chosen": *tab_status == status, "path": path })
     };
+
     let (dropped, left) = load_rows_off_page(connection, fields, status, &page).await?;
     let filters = fields.filter_fields();
     let addresses = context.masking_params();
@@ -288,6 +300,7 @@ async fn load_results(
         let further = page.back_to.map(|_| ("further", "yes"));
         build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), addresses].concat())
     });
+
     let listed = [page.rows, dropped].concat();
     let not_searched = criteria.partial_search_warning(connection).await?;
     let around = json!({

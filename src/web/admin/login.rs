@@ -165,10 +165,12 @@ async fn log_in(
     let name = field("name").unwrap_or_default();
     let password = field("password").unwrap_or_default();
     let to = return_path(&form);
+
     let refused = |status, error| state.render_form(base.as_str(), status, &to, Some(error));
     if !is_same_origin(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
+
     let mark = state.browser_cookie_value(&name);
     let trust = state.trust_level(mark.as_deref(), &headers);
     let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };
@@ -176,6 +178,7 @@ async fn log_in(
     // text than these.
     let account = matches!(trust, TrustLevel::KnownBrowser | TrustLevel::KnownName).then_some(name.as_str());
     let address = attempt.address.and_then(parse_address).map(display);
+
     let visitor = match state.login.throttle.verify(&attempt).await {
         Ok(visitor) => visitor,
         Err(LoginError::TooManyAttempts) => {
@@ -190,6 +193,7 @@ async fn log_in(
         }
     };
     tracing::info!(account = visitor.operator.name(), address, "successful login to the admin page");
+
     let token = state.login.start_session(visitor);
     let secure = secure_attribute(&headers);
     let path = base.as_str();

@@ -65,6 +65,7 @@ fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value
         DeliveryHealth::Quiet => ("quiet", "cancelled"),
         DeliveryHealth::Sending => ("sending", "succeeded"),
     };
+
     let recovery = describe_recovery(&snapshot.context.reports, name, snapshot.context.now);
     let (actors, are_well) = match ChannelActorHealth::from_reports(&snapshot.context.reports, name) {
         ChannelActorHealth::Running => ("Its actors are running.", true),
@@ -75,6 +76,7 @@ fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value
         ChannelActorHealth::Stopped => ("Its actors are down.", false),
         ChannelActorHealth::Absent => ("No replica sends here.", pending.least == 0),
     };
+
     json!({
         "name": name,
         "word": word,

@@ -82,6 +82,7 @@ pub(super) async fn build_page_sections(
 ) -> Result<Value, PageError> {
     let receiver = find_registered(connection, channel, owner).await;
     let backlog = queue::backlogs(connection, &[(channel, owner)], MAX_BACKLOG_COUNT).await?.pop().unwrap_or_default();
+
     let range = TimeRange::from_name(context.query.get("range"));
     let (activity, back_to) =
         queue::activity_of_owner(connection, channel, owner, range.length(), range.step()).await?;
@@ -91,6 +92,7 @@ pub(super) async fn build_page_sections(
         chart["limit"] =
             format!("Successes before {} are missing, because {searched}.", format_timestamp(back_to)).into();
     }
+
     let list = |status| {
         Some(format!("/deliveries?{}", build_query(&[], &[("channel", channel), ("owner", owner), ("status", status)])))
     };
@@ -101,6 +103,7 @@ pub(super) async fn build_page_sections(
         stat_tile("Failed", backlog.failed.to_string(), list("failed")),
         stat_tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded")),
     ];
+
     let mut rows = Vec::new();
     let mut repair = Value::Null;
     if let Some(receiver) = &receiver {
@@ -124,6 +127,7 @@ pub(super) async fn build_page_sections(
             });
         }
     }
+
     let tested = match context.query.parse_value("tested")? {
         Some(delivery) => test_message::result_view(connection, delivery, owner).await?,
         None => Value::Null,

@@ -32,6 +32,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     if asked.is_empty() {
         return Err(PageError::MalformedField("kind"));
     }
+
     let mut connection = context.connection().await?;
     let now = queue::database_now(&mut connection).await?;
     // The cursor is an id, because a name may be masked.
@@ -39,11 +40,13 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         Some((channel, id)) => find_registered(&mut connection, channel, id).await,
         None => None,
     };
+
     let mut found = receivers::search(&asked, &mut connection, text, after.as_ref(), PAGE_SIZE + 1).await?;
     let has_more = found.len() > PAGE_SIZE as usize;
     found.truncate(PAGE_SIZE as usize);
     let owners: Vec<_> = found.iter().map(|receiver| (receiver.channel.as_str(), receiver.id.as_str())).collect();
     let backlogs = queue::backlogs(&mut connection, &owners, MAX_BACKLOG_COUNT).await?;
+
     let row = |(receiver, backlog): (&Receiver, &Backlog)| {
         let error = backlog.retried_for.as_deref().or(backlog.failed_for.as_deref());
         json!({
@@ -61,12 +64,14 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
             "meaning": error.map(|error| describe_error(receiver.channel.as_str(), error)),
         })
     };
+
     let fields = context.query.only(&["kind", "q", "addresses"]);
     let searched = context.query.only(&["q", "addresses"]);
     let all = json!({ "name": "All", "chosen": kind.is_none(), "query": build_query(&searched, &[]) });
     let kinds = RECEIVER_KINDS.iter().map(|info| {
         json!({ "name": info.title, "chosen": kind == Some(info.noun), "query": build_query(&searched, &[("kind", info.noun)]) })
     });
+
     let next = found.last().filter(|_| has_more).map(|last| format!("{} {}", last.channel, last.id));
     Ok(json!({
         "rows": found.iter().zip(&backlogs).map(row).collect::<Value>(),

@@ -87,6 +87,7 @@ fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
         ReplicaState::Silent if replica.problems.is_empty() => ("silent", "cancelled"),
         ReplicaState::Silent => ("silent", "failed"),
     };
+
     let is_silent = replica.state == ReplicaState::Silent;
     let (roots, children): (Vec<_>, Vec<_>) =
         replica.actors.iter().partition(|actor| actor.name == ChildId::Supervisor.kind());
@@ -97,6 +98,7 @@ fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
     };
     let channels = replica.channels.iter().map(|(name, idle)| branch(Some(name), idle.as_deref()));
     let upkeep = (!children.is_empty()).then(|| branch(None, None));
+
     json!({
         "id": replica.id,
         "host": replica.host,

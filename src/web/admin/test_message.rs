@@ -26,6 +26,7 @@ pub(super) async fn send(
 ) -> Result<DeliveryId, PageError> {
     let until = Instant::now() + FIRST_ATTEMPT_TIMEOUT;
     let channel = receiver.channel.as_str();
+
     let mut connection = request.context.connection().await?;
     let mut transaction = connection.begin().await?;
     let delivery = receivers::test(kind, &mut transaction, receiver).await?;
@@ -33,8 +34,10 @@ pub(super) async fn send(
     queue::log_action(&mut transaction, "receiver_tested", &action).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(channel).is_none();
     transaction.commit().await?;
+
     // It waits without a connection, so that slow receivers cannot use up the pool.
     drop(connection);
+
     // The message is committed, so no error may count as a lock, which would repeat the request.
     while is_served && receiver.url.is_some() && Instant::now() < until {
         sleep(POLL_INTERVAL).await;
@@ -60,6 +63,7 @@ pub(super) async fn result_view(
     let Some(row) = queue::get(connection, delivery).await?.filter(|row| row.owner == owner) else {
         return Ok(Value::Null);
     };
+
     let (mark, message) = match last_attempt(connection, delivery).await? {
         Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => {
             ("succeeded", "The receiver accepted the test message.".to_owned())

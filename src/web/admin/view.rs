@@ -103,6 +103,7 @@ pub(super) fn render(
         "channel" | "announcement" => "overview",
         other => other,
     };
+
     let frame = json!({
         "base": base,
         "title": title,
@@ -116,6 +117,7 @@ pub(super) fn render(
         "held": context.map(super::holds::held_channel_notices).unwrap_or_default(),
         "page": page,
     });
+
     match admin.0.templates.render(template, &frame) {
         Ok(page) => (status, Html(page)).into_response(),
         Err(error) => {

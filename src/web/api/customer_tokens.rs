@@ -101,12 +101,14 @@ async fn add(context: ApiContext, Json(new): Json<NewToken>) -> Result<(StatusCo
             LIFETIME_SECONDS_RANGE.end()
         )));
     }
+
     let of_customer =
         || new.customer.chars().filter(|character| !character.is_control()).take(MAX_LABEL_CHARS).collect();
     let label: String = new.label.unwrap_or_else(of_customer);
     if label.chars().count() > MAX_LABEL_CHARS {
         return Err(ApiError::invalid(format!("label has more than {MAX_LABEL_CHARS} characters; shorten it")));
     }
+
     // The id ends in random digits, so a portal can use one label for all of a user's sessions.
     let id = Uuid::now_v7();
     let name = format!("{label}-{}", &id.to_string()[24..]);
@@ -116,6 +118,7 @@ async fn add(context: ApiContext, Json(new): Json<NewToken>) -> Result<(StatusCo
         expires_in: Some(Duration::from_secs(seconds.into())),
         ..Scope::default()
     };
+
     let mut transaction = context.begin().await?;
     let issued =
         tokens::issue(&mut transaction, id, &name, &scope, context.token.expires_at, &context.operator()).await;

@@ -46,9 +46,11 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
             return handle_unauthenticated(api, request, next, lookup).await;
         }
     };
+
     api.limits.check_rate(Some(&token))?;
     let _customer_permit =
         token.customer.as_deref().map(|customer| api.limits.try_acquire_for_customer(customer)).transpose()?;
+
     if token.is_read_only && !request.method().is_safe() {
         return Err(ApiError::insufficient_scope("this token is read-only"));
     }
@@ -57,6 +59,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     if token.is_send_only && !record::PATHS.contains(&path) && path != OPENAPI_PATH {
         return Err(ApiError::insufficient_scope("this token only sends; use another one to read or change anything"));
     }
+
     let (mut head, body) = request.into_parts();
     let max_bytes = record::max_body_bytes(head.uri.path(), &token.permissions).unwrap_or(MAX_BODY_BYTES);
     let declared = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
@@ -64,6 +67,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     let body = read_body(body, max_bytes).await?;
     let idempotency = IdempotencyKey::from_request(&text, &head, &body)?;
     head.extensions.insert(ApiContext::new(api, token, idempotency, body.len()));
+
     let mut retries = LockRetries::default();
     loop {
         let response = next.clone().run(Request::from_parts(head.clone(), Body::from(body.clone()))).await;

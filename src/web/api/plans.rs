@@ -160,10 +160,12 @@ async fn add(
     Json(new): Json<NewPlan>,
 ) -> Result<(StatusCode, Json<Plan>), ApiError> {
     context.deny_customer_token("use plans")?;
+
     let action = match new.action {
         PlanAction::Retry => BulkAction::Retry,
         PlanAction::Cancel => BulkAction::Cancel,
     };
+
     let doubtful = |kind| match kind {
         DoubtfulDeliveries::Expired => RetryRisk::Expired,
         DoubtfulDeliveries::Bounced => RetryRisk::Bounced,
@@ -176,6 +178,7 @@ async fn add(
     // Clients of earlier releases retry these two kinds without naming them.
     let include = [RetryRisk::Replaced, RetryRisk::Ended].into_iter().filter(|kind| !left_out.contains(kind));
     let include: Vec<RetryRisk> = include.chain(new.include.into_iter().flatten().map(doubtful)).collect();
+
     let plan_request = PlanRequest { action, include: &include, time_budget: REQUEST_TIME_BUDGET };
     let mut connection = context.connect().await?;
     let plan = match new.ids {
@@ -195,6 +198,7 @@ async fn add(
             plan_request.plan_matches(&mut connection, &criteria).await?
         }
     };
+
     let part = |part: &queue::PlanPart| PlanPart {
         channel: part.channel.clone(),
         status: part.status.as_str(),

@@ -26,6 +26,7 @@ pub(super) fn routes<K: ReceiverResource>() -> Vec<UtoipaMethodRouter> {
     let item_route = |method, end: &str, verb: &str, summary: &str| {
         RouteBuilder::new(method, &format!("{all}/{{id}}{end}"), &format!("{verb}_{noun}"), &summary.replace('%', noun))
     };
+
     vec![
         RouteBuilder::new(Get, &all, &format!("list_{noun}s"), &format!("List {noun}s by id"))
             .query::<NameFilter>()

@@ -188,10 +188,12 @@ pub(super) async fn issue(
     by: &Operator,
 ) -> Result<(Token, String), TokenError> {
     check_name_and_scope(name, scope)?;
+
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
     let mark = if scope.is_send_only { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
     let text = [PREFIX, mark.unwrap_or_default(), &hex(&random)].concat();
+
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;
     let added: Option<TokenRow> = sqlx::query_as(concat!(
@@ -215,6 +217,7 @@ pub(super) async fn issue(
     .fetch_optional(&mut *transaction)
     .await?;
     let token = Token::from(added.ok_or(TokenError::Taken)?);
+
     let Token { customer, is_read_only, expires_at, permissions, is_send_only, .. } = &token;
     let what = json!({
         "name": name, "customer": customer, "is_read_only": is_read_only, "expires_at": expires_at,

@@ -81,6 +81,7 @@ impl DiagnosisContext {
                              limit (select $2)) d) s
               order by c.place",
         );
+
         let successes =
             successes.bind(&self.channels).bind(MAX_SAMPLED_SUCCESSES).bind(self.now).bind(self.recent_since);
         let successes = successes.persistent(false).fetch_all(connection).await?;

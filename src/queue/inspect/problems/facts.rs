@@ -147,11 +147,13 @@ async fn read_sample(
     if channels.is_empty() {
         return Ok(Vec::new());
     }
+
     let unserved: Vec<_> = channels.iter().filter(|channel| context.why_unserved(channel).is_some()).collect();
     let successes: Vec<_> = channels.iter().filter_map(|channel| context.successes.get(channel)).collect();
     let last_success: Vec<_> = successes.iter().map(|success| success.last_at).collect();
     let counted_since: Vec<_> = successes.iter().map(|success| success.counted_since).collect();
     let limit = if parameters.is_small { MAX_COUNT / 10 } else { MAX_COUNT };
+
     let mut found: Vec<DeliveryGroup> = sqlx::query_as(AssertSqlSafe(build_sql(sample)))
         .bind(unserved) // $1
         .bind(BUILT_IN_CHANNELS) // $2
@@ -172,6 +174,7 @@ async fn read_sample(
         .persistent(false)
         .fetch_all(connection)
         .await?;
+
     for channel in channels {
         let of_channel = found.iter_mut().filter(|group| group.channel == *channel).collect();
         mark_truncated_counts(of_channel, sample, limit);

@@ -50,8 +50,10 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
     );
     let holds: Vec<HoldRow> =
         holds.bind(MAX_HOLDS).bind(MAX_COUNT + 1).persistent(false).fetch_all(&mut *connection).await?;
+
     let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
     let restraints = read_restraints(connection, owners.collect()).await?;
+
     let problem = |HoldRow { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
         let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
         let situation = DeliverySituation::Held { kind, by, is_whole_channel: owner.is_none(), last_error: last };

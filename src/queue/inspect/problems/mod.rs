@@ -88,6 +88,7 @@ impl QueueSnapshot {
                 disagreement.replica.started_at,
             ));
         }
+
         for part in &parts {
             if !context.channels.contains(&part.channel) {
                 context.channels.push(part.channel.clone());
@@ -110,6 +111,7 @@ impl QueueSnapshot {
                 .get(&group.channel)
                 .is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
         };
+
         let mut replaced = match owner {
             Some(_) => Vec::new(),
             None => facts::read_replaced(connection, &context, &groups).await?,

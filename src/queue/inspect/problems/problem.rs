@@ -138,6 +138,7 @@ impl Problem {
             DeliverySituation::SettingMismatch(_) => (ProblemState::Disagreeing, None),
             _ => (ProblemState::Late, None),
         };
+
         let diagnosis = situation.diagnose(channel);
         Self {
             channel: channel.to_owned(),
@@ -212,6 +213,7 @@ impl Problem {
         })?;
         let mut diagnosis = first.diagnosis.clone();
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+
         let is_cut = parts.iter().any(|part| part.is_truncated);
         if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
             diagnosis.remedy = Some(Remedy::Retry);
@@ -220,6 +222,7 @@ impl Problem {
                 " Not all failures were read, so retry first. Then cancel only those whose status is still `failed`.";
             diagnosis.next_step = diagnosis.next_step.map(|step| step + order);
         }
+
         let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
         let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
         Some(Self {

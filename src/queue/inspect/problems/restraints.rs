@@ -16,6 +16,7 @@ pub(super) async fn read_restraints(
     if owners.is_empty() {
         return Ok(HashMap::new());
     }
+
     let (channels, owners): (Vec<_>, Vec<_>) = owners.into_iter().unzip();
     let found = sqlx::query_as::<_, OwnerRestrictions>(concat!(
         "with recursive errors (channel, status, error) as (
@@ -50,6 +51,7 @@ pub(super) async fn read_restraints(
                  limit 1) last on true
           where c.held_since is not null or coalesce(h.owner, l.owner, r.owner) is not null"
     ));
+
     let found = found.bind(channels).bind(owners).persistent(false).fetch_all(connection).await?;
     Ok(found.into_iter().map(|restraint| ((restraint.channel.clone(), restraint.owner.clone()), restraint)).collect())
 }

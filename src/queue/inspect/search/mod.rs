@@ -196,6 +196,7 @@ impl DeliverySearch {
         let began = Instant::now();
         let steps = self.plan_steps();
         let query = self.build_query(connection).await?;
+
         let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
         let further =
             std::iter::repeat((steps[0].0, LONG_STEP_ROWS)).take_while(|_| began.elapsed() < self.time_budget);
@@ -203,10 +204,12 @@ impl DeliverySearch {
             let Some(ids) = self.id_range().below(scanned.stopped_at) else {
                 return Ok(ScanResult { stopped_at: None, ..scanned });
             };
+
             let wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
             let Some(step) = strategy.run_step(connection, &query, ids, budget.max(wanted), wanted).await? else {
                 continue;
             };
+
             scanned.found.extend(step.found);
             scanned.stopped_at = step.stopped_at;
             if scanned.stopped_at.is_none() || scanned.found.len() >= limit as usize {

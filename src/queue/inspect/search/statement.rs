@@ -114,6 +114,7 @@ impl<'a> SearchQuery<'a> {
                         and d.id between $9 and $10 and {condition}
                       order by d.status_since, d.id limit $11) m"
         );
+
         let (since, id) = after.unzip();
         let id = [id.unwrap_or_default().to_string()];
         let pair = [channel.to_owned(), status.to_string()];

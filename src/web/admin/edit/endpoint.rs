@@ -22,6 +22,7 @@ impl EditableReceiver for Endpoints {
         let rate = endpoint.and_then(|endpoint| endpoint.per_second).map(|rate| rate.to_string());
         let headers = details.map_or(&[][..], |details| &details.header_names);
         let url_hint = if headers.is_empty() { "" } else { "The endpoint's stored headers go to a new URL too." };
+
         let mut inputs = vec![
             Input::text("url", "URL", url).required().hint(url_hint),
             Input::text("customer", "Customer", endpoint.map(|endpoint| endpoint.owner.as_str()))
@@ -47,10 +48,12 @@ impl EditableReceiver for Endpoints {
                 .hint("One on each line, as `X-Api-Key: value`. Values are sealed, and never shown again.")
                 .advanced(),
         ];
+
         if !headers.is_empty() {
             let remove = Input::multi_select("remove_headers", "Remove headers", headers, &[]);
             inputs.push(remove.hint("Basic and Bearer credentials are in the header `authorization`.").advanced());
         }
+
         let secret = Input::text("secret", "Use the receiver's own secret", None);
         inputs.push(secret.hint("A `whsec_` secret that it has from another sender.").advanced());
         inputs
@@ -117,9 +120,11 @@ fn parse_header_changes(submitted: &SubmittedForm<'_>) -> Result<HeaderChanges, 
         (None, Some(token)) => changes.set_bearer(&token).map_err(to_input_error("bearer"))?,
         (None, None) => {}
     }
+
     for line in submitted.changed_text("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
         changes.add_line(line).map_err(to_input_error("headers"))?;
     }
+
     // A header that is removed and set is replaced.
     for name in submitted.changed_list("remove_headers").unwrap_or_default() {
         if !changes.names(&name) {

@@ -192,6 +192,7 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
         Err(problem) => return context.error_page(&problem),
     };
     let submitted = SubmittedForm { form: &request.form, is_new: form.receiver.is_none() };
+
     let mut retries = LockRetries::default();
     let (receiver, changed) = loop {
         match save_receiver::<K>(&request, &form, &submitted).await {
@@ -205,10 +206,12 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
             }
         }
     };
+
     if submitted.is_new {
         return K::added_response(context, &receiver).await;
     }
     let done = changed.map_or("unchanged", |changed| if changed.redirected > 0 { "redirected" } else { "saved" });
+
     let mut tested = None;
     if request.form.get("act") == Some("test") {
         match test_message::send(&request, &K::default(), &receiver).await {
@@ -216,6 +219,7 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
             Err(problem) => return context.error_page(&PageError::NotTested(problem.summary())),
         }
     }
+
     let fields: Vec<_> = [("done", done)].into_iter().chain(tested.as_deref().map(|id| ("tested", id))).collect();
     context.redirect(Ok(page_path(&receiver, &fields)))
 }
@@ -230,11 +234,13 @@ async fn save_receiver<K: EditableReceiver>(
     let kind = K::default();
     let admin = &request.context.admin;
     let by = request.operator();
+
     submitted.check_required(&form.inputs)?;
     let url = submitted.changed_text("url").filter(|url| !url.is_empty());
     let url = url.map(|url| Destination::parse_with(&url, &admin.0.policy)).transpose();
     let url = url.map_err(|error| ValidationError::for_input("url", error))?.map(|url| url.as_str().to_owned());
     let settings = K::parse_settings(submitted, admin)?;
+
     let mut connection = admin.0.pool.acquire().await?;
     let mut transaction = connection.begin_with(BEGIN_SQL).await?;
     let (id, changed) = match &form.receiver {
@@ -254,6 +260,7 @@ async fn save_receiver<K: EditableReceiver>(
             (receiver.id.clone(), Some(changed))
         }
     };
+
     let saved = receivers::get(&kind, &mut transaction, &id).await?;
     let saved = saved.ok_or_else(|| ValidationError::new(format!("the {} was removed meanwhile", K::NOUN)))?;
     transaction.commit().await?;

@@ -18,10 +18,12 @@ impl EditableReceiver for Streams {
             (Some(_), Some(_)) => vec![Input::text("url", "URL", url).required()],
             (Some(_), None) => Vec::new(),
         };
+
         let events: Vec<String> = event_types().map(|(word, _)| word.to_owned()).collect();
         let format = stream.map_or(SubjectFormat::Complex.as_str(), |stream| &stream.subject_format);
         let claim = details.map(|details| details.subject_claim).unwrap_or_default();
         let algorithm = stream.map_or(SigningAlgorithm::Rs256.as_str(), |stream| &stream.algorithm);
+
         inputs.extend([
             Input::text("name", "Name", stream.map(|stream| stream.receiver.as_str())).required(),
             Input::text("audience", "Audience", stream.map(|stream| stream.audience.as_str()))

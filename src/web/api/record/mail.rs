@@ -151,12 +151,14 @@ impl NewMail {
         mail = self.reference.into_iter().fold(mail, Mail::with_reference);
         mail = self.max_age_seconds.map(seconds).into_iter().fold(mail, Mail::with_max_age);
         mail = self.delay_seconds.map(seconds).into_iter().fold(mail, Mail::after);
+
         for file in self.attachments.into_iter().flat_map(|files| files.0) {
             mail = mail.with_attachment(file.decode()?);
         }
         if self.bulk == Some(true) {
             mail = mail.bulk();
         }
+
         match (self.dedup_key, self.replace.unwrap_or_default()) {
             (Some(key), true) => Ok(mail.replacing(key)),
             (Some(key), false) => Ok(mail.deduplicated_by(key)),
@@ -188,6 +190,7 @@ pub(super) async fn record(
 ) -> AcceptedResponse<RecordedMail> {
     let key = context.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
     let lacks_key = new.seal == Some(true) && key.is_none();
+
     // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier response, whatever this replica
     // finds.
     let own_key = key.cloned();
@@ -198,6 +201,7 @@ pub(super) async fn record(
             .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(own_key.as_ref()))
     };
     let mail = if bytes.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
+
     let mut recording = RecordTransaction::begin(&context).await?;
     if let Some(response) = recording.stored_response().await? {
         return Ok(response);
@@ -207,6 +211,7 @@ pub(super) async fn record(
             "this replica has no key to seal the mail with; give every replica a --seal-key (Settings.seal_keys)",
         ));
     }
+
     let deliveries = mail??.execute(&mut recording.transaction).await?;
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
 }

@@ -103,6 +103,7 @@ pub(super) async fn run(
     if let Some((status, why)) = filter.status.zip(action.check(filter.status).err()) {
         return Err(Failure::new(Exit::Usage, format!("--status {status}: {why}")));
     }
+
     let is_interactive = arguments.is_interactive();
     let include = kinds.included_kinds(is_interactive);
     let planning = PlanRequest { action, include: &include, time_budget: BULK_TIMEOUT };
@@ -112,6 +113,7 @@ pub(super) async fn run(
         if action == BulkAction::Retry {
             super::hold::report_held_channels(connection, None).await?;
         }
+
         let count = format_delivery_count(plan.ids.len(), plan.more);
         if arguments.dry_run {
             return Ok(format!("would {} {count}\n", action.word()));
@@ -120,6 +122,7 @@ pub(super) async fn run(
             print_stderr(if plan.left_out.is_empty() { "no deliveries match" } else { "all matches are left out" });
             return Ok(String::new());
         }
+
         if is_interactive {
             print_stderr(action.effect());
         }
@@ -231,12 +234,14 @@ async fn execute_plan(
     let mut result = PlanResult::default();
     let mut stop = false;
     let so_far = |result: PlanResult| format!("{done} {} of {}", result.done, format_delivery_count(total, false));
+
     while result.seen < total {
         if stop {
             progress.finish();
             return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(result)))
                 .advise("run the command again to continue"));
         }
+
         let advance = async move |connection: &mut PgConnection| plan.advance(connection, result, by).await;
         let mut advancing = std::pin::pin!(connection.run_with_retry(advance));
         let advanced = loop {
@@ -252,6 +257,7 @@ async fn execute_plan(
                 }
             }
         };
+
         result = advanced.map_err(|error| {
             progress.finish();
             query_failure("the next batch")(error)
@@ -259,6 +265,7 @@ async fn execute_plan(
         })?;
         progress.draw(result.done as u64);
     }
+
     progress.finish();
     result.notes().into_iter().for_each(print_stderr);
     Ok(format!("{done} {}\n", format_delivery_count(result.done, false)))

@@ -21,18 +21,21 @@ pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Re
         read_explanation(&mut *connection, id, &built_in()).await.map_err(query_failure("explaining the delivery"))?;
     let Explanation { mut diagnosis, lines, .. } =
         explained.ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
+
     let mut text = String::new();
     let mut about = id;
     for line in &lines {
         text += &format!("{}{}\n", if line.is_about_other { "  " } else { "" }, escape_controls(&line.text));
         about = line.other.unwrap_or(about);
     }
+
     // The wait ends with that of the other delivery.
     if about != id {
         let diagnoses =
             diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(query_failure("explaining the delivery"))?;
         diagnosis = diagnoses.into_values().next().unwrap_or(diagnosis);
     }
+
     text.extend(diagnosis.how_to_read_refusal().map(|how| append_database_flags(&how) + "\n"));
     text.extend(diagnosis.next_step.iter().map(|step| format!("next: {}\n", append_database_flags(step))));
     let remedy = suggest_command(connection, &diagnosis, about).await?;
@@ -52,6 +55,7 @@ async fn suggest_command(
         Remedy::Cancel => return Ok(Some(format!("postrider deliveries cancel {id}"))),
         Remedy::Send | Remedy::Release | Remedy::Resume => {}
     }
+
     let Some(row) = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))? else {
         return Ok(None);
     };
@@ -62,6 +66,7 @@ async fn suggest_command(
     if is_owner_scoped {
         hold::report_held_channels(connection, Some(&row.channel)).await?;
     }
+
     let owner = owner_label(connection, &row.channel, &row.owner).await;
     Ok(Some(format_command(remedy, &row.channel, is_owner_scoped.then_some(&owner), diagnosis.error.as_deref(), None)))
 }

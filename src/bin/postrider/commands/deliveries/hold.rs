@@ -64,11 +64,13 @@ pub(super) async fn hold(
     };
     lookup::check_channel_exists(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
+
     let owners = owners_to_hold(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
     if lookup::is_mail(channel) && owners != [owner.as_str()] {
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
+
     warn_if_ambiguous(connection, channel, owner).await?;
     if *channel == Webhook::channel_name() && owners != [owner.as_str()] {
         print_stderr(format!(
@@ -110,6 +112,7 @@ async fn hold_person(
     for owner in owners {
         queue::hold(connection, channel, owner, by).await.map_err(query_failure("holding the owner"))?;
     }
+
     let person = shell_quote(name);
     if !is_any_owner_known(connection, channel, owners).await? {
         print_stderr(format!("{person} has no deliveries in {channel} yet; check the spelling"));
@@ -124,6 +127,7 @@ async fn hold_person(
             "later mail to this address is not held if it is recorded under another account; hold that account by its id",
         );
     }
+
     let (other, kinds) = match *channel == Email::channel_name() {
         true => (Announcement::channel_name(), "announcements and bulk mail"),
         false => (Email::channel_name(), "all other mail"),
@@ -238,6 +242,7 @@ pub(super) async fn release(
     let HoldTargetArguments { channel: Some(channel), owner, .. } = target else {
         return release_all_mail(connection, by).await;
     };
+
     let Some(owner) = owner else {
         if queue::release_channel(connection, channel, by).await.map_err(query_failure("releasing the channel"))? {
             print_stderr(format!("released channel {channel}, by {}", by.name()));
@@ -249,6 +254,7 @@ pub(super) async fn release(
         return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
             .advise("see `postrider deliveries summary`"));
     };
+
     warn_if_ambiguous(connection, channel, owner).await?;
     let is_released =
         release_by_name(connection, channel, owner, by).await.map_err(query_failure("releasing the owner"))?;
@@ -256,6 +262,7 @@ pub(super) async fn release(
     if is_released {
         return Ok(String::new());
     }
+
     Err(Failure::new(Exit::NotFound, format!("{owner} is not held in {channel}"))
         .advise("see `postrider deliveries held`")
         .advise(
@@ -327,6 +334,7 @@ pub(super) async fn list_held(
     let now = database_now(connection).await?;
     let owners = queue::holds(connection, channel, None, limit).await.map_err(query_failure("listing held owners"))?;
     report_held_channels(connection, channel.map(ChannelName::as_str)).await?;
+
     if json {
         return to_json(&owners);
     }
@@ -334,8 +342,10 @@ pub(super) async fn list_held(
         print_stderr("no owner is held");
         return Ok(String::new());
     }
+
     let listed: Vec<_> = owners.iter().map(|hold| (hold.held.channel.as_str(), hold.held.owner.as_str())).collect();
     let names = OwnerNames::read(connection, &listed).await.map_err(query_failure("reading the owners' names"))?;
+
     let mut table = Table::new(COLUMNS);
     for hold in owners {
         let description = hold.words();

@@ -53,8 +53,10 @@ pub(super) async fn list(
     if let Some(text) = text {
         criteria = apply_search_text(connection, criteria, text).await.map_err(query_failure("reading the text"))?;
     }
+
     super::hold::report_held_channels(connection, criteria.filter.channel.as_ref().map(|name| name.as_str())).await?;
     let is_partial = warn_if_search_is_partial(connection, &criteria).await?;
+
     let now = database_now(connection).await?;
     let rows = search(connection, &criteria, limit).await.map_err(query_failure("listing deliveries"))?;
     if let Some(to) = arguments.to.as_ref().filter(|_| rows.is_empty())
@@ -70,6 +72,7 @@ pub(super) async fn list(
         )
         .advise("check the spelling, or pass --owner"));
     }
+
     if json {
         return to_json(&rows);
     }
@@ -163,6 +166,7 @@ async fn search(
     let search = criteria.build_search(connection).await?;
     let mut page = search.clone().for_up_to(SEARCH_TIMEOUT).first(connection, limit).await?;
     let mut searches = vec![search];
+
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
         for owner in lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await? {
             let mut theirs = criteria.clone();
@@ -176,6 +180,7 @@ async fn search(
         page.rows.sort_by_key(|row| std::cmp::Reverse(row.id));
         page.rows.truncate(limit as usize);
     }
+
     if page.rows.len() == limit as usize {
         warn_if_truncated(connection, &searches, limit).await?;
     }
@@ -186,6 +191,7 @@ async fn search(
              pass --until, which selects by the time of the last status change"
         ));
     }
+
     DeliveryView::read(connection, page.rows).await
 }
 

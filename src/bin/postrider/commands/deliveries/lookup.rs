@@ -32,16 +32,19 @@ pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter)
     if let Some(channel) = &filter.channel {
         check_channel_exists(connection, "--channel", channel).await?;
     }
+
     let Some(Reason::Code(code)) =
         filter.error.filter(|error| ![Reason::SENDER_DIED, Reason::EFFECT_FAILED].contains(error))
     else {
         return Ok(());
     };
     let Some(kind) = code.kind() else { return Ok(()) };
+
     let kinds = declared::error_kinds(connection).await.map_err(super::query_failure("listing error kinds"))?;
     if kinds.iter().any(|known| known == kind.name()) {
         return Ok(());
     }
+
     // A host's channel need not declare its kinds.
     for status in [Status::Failed, Status::Pending, Status::Cancelled] {
         let with_error =
@@ -50,6 +53,7 @@ pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter)
             return Ok(());
         }
     }
+
     Err(Failure::new(Exit::Usage, format!("--error {}: no channel has this kind of error", kind.name()))
         .advise("copy it from `postrider deliveries list --status failed`; docs/errors.md lists all kinds"))
 }
@@ -101,6 +105,7 @@ pub(super) async fn resolve_single_owner(
     owner: Option<&str>,
 ) -> Result<Option<String>, Failure> {
     let (Some(channel), Some(name)) = (channel, owner) else { return Ok(owner.map(str::to_owned)) };
+
     let mut owners =
         owners_meant(connection, channel, name).await.map_err(super::query_failure("looking for the owner"))?;
     // A person's mail has several owners, but usually only one of them has deliveries.
@@ -114,12 +119,14 @@ pub(super) async fn resolve_single_owner(
     if owners.len() <= 1 {
         return Ok(owners.pop());
     }
+
     let count = owners.len();
     let typed = shell_quote(name);
     if is_mail(channel) {
         return Err(Failure::new(Exit::Usage, format!("--owner {typed}: {count} owners have mail of this person"))
             .advise(format!("pass one of their ids: {}", owners.join(", "))));
     }
+
     let named = receivers_named(connection, Some(channel), name)
         .await
         .map_err(super::query_failure("looking for the owner"))?;

@@ -38,10 +38,12 @@ impl OwnerNames {
             owners.iter().copied().filter(|(channel, _)| is_mail(channel)).unzip();
         let addresses: Vec<(String, String, String)> =
             addresses.bind(channels).bind(people).persistent(false).fetch_all(&mut *connection).await?;
+
         // A role that may only use the queue cannot read the receivers.
         let registered = receiver_names(connection, owners).await.unwrap_or_default();
         let addresses = addresses.into_iter().map(|(channel, owner, address)| ((channel, owner), address));
         let names: HashMap<_, _> = addresses.chain(registered).collect();
+
         let mut owner_counts = HashMap::new();
         for ((channel, _), name) in &names {
             *owner_counts.entry((channel.clone(), name.clone())).or_insert(0) += 1;
@@ -54,6 +56,7 @@ impl OwnerNames {
                 owner_counts.remove(&(channel.clone(), name.clone()));
             }
         }
+
         Ok(Self { names, owner_counts })
     }
 

@@ -52,6 +52,7 @@ pub(super) async fn list(
     let owners = queue::owners(connection, channel, after, limit).await.map_err(query_failure("listing owners"))?;
     let counts = queue::count_by_owner(connection, channel, &owners, MAX_COUNTED_DELIVERIES).await;
     let counts = counts.map_err(query_failure("counting deliveries"))?;
+
     let full = owners.len() >= limit as usize;
     if let Some(last) = owners.last().filter(|_| full && !json) {
         print_stderr(format!("there may be more: pass --after {}", shell_quote(last)));
@@ -59,6 +60,7 @@ pub(super) async fn list(
     if json {
         return to_json(&group_by_owner(&owners, &counts));
     }
+
     if owners.is_empty() {
         print_stderr("no owner has pending, failed or cancelled deliveries");
         return Ok(String::new());
@@ -66,6 +68,7 @@ pub(super) async fn list(
     let listed: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
     let names = OwnerNames::read(connection, &listed).await.map_err(query_failure("reading the owners' names"))?;
     print_stderr("SUCCEEDED counts only among the latest 10,000 successes of the channel");
+
     let mut table = Table::new(COLUMNS);
     for owner in &owners {
         let count = |status| {

@@ -44,6 +44,7 @@ pub(super) async fn run(
     if from == to {
         return Err(Failure::new(Exit::Usage, format!("FROM and TO are the same channel, {from}: use two channels")));
     }
+
     with_locking_session(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let counting = async {
             lookup::check_channel_exists(connection, "FROM", from).await?;
@@ -59,6 +60,7 @@ pub(super) async fn run(
         };
         let selected = run_until_interrupted(signals, counting).await?;
         hold::report_held_channels(connection, Some(to.as_str())).await?;
+
         let what = format!("move {} from {from} to {to}", format_delivery_count(selected.ids.len(), selected.more));
         if *dry_run {
             return Ok(format!("would {what}\n"));
@@ -67,6 +69,7 @@ pub(super) async fn run(
             print_stderr(format!("{from} has no pending or failed deliveries"));
             return Ok(String::new());
         }
+
         run_until_interrupted(signals, confirm(&format!("M{}?", &what[1..]), *yes)).await?;
         // A script has confirmed no number, and expects to empty the channel.
         let start = if *yes { Relocation::default() } else { Relocation::only(&selected.ids) };
@@ -96,6 +99,7 @@ async fn move_in_batches(
         // Each step is one transaction, so an interrupted step changes nothing.
         progress = run_until_interrupted(signals, step).await.map_err(stopped)?;
     }
+
     if progress.keys_left > 0 {
         print_stderr(format!(
             "{} ordering keys stay in {from}: each has a delivery that is being sent or changed, that was recorded \

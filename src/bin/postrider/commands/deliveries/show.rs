@@ -81,6 +81,7 @@ fn render_delivery(listed: DeliveryView, receipt: StoredReceipt, now: DateTime<U
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
     let how_to_read = reason.how_to_read_refusal();
+
     let lines = [
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
@@ -107,6 +108,7 @@ fn render_delivery(listed: DeliveryView, receipt: StoredReceipt, now: DateTime<U
         ("leased until", row.leased_until.map(time)),
         ("metadata", metadata.map(|metadata| metadata.to_string())),
     ];
+
     // A pipe keeps each value on one line, at the place where scripts expect it.
     let (indent, value_width) = terminal_width().map_or((22, usize::MAX), |width| (14, width.saturating_sub(14)));
     let mut text = String::new();

@@ -49,9 +49,11 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     faults.iter().for_each(|fault| print_stderr(escape_controls(fault)));
     // Each held channel is among the problems, but no command there releases all mail.
     hold::print_hold_notices(connection, |notice| notice.channel.is_none()).await?;
+
     if json {
         return render_json(connection).await;
     }
+
     let status = read_status(connection, None, None).await.map_err(query_failure("looking for problems"))?;
     let announcements =
         announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
@@ -65,6 +67,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         announcements.iter().for_each(|announcement| print_stderr(render_announcement(announcement).trim_end()));
         return Ok(String::new());
     }
+
     let mut blocks = vec![format!("{}\n", status.headline.text)];
     for incident in status.incidents.iter().chain(&status.old) {
         blocks.push(render_incident(connection, incident, &status).await);
@@ -172,6 +175,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
     let recent = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
     let has_old =
         status.incidents.iter().chain(&status.old).flat_map(|other| &other.reasons).any(IncidentReason::is_old);
+
     let Incident { channel, owner, affected: whom, role, .. } = incident;
     let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", escape_controls(whom)));
     let urgency = match incident.severity {
@@ -180,10 +184,12 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         Severity::Notice => " (ordinary or on purpose)",
         _ => "",
     };
+
     let owner = match owner {
         Some(owner) => Some(owner_label(connection, channel, owner).await),
         None => None,
     };
+
     let mut text = format!("{channel}: {whom}{urgency}\n");
     for reason in &incident.reasons {
         let diagnosis = &reason.diagnosis;
@@ -193,6 +199,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         text += &wrap_indented("", &escape_controls(&diagnosis.sentence));
         text += &wrap_indented("", &format!("{} {event} {}.{next}", reason.count_message, ago(when, now)));
         text.extend(diagnosis.next_step.iter().map(|step| wrap_indented("next: ", &append_database_flags(step))));
+
         if let Some(remedy) = diagnosis.advised_remedy() {
             let causes = reason.cause_filter.as_deref();
             let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref(), causes);
