@@ -48,7 +48,9 @@ pub mod diagnosis {
     pub use crate::queue::inspect::problems::overlap::cause_filter;
     pub use crate::queue::inspect::problems::problem::remedy_of;
     pub use crate::queue::inspect::problems::single::diagnose;
-    pub use crate::queue::inspect::receipt::{StoredReceipt, read_receipt};
+    pub use crate::queue::inspect::receipt::StoredReceipt;
+    pub use crate::queue::inspect::snapshot::begin_snapshot;
+    pub use crate::status::delivery::DeliveryDetails;
     pub use crate::status::{
         AccessWarning, Headline, Incident, IncidentReason, RemainingAccess, StatusReport, listed_event_type,
         read_access_warnings, read_status, total_deliveries,

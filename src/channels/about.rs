@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use serde_json::Value;
-use sqlx::PgConnection;
+use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
 use crate::model::names;
@@ -54,12 +54,34 @@ pub struct About {
     pub metadata_text: Option<String>,
     /// Set if a part of the payload is left out.
     pub withheld: Option<Withheld>,
-    /// The payload's secret part is gone, so the delivery cannot be retried.
-    #[serde(skip)]
-    pub(crate) is_erased: bool,
 }
 
-/// The SQL for [`Topic::event_type_sql`] of a delivery `d`.
+/// A payload as people may see it. [`About`] describes the fields.
+pub(crate) struct RedactedPayload {
+    pub(crate) value: Value,
+    pub(crate) text: String,
+    pub(crate) withheld: Option<Withheld>,
+}
+
+impl RedactedPayload {
+    fn new(channel: &str, stored: String, is_erased: bool) -> Self {
+        let (value, withheld) = redact_payload(channel, &stored, is_erased);
+        let text = if withheld.is_some() { value.to_string() } else { stored };
+        Self { value, text, withheld }
+    }
+
+    /// Reads the payload of a delivery; `None` if there is no such delivery.
+    #[cfg(any(feature = "embed", feature = "http"))]
+    pub(crate) async fn read(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<Self>, sqlx::Error> {
+        let read = sqlx::query_as(
+            "select d.channel, d.payload::text, d.erased_at is not null from postrider.deliveries d where d.id = $1",
+        );
+        let stored: Option<(String, String, bool)> = read.bind(id.as_uuid()).fetch_optional(connection).await?;
+        Ok(stored.map(|(channel, text, is_erased)| Self::new(&channel, text, is_erased)))
+    }
+}
+
+/// The SQL for [`Topic::event_type`] of a delivery `d`.
 macro_rules! event_type_sql {
     () => {
         "pg_catalog.left(case
@@ -77,25 +99,24 @@ macro_rules! event_type_sql {
 }
 pub(crate) use event_type_sql;
 
+/// The columns of a [`Topic`], from a delivery `d`.
+pub(crate) const TOPIC_COLUMNS_SQL: &str = concat!(
+    event_type_sql!(),
+    " as event_type,
+     -- A link names its address by an id.
+     case when d.channel in ('email', 'announcement') and d.payload #>> '{message,address}' like '%@%'
+          then d.payload #>> '{message,address}' end as address"
+);
+
 /// The topics of those `ids` that exist.
 ///
 /// # Errors
 /// The database failed.
 #[doc(hidden)]
 pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Topic>, sqlx::Error> {
-    let rows: Vec<(Uuid, Option<String>, Option<String>)> = sqlx::query_as(concat!(
-        "select d.id, ",
-        event_type_sql!(),
-        ",      -- A link names its address by an id.
-                case when d.channel in ('email', 'announcement') and d.payload #>> '{message,address}' like '%@%'
-                     then d.payload #>> '{message,address}' end
-           from postrider.deliveries d
-          where d.id = any ($1)"
-    ))
-    .bind(ids)
-    .persistent(false)
-    .fetch_all(connection)
-    .await?;
+    let statement = format!("select d.id, {TOPIC_COLUMNS_SQL} from postrider.deliveries d where d.id = any ($1)");
+    let rows: Vec<(Uuid, Option<String>, Option<String>)> =
+        sqlx::query_as(AssertSqlSafe(statement)).bind(ids).persistent(false).fetch_all(connection).await?;
     Ok(rows.into_iter().map(|(id, event_type, address)| (id, Topic { event_type, address })).collect())
 }
 
@@ -113,9 +134,8 @@ pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Opti
         return Ok(None);
     };
     let topic = topics(connection, &[id]).await?.remove(&id).unwrap_or_default();
-    let (payload, withheld) = redact_payload(&channel, &text, is_erased);
-    let payload_text = if withheld.is_some() { payload.to_string() } else { text };
-    Ok(Some(About { topic, payload, payload_text, metadata_text, withheld, is_erased }))
+    let RedactedPayload { value, text, withheld } = RedactedPayload::new(&channel, text, is_erased);
+    Ok(Some(About { topic, payload: value, payload_text: text, metadata_text, withheld }))
 }
 
 fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {

@@ -37,6 +37,8 @@ pub use self::mail::{Announcement, Email};
 #[doc(hidden)]
 pub use self::mail::{AnnouncementPayload, EmailMessage, EmailPayload};
 pub use self::old_url::old_url_note;
+#[cfg(feature = "http")]
+pub(crate) use self::old_url::old_url_note_for_row;
 pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
 pub use self::resend::{can_send_again, send_again};
 pub use self::scim::Scim;

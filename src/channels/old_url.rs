@@ -14,9 +14,20 @@ use crate::{queue, receivers};
 /// The database failed.
 #[doc(hidden)]
 pub async fn old_url_note(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<&'static str>, sqlx::Error> {
-    let row = queue::get(connection, id).await?;
-    let Some(row) = row.filter(|row| row.status != Status::Succeeded.as_str()) else { return Ok(None) };
-    let follows = sqlx::query_scalar("select postrider.new_destination($1) is not null").bind(id.as_uuid());
+    let Some(row) = queue::get(connection, id).await? else { return Ok(None) };
+    old_url_note_for_row(connection, &row).await
+}
+
+/// Like [`old_url_note`], for a caller that has read the delivery.
+pub(crate) async fn old_url_note_for_row(
+    connection: &mut PgConnection,
+    row: &queue::DeliveryRow,
+) -> Result<Option<&'static str>, sqlx::Error> {
+    if row.status == Status::Succeeded.as_str() {
+        return Ok(None);
+    }
+
+    let follows = sqlx::query_scalar("select postrider.new_destination($1) is not null").bind(row.id);
     if follows.fetch_one(&mut *connection).await? {
         return Ok(Some("Its receiver has another URL now. It goes there if you retry it or send it now."));
     }

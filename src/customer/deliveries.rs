@@ -8,24 +8,39 @@ use uuid::Uuid;
 use super::caller::Caller;
 use super::checks;
 use super::error::ActionError;
-use crate::channels::{self, About, Webhook};
+use crate::channels::about::RedactedPayload;
+use crate::channels::{self, Webhook};
 #[cfg(feature = "http")]
 use crate::model::diagnosis::Diagnosis;
 #[cfg(feature = "http")]
 use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{self, DeliveryRow, SearchPage, SearchTerm};
+use crate::status::delivery::DeliveryDetails;
 use crate::status::search::{Criteria, Criterion};
 
-/// A delivery that the caller may see. Only [`find`] makes one.
-pub(crate) struct VisibleDelivery(DeliveryRow);
+/// A delivery that the caller may see. Only this module makes one.
+pub(crate) struct VisibleDelivery(DeliveryDetails);
 
 impl VisibleDelivery {
+    fn redacted(caller: &Caller, mut details: DeliveryDetails) -> Self {
+        redact(caller, &mut details.row);
+        if caller.customer().is_some() {
+            details.metadata_text = None;
+        }
+        Self(details)
+    }
+
     pub(crate) fn id(&self) -> DeliveryId {
-        DeliveryId::from_uuid(self.0.id)
+        DeliveryId::from_uuid(self.row().id)
     }
 
     pub(crate) const fn row(&self) -> &DeliveryRow {
-        &self.0
+        &self.0.row
+    }
+
+    #[cfg(feature = "http")]
+    pub(crate) fn into_details(self) -> DeliveryDetails {
+        self.0
     }
 }
 
@@ -35,10 +50,9 @@ pub(crate) async fn find(
     connection: &mut PgConnection,
     id: DeliveryId,
 ) -> Result<VisibleDelivery, ActionError> {
-    match queue::get(connection, id).await? {
-        Some(mut row) if checks::can_see_delivery(caller, connection, &row).await? => {
-            redact(caller, &mut row);
-            Ok(VisibleDelivery(row))
+    match DeliveryDetails::read(connection, id).await? {
+        Some(details) if checks::can_see_delivery(caller, connection, &details.row).await? => {
+            Ok(VisibleDelivery::redacted(caller, details))
         }
         _ => Err(ActionError::not_found("delivery")),
     }
@@ -63,6 +77,18 @@ pub(crate) async fn search(
     let mut page = search.page(connection, after, limit).await?;
     page.rows.iter_mut().for_each(|row| redact(caller, row));
     Ok(page)
+}
+
+/// The details of a page that [`search`] has returned to this caller.
+#[cfg(feature = "http")]
+pub(crate) async fn read_details(
+    caller: &Caller,
+    connection: &mut PgConnection,
+    page: &SearchPage,
+) -> Result<Vec<VisibleDelivery>, sqlx::Error> {
+    let ids: Vec<Uuid> = page.rows.iter().map(|row| row.id).collect();
+    let details = DeliveryDetails::read_all(connection, &ids).await?;
+    Ok(details.into_iter().map(|details| VisibleDelivery::redacted(caller, details)).collect())
 }
 
 async fn limit_to_own_endpoints(
@@ -90,12 +116,12 @@ fn redact(caller: &Caller, row: &mut DeliveryRow) {
     }
 }
 
-/// The delivery's topic and payload.
+/// The delivery's payload.
 pub(crate) async fn read_content(
     connection: &mut PgConnection,
     delivery: &VisibleDelivery,
-) -> Result<About, ActionError> {
-    channels::about(connection, delivery.id()).await?.ok_or_else(|| ActionError::not_found("delivery"))
+) -> Result<RedactedPayload, ActionError> {
+    RedactedPayload::read(connection, delivery.id()).await?.ok_or_else(|| ActionError::not_found("delivery"))
 }
 
 /// Why the delivery waits or has ended. A customer gets no reason, because it can name operators and settings.

@@ -61,8 +61,7 @@ pub use self::inspect::bounded_count::{Counted, count};
 pub use self::inspect::channels::channels_with_rows;
 pub use self::inspect::explain::explain;
 pub use self::inspect::filter::{Filter, Period};
-#[cfg(feature = "http")]
-pub(crate) use self::inspect::list::get_by_ids;
+pub(crate) use self::inspect::list::DELIVERY_ROW_COLUMNS_SQL;
 pub use self::inspect::list::{Cursor, DeliveryRow, Found, Listing, get, list, page, search, search_in};
 #[doc(hidden)]
 pub use self::inspect::log::Log;

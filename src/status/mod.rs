@@ -2,6 +2,7 @@
 //! receiver, the most urgent first. The admin page and `postrider deliveries summary` both show this.
 
 mod access;
+pub(crate) mod delivery;
 mod headline;
 pub mod history;
 mod nouns;

@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::problems::single::read_findings;
-use super::receipt::{StoredReceipt, read_receipt};
+use super::receipt::StoredReceipt;
 use super::why::{MAX_COUNTED_DELIVERIES, RECEIVER_FAILING_ERROR, Why};
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{
@@ -46,8 +46,6 @@ pub struct Explanation {
     pub diagnosis: Diagnosis,
     /// The first is the diagnosis. The others add times, counts and other deliveries.
     pub lines: Vec<ExplanationLine>,
-    /// The lines name it too.
-    pub receipt: StoredReceipt,
     /// The time at which this was true.
     pub now: DateTime<Utc>,
 }
@@ -63,13 +61,14 @@ pub struct ExplanationLine {
     pub is_about_other: bool,
 }
 
-/// Like [`explain`], in sentences.
+/// Like [`explain`], in sentences. They name the delivery's `receipt` too.
 ///
 /// # Errors
 /// The database failed.
 pub async fn read_explanation(
     connection: &mut PgConnection,
     id: DeliveryId,
+    receipt: &StoredReceipt,
     policies: &[ChannelPolicy],
 ) -> Result<Option<Explanation>, sqlx::Error> {
     let Some(DeliveryReasons { diagnosis, reasons, expires, now }) =
@@ -77,7 +76,6 @@ pub async fn read_explanation(
     else {
         return Ok(None);
     };
-    let receipt = read_receipt(connection, id).await?;
 
     let reason = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
         text: diagnosis.sentence.clone(),
@@ -85,7 +83,7 @@ pub async fn read_explanation(
         is_about_other,
     };
     let detail = |why: &Why, diagnosis: &Diagnosis, is_about_other: bool| {
-        let with_receipt = why.detail_with_receipt(&receipt, now).filter(|_| !is_about_other);
+        let with_receipt = why.detail_with_receipt(receipt, now).filter(|_| !is_about_other);
         let text = with_receipt.or_else(|| why.detail_for_diagnosis(diagnosis, now))?;
         Some(ExplanationLine { text, other: why.other(), is_about_other })
     };
@@ -101,7 +99,7 @@ pub async fn read_explanation(
         lines.extend(other.reasons.iter().filter_map(|why| detail(why, &other.diagnosis, true)));
     }
     lines.extend(expires.and_then(|why| detail(&why, &diagnosis, false)));
-    Ok(Some(Explanation { diagnosis, lines, receipt, now }))
+    Ok(Some(Explanation { diagnosis, lines, now }))
 }
 
 struct DeliveryReasons {

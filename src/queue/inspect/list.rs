@@ -109,6 +109,8 @@ macro_rules! delivery_row_columns {
     };
 }
 
+pub(crate) const DELIVERY_ROW_COLUMNS_SQL: &str = delivery_row_columns!();
+
 /// Lists deliveries, the newest first.
 ///
 /// # Errors
@@ -232,7 +234,7 @@ pub async fn get(connection: &mut PgConnection, id: DeliveryId) -> Result<Option
 }
 
 /// Reads those of `ids` that exist, in any order.
-pub(crate) async fn get_by_ids(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
+pub(super) async fn get_by_ids(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<DeliveryRow>, sqlx::Error> {
     let read = sqlx::query_as(concat!(
         "select ",
         delivery_row_columns!(),

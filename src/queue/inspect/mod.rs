@@ -16,5 +16,6 @@ pub(crate) mod problems;
 pub(crate) mod receipt;
 pub(super) mod search;
 pub(super) mod short_id;
+pub(crate) mod snapshot;
 pub(super) mod unregistered;
 pub(super) mod why;

@@ -165,7 +165,7 @@ pub(super) fn payload(caller: Caller, id: DeliveryId) -> Call<String> {
     run(caller, move |caller| async move {
         let mut connection = caller.connect().await?;
         let delivery = deliveries::find(&caller, &mut connection, id).await?;
-        Ok(deliveries::read_content(&mut connection, &delivery).await?.payload_text)
+        Ok(deliveries::read_content(&mut connection, &delivery).await?.text)
     })
 }
 

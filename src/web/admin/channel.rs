@@ -4,17 +4,19 @@ use axum::extract::Path;
 use axum::response::Response;
 use postrider_actors::ChannelName;
 use serde_json::{Value, json};
+use sqlx::PgConnection;
 
 use super::chart::{TimeRange, build_chart_with_latency};
 use super::context::{ActionRequest, RequestContext};
 use super::fields::build_query;
 use super::incidents::incidents_view;
 use super::problem::{PageError, retry_on_lock_timeout};
-use super::rows::build_delivery_rows;
+use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::stat_tile;
 use super::{announcements, holds, receiver, test_message};
 use crate::channels::receivers_of;
 use crate::model::names;
+use crate::queue::inspect::snapshot::begin_snapshot;
 use crate::queue::operate::make_due::make_due_by_cause;
 use crate::queue::{self, ChannelOverview, Filter, Waiting};
 use crate::receivers::{self, Receivers};
@@ -38,8 +40,8 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     let incidents = incidents_view(context, &status, false);
 
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
-    let latest = queue::search(&mut connection, &filter, MAX_LATEST_DELIVERIES).await?.rows;
-    let latest = build_delivery_rows(context, &mut connection, &latest, now).await?;
+    let latest = read_latest(&mut connection, &filter).await?;
+    let latest = build_delivery_rows(context, &mut connection, &latest, now).await;
 
     let held = queue::is_held(&mut connection, &channel, owner).await?;
     let parts = match owner {
@@ -84,6 +86,15 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         "toggled": build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params()),
         "done": context.query.get("done").and_then(flash_message),
     }))
+}
+
+async fn read_latest(connection: &mut PgConnection, filter: &Filter) -> Result<Vec<DiagnosedDelivery>, sqlx::Error> {
+    let mut snapshot = begin_snapshot(connection).await?;
+    let found = queue::search(&mut snapshot, filter, MAX_LATEST_DELIVERIES).await?;
+    let ids: Vec<_> = found.rows.iter().map(|row| row.id).collect();
+    let latest = DiagnosedDelivery::read_all(&mut snapshot, &ids).await?;
+    snapshot.commit().await?;
+    Ok(latest)
 }
 
 fn count_tiles(counts: &ChannelOverview) -> [Value; 4] {

@@ -7,6 +7,7 @@ use axum::response::Response;
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, DeliveryId, Status};
 use serde_json::{Value, json};
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::context::{ActionRequest, RequestContext};
@@ -14,14 +15,16 @@ use super::fields::build_query;
 use super::holds;
 use super::json::pretty_print;
 use super::problem::{PageError, retry_on_lock_timeout};
-use super::rows::build_delivery_rows;
+use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::{detail_row, time_detail_row, time_view};
-use crate::channels::{About, Withheld, about, can_send_again, old_url_note, receivers_of, send_again};
+use crate::channels::about::RedactedPayload;
+use crate::channels::{Withheld, can_send_again, old_url_note_for_row, receivers_of, send_again};
 use crate::model::diagnosis::{AttemptError, Remedy};
 use crate::model::names;
 use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
-use crate::queue::inspect::receipt::StoredReceipt;
-use crate::queue::{self, Attempt, DeliveryRow};
+use crate::queue::inspect::snapshot::begin_snapshot;
+use crate::queue::{self, Attempt};
+use crate::status::delivery::DeliveryDetails;
 use crate::status::search::selection::retry_warning;
 
 pub(super) async fn show(context: RequestContext, Path(id): Path<String>) -> Response {
@@ -33,47 +36,81 @@ fn parse_delivery_id(id: &str) -> Result<DeliveryId, PageError> {
     id.parse().map_err(|_| PageError::MalformedField("id"))
 }
 
+/// The parts of the page that must agree with each other.
+struct DeliverySnapshot {
+    details: DeliveryDetails,
+    explanation: Explanation,
+    attempts: Vec<Attempt>,
+    payload: RedactedPayload,
+    is_receiver_held: bool,
+    retry_warning: Option<&'static str>,
+}
+
+impl DeliverySnapshot {
+    async fn read(context: &RequestContext, connection: &mut PgConnection, id: DeliveryId) -> Result<Self, PageError> {
+        let mut snapshot = begin_snapshot(connection).await?;
+        let details = DeliveryDetails::read(&mut snapshot, id).await?.ok_or(PageError::NoDelivery(id))?;
+        let explanation = read_explanation(&mut snapshot, id, &details.receipt, &context.admin.0.policies()).await?;
+        let explanation = explanation.ok_or(PageError::NoDelivery(id))?;
+        let attempts = queue::attempt_log(&mut snapshot, id).await?;
+        let payload = RedactedPayload::read(&mut snapshot, id).await?.ok_or(PageError::NoDelivery(id))?;
+
+        // A hold of the whole channel is a reason too, but no release of the receiver ends it.
+        let is_receiver_held = match details.row.channel.parse() {
+            Ok(channel) => queue::is_held(&mut snapshot, &channel, Some(&details.row.owner)).await?,
+            Err(_) => false,
+        };
+        let retry_warning = match details.row.status.parse() {
+            Ok(Status::Failed | Status::Cancelled) => retry_warning(&mut snapshot, id).await?,
+            _ => None,
+        };
+
+        snapshot.commit().await?;
+        Ok(Self { details, explanation, attempts, payload, is_receiver_held, retry_warning })
+    }
+}
+
 async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageError> {
     let id = parse_delivery_id(id)?;
     let mut connection = context.connection().await?;
-    let row = queue::get(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
-    let explained = read_explanation(&mut connection, id, &context.admin.0.policies()).await?;
-    let Explanation { diagnosis, lines, receipt, now } = explained.ok_or(PageError::NoDelivery(id))?;
-    let attempts = queue::attempt_log(&mut connection, id).await?;
-    let about = about(&mut connection, id).await?.ok_or(PageError::NoDelivery(id))?;
-    let shown = build_delivery_rows(context, &mut connection, std::slice::from_ref(&row), now).await?;
+    let DeliverySnapshot { details, explanation, attempts, payload, is_receiver_held, retry_warning } =
+        DeliverySnapshot::read(context, &mut connection, id).await?;
+    let Explanation { diagnosis, lines, now } = explanation;
+    let row = &details.row;
+
+    let listed = [DiagnosedDelivery { details: details.clone(), diagnosis: Some(diagnosis.clone()) }];
+    let shown = build_delivery_rows(context, &mut connection, &listed, now).await;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
-    let pending = row.status == Status::Pending.as_str();
-    let failed = row.status == Status::Failed.as_str();
-    let ordered = row.ordering_key.is_some();
-    let held = diagnosis.remedy == Some(Remedy::Release);
-    // A hold of the whole channel is a reason too, but no release of the receiver ends it.
-    let receiver_is_held = match row.channel.parse() {
-        Ok(channel) => queue::is_held(&mut connection, &channel, Some(&row.owner)).await?,
-        Err(_) => false,
-    };
-    let is_announcement = row.channel == names::ANNOUNCEMENT && about.payload["announcement"].is_string();
+    let old_url = old_url_note_for_row(&mut connection, row).await.inspect_err(log_url_read_error).unwrap_or_default();
+
+    let status = row.status.parse::<Status>().ok();
+    let is_ordered = row.ordering_key.is_some();
+    let is_held = diagnosis.remedy == Some(Remedy::Release);
+    let can_retry =
+        !details.is_erased && status.is_some_and(|status| queue::BulkAction::Retry.allows(status, is_ordered));
+    let is_announcement = row.channel == names::ANNOUNCEMENT && payload.value["announcement"].is_string();
+
     Ok(json!({
         "row": shown[0],
-        "payload": pretty_print(&about.payload_text, |text| context.mask(text)),
-        "withheld": about.withheld.map(withheld_message),
+        "payload": pretty_print(&payload.text, |text| context.mask(text)),
+        "withheld": payload.withheld.map(withheld_message),
         "why": lines.iter().map(|line| explanation_line_view(context, line)).collect::<Value>(),
         "step": diagnosis.next_step,
         "how_to_read_refusal": diagnosis.how_to_read_refusal(),
-        "facts": detail_rows(context, &row, &about, &receipt, now),
-        "old_url": old_url_note(&mut connection, id).await.inspect_err(log_url_read_error).unwrap_or_default(),
+        "facts": detail_rows(context, &details, &payload.value, now),
+        "old_url": old_url,
         "attempts": attempts.iter().map(|entry| attempt_view(entry, &row.channel, &meanings, now)).collect::<Value>(),
-        "can_send": !held && row.due_at.is_some_and(|due| due > now),
-        "can_send_again": can_send_again(&row),
-        "can_retry": !about.is_erased && row.status.parse().is_ok_and(|status| queue::BulkAction::Retry.allows(status, ordered)),
-        "retry_warning": if failed || row.status == Status::Cancelled.as_str() { retry_warning(&mut connection, id).await? } else { None },
-        "can_cancel": pending || failed,
+        "can_send": !is_held && row.due_at.is_some_and(|due| due > now),
+        "can_send_again": can_send_again(row),
+        "can_retry": can_retry,
+        "retry_warning": retry_warning,
+        "can_cancel": matches!(status, Some(Status::Pending | Status::Failed)),
         "under_way": row.leased_until.is_some_and(|until| until > now),
-        "ordered": ordered,
-        "sealed": about.withheld == Some(Withheld::Sealed),
-        "held": receiver_is_held,
+        "ordered": is_ordered,
+        "sealed": payload.withheld == Some(Withheld::Sealed),
+        "held": is_receiver_held,
         "announcement": row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement),
-        "done": context.query.get("done").and_then(|code| flash_message(code, held)),
+        "done": context.query.get("done").and_then(|code| flash_message(code, is_held)),
     }))
 }
 
@@ -111,13 +148,8 @@ fn explanation_line_view(context: &RequestContext, line: &ExplanationLine) -> Va
     json!({ "before": before, "other": other, "after": after })
 }
 
-fn detail_rows(
-    context: &RequestContext,
-    row: &DeliveryRow,
-    about: &About,
-    receipt: &StoredReceipt,
-    now: DateTime<Utc>,
-) -> Value {
+fn detail_rows(context: &RequestContext, details: &DeliveryDetails, payload: &Value, now: DateTime<Utc>) -> Value {
+    let DeliveryDetails { row, receipt, .. } = details;
     let text = |name: &str, value: &str| detail_row(name, &context.mask(value), None);
     // A link contains the text itself, so a masked value gets none.
     let linked = |name: &str, field: &str, value: &str| {
@@ -130,7 +162,7 @@ fn detail_rows(
     let reference = row.metadata.as_ref().and_then(|metadata| metadata["reference"].as_str());
 
     let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
-    let message = &about.payload["message"];
+    let message = &payload["message"];
     let is_bulk = row.channel == names::ANNOUNCEMENT && message["kind"] == "mail";
     // The destination of a mail is only the id of an account.
     let destination = match is_mail {
@@ -141,7 +173,7 @@ fn detail_rows(
     let subject_name = if message["kind"] == "mail" { "Account" } else { "Subject" };
 
     let only_reference = reference.is_some_and(|reference| row.metadata == Some(json!({ "reference": reference })));
-    let metadata = about
+    let metadata = details
         .metadata_text
         .as_deref()
         .filter(|_| !only_reference)

@@ -14,13 +14,14 @@ use super::context::RequestContext;
 use super::criteria::{extract_named_filters, format_named_filter};
 use super::fields::{FILTER_NAMES, FormFields, build_query};
 use super::problem::PageError;
-use super::rows::build_delivery_rows;
+use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::time_view;
 use crate::channels::receivers_named;
 use crate::model::diagnosis::to_sentence;
 use crate::model::time::EmptyRangeError;
+use crate::queue::inspect::snapshot::begin_snapshot;
 use crate::queue::messages::format_timestamp;
-use crate::queue::{self, Counted, DeliveryRow, DeliverySearch, SearchPage};
+use crate::queue::{self, Counted, DeliverySearch, SearchPage};
 use crate::status::search::{Criterion, Interpretation, interpret, is_stored_value};
 
 const PAGE_SIZE: u32 = 50;
@@ -282,9 +283,13 @@ async fn load_results(
     let status = criteria.filter.status;
     let search = criteria.build_search(connection).await?;
     let timeout = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
-    let page = search.clone().for_up_to(timeout).page(connection, after, PAGE_SIZE).await?;
 
-    let counts = count_by_status(connection, &search, status, &page, after.is_none()).await?;
+    let mut snapshot = begin_snapshot(connection).await?;
+    let page = search.clone().for_up_to(timeout).page(&mut snapshot, after, PAGE_SIZE).await?;
+    let counts = count_by_status(&mut snapshot, &search, status, &page, after.is_none()).await?;
+    let listed = DiagnosedDelivery::read_all(&mut snapshot, &ids_to_list(fields, &page)?).await?;
+    snapshot.commit().await?;
+
     let count =
         counts.iter().find(|(tab_status, _)| *tab_status == status).map(|(_, count)| *count).unwrap_or_default();
     let tab = |(tab_status, count): &(Option<Status>, Counted)| {
@@ -293,7 +298,6 @@ async fn load_results(
         json!({ "name": name, "count": count.to_string(), "chosen": *tab_status == status, "path": path })
     };
 
-    let (dropped, left) = load_rows_off_page(connection, fields, status, &page).await?;
     let filters = fields.filter_fields();
     let addresses = context.masking_params();
     let older = page.next.map(|next| {
@@ -301,7 +305,6 @@ async fn load_results(
         build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), addresses].concat())
     });
 
-    let listed = [page.rows, dropped].concat();
     let not_searched = criteria.partial_search_warning(connection).await?;
     let around = json!({
         "not_searched": not_searched.map(to_sentence),
@@ -311,7 +314,7 @@ async fn load_results(
         "at_least": count.more,
         "one": count.least == 1,
         "any": !listed.is_empty(),
-        "left": left,
+        "left": ids_that_left(&listed, status, &page),
         "source": build_query(&[filters.clone(), fields.only(&["after", "before", "further"])].concat(), addresses),
         "newest": build_query(&filters, addresses),
         "fields": filters,
@@ -321,7 +324,7 @@ async fn load_results(
         "can_retry": status.is_none_or(|status| matches!(status, Status::Failed | Status::Cancelled)),
         "can_cancel": status.is_none_or(|status| matches!(status, Status::Pending | Status::Failed)),
     });
-    Ok((build_delivery_rows(context, connection, &listed, now).await?, around))
+    Ok((build_delivery_rows(context, connection, &listed, now).await, around))
 }
 
 /// Counts the matches in all statuses together, and then in each.
@@ -349,22 +352,19 @@ async fn count_by_status(
     Ok(counts)
 }
 
-/// Reads the rows that an open tab shows and `page` lacks, so that the tab can update them too. Also returns the ids of
-/// those that no longer match. Newer rows have only pushed the others to the next page.
-async fn load_rows_off_page(
-    connection: &mut PgConnection,
-    fields: &FormFields,
-    status: Option<Status>,
-    page: &SearchPage,
-) -> Result<(Vec<DeliveryRow>, Vec<Uuid>), PageError> {
+/// The ids of `page`, and those that an open tab shows, so that the tab can update all its rows.
+fn ids_to_list(fields: &FormFields, page: &SearchPage) -> Result<Vec<Uuid>, PageError> {
     let shown = fields.get("shown").into_iter().flat_map(|ids| ids.split(' ')).take(PAGE_SIZE as usize);
-    let mut ids =
-        shown.map(Uuid::parse_str).collect::<Result<Vec<_>, _>>().map_err(|_| PageError::MalformedField("shown"))?;
-    ids.retain(|id| page.rows.iter().all(|row| row.id != *id));
-    let rows = if ids.is_empty() { Vec::new() } else { queue::get_by_ids(connection, &ids).await? };
-    let has_left = |row: &&DeliveryRow| {
+    let shown = shown.map(|id| Uuid::parse_str(id).map_err(|_| PageError::MalformedField("shown")));
+    page.rows.iter().map(|row| Ok(row.id)).chain(shown).collect()
+}
+
+/// The rows of an open tab that no longer match. Newer rows have only pushed its other rows to the next page.
+fn ids_that_left(listed: &[DiagnosedDelivery], status: Option<Status>, page: &SearchPage) -> Vec<Uuid> {
+    let rows = listed.iter().map(|delivery| &delivery.details.row);
+    let off_page = rows.filter(|row| page.rows.iter().all(|on_page| on_page.id != row.id));
+    let left = off_page.filter(|row| {
         page.next.is_none_or(|next| row.id >= next) || status.is_some_and(|status| row.status != status.as_str())
-    };
-    let left = rows.iter().filter(has_left).map(|row| row.id).collect();
-    Ok((rows, left))
+    });
+    left.map(|row| row.id).collect()
 }

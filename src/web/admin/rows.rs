@@ -8,59 +8,84 @@ use uuid::Uuid;
 
 use super::context::RequestContext;
 use super::names::ReceiverNames;
-use super::problem::PageError;
 use super::view::time_view;
-use crate::channels::{receivers_of, topics};
+use crate::channels::receivers_of;
 use crate::model::diagnosis::{Diagnosis, Severity, StateLabel};
 use crate::queue::inspect::messages::when;
 use crate::queue::inspect::problems::single::diagnose;
 use crate::queue::{DeliveryRow, ShortId};
+use crate::status::delivery::DeliveryDetails;
 use crate::status::listed_event_type;
 
+/// A delivery and the reason for its state, both from one snapshot.
+pub(super) struct DiagnosedDelivery {
+    pub(super) details: DeliveryDetails,
+    pub(super) diagnosis: Option<Diagnosis>,
+}
+
+impl DiagnosedDelivery {
+    /// Reads those of `ids` that exist, the newest first.
+    pub(super) async fn read_all(snapshot: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Self>, sqlx::Error> {
+        let deliveries = DeliveryDetails::read_all(snapshot, ids).await?;
+        let mut diagnoses = diagnose(snapshot, ids).await?;
+        Ok(deliveries
+            .into_iter()
+            .map(|details| Self { diagnosis: diagnoses.remove(&details.row.id), details })
+            .collect())
+    }
+}
+
+/// Call this after the snapshot has ended, because the page's role may be refused the names of receivers.
 pub(super) async fn build_delivery_rows(
     context: &RequestContext,
     connection: &mut PgConnection,
-    rows: &[DeliveryRow],
+    deliveries: &[DiagnosedDelivery],
     now: DateTime<Utc>,
-) -> Result<Value, PageError> {
-    let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
-    let owners: Vec<(&str, &str)> = rows.iter().map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
-    let mut topics = topics(connection, &ids).await?;
-    let diagnoses = diagnose(connection, &ids).await?;
+) -> Value {
+    let rows = deliveries.iter().map(|delivery| &delivery.details.row);
+    let owners: Vec<(&str, &str)> = rows.map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
     let names = ReceiverNames::read(connection, &owners).await;
-    let to_view = |row: &DeliveryRow| {
-        let id = row.id.to_string();
-        let topic = topics.remove(&row.id).unwrap_or_default();
-        let name = names.get(&row.channel, &row.owner);
-        let address = topic.address.as_deref();
-        // The destination of a mail is only the id of an account.
-        let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
-        let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
-        let since = time_view(row.status_since, now);
-        let is_pending = row.status == Status::Pending.as_str();
-        let diagnosis = diagnoses.get(&row.id);
-        let has_reason = |diagnosis: &&Diagnosis| {
-            diagnosis.is_problem() || row.last_error.is_some() || diagnosis.label == StateLabel::Cancelled
-        };
-        json!({
-            "id": id,
-            "short": ShortId::shown(row.id),
-            "reference": row.reference().map(|reference| context.mask(reference)),
-            "topic": context.mask(listed_event_type(row, topic.event_type.as_deref()).unwrap_or(&row.channel)),
-            "channel": row.channel,
-            "mark": diagnosis.map_or(row.status.as_str(), |diagnosis| badge_style(row, diagnosis)),
-            "label": diagnosis.map_or(row.status.as_str(), |diagnosis| diagnosis.label.as_str()),
-            "when": if is_pending { when(row, now).into() } else { since["ago"].clone() },
-            "since": since,
-            "attempts": row.attempts,
-            "error": row.last_error,
-            "why": diagnosis.filter(has_reason).map(|diagnosis| context.mask(&diagnosis.sentence)),
-            "receiver": context.mask(name.or(address).unwrap_or(&row.owner)),
-            "of_receiver": context.receiver_query(&row.owner),
-            "destination": destination.map(|destination| context.mask(destination)),
-        })
+    deliveries.iter().map(|delivery| row_view(context, delivery, &names, now)).collect()
+}
+
+fn row_view(
+    context: &RequestContext,
+    delivery: &DiagnosedDelivery,
+    names: &ReceiverNames,
+    now: DateTime<Utc>,
+) -> Value {
+    let DeliveryDetails { row, event_type, address, .. } = &delivery.details;
+    let name = names.get(&row.channel, &row.owner);
+    let address = address.as_deref();
+
+    // The destination of a mail is only the id of an account.
+    let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
+    let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
+
+    let since = time_view(row.status_since, now);
+    let is_pending = row.status == Status::Pending.as_str();
+    let diagnosis = delivery.diagnosis.as_ref();
+    let has_reason = |diagnosis: &&Diagnosis| {
+        diagnosis.is_problem() || row.last_error.is_some() || diagnosis.label == StateLabel::Cancelled
     };
-    Ok(rows.iter().map(to_view).collect())
+
+    json!({
+        "id": row.id.to_string(),
+        "short": ShortId::shown(row.id),
+        "reference": row.reference().map(|reference| context.mask(reference)),
+        "topic": context.mask(listed_event_type(row, event_type.as_deref()).unwrap_or(&row.channel)),
+        "channel": row.channel,
+        "mark": diagnosis.map_or(row.status.as_str(), |diagnosis| badge_style(row, diagnosis)),
+        "label": diagnosis.map_or(row.status.as_str(), |diagnosis| diagnosis.label.as_str()),
+        "when": if is_pending { when(row, now).into() } else { since["ago"].clone() },
+        "since": since,
+        "attempts": row.attempts,
+        "error": row.last_error,
+        "why": diagnosis.filter(has_reason).map(|diagnosis| context.mask(&diagnosis.sentence)),
+        "receiver": context.mask(name.or(address).unwrap_or(&row.owner)),
+        "of_receiver": context.receiver_query(&row.owner),
+        "destination": destination.map(|destination| context.mask(destination)),
+    })
 }
 
 /// The style of a delivery's label. Only a problem has a warning colour, and a bounce has none.

@@ -25,8 +25,10 @@ use crate::customer::deliveries::{self as actions, VisibleDelivery};
 use crate::customer::receivers::VisibleReceiver;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::time::Moment;
-use crate::queue::inspect::receipt::{StoredReceipt, read_receipt};
-use crate::queue::{self, DeliveryRow, Filter};
+use crate::queue::inspect::receipt::StoredReceipt;
+use crate::queue::inspect::snapshot::begin_snapshot;
+use crate::queue::{self, Filter};
+use crate::status::delivery::DeliveryDetails;
 use crate::status::search::{Criteria, Criterion};
 
 pub(super) const ORDER_DESCRIPTION: &str = "The newest delivery comes first, and no change of status makes the pages skip or repeat one. \
@@ -152,15 +154,15 @@ struct DeliveryWithPayload {
 async fn to_responses(
     context: &ApiContext,
     connection: &mut PgConnection,
-    rows: Vec<DeliveryRow>,
+    deliveries: Vec<DeliveryDetails>,
 ) -> Result<Vec<Delivery>, sqlx::Error> {
-    let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
-    let mut topics = channels::topics(connection, &ids).await?;
+    let ids: Vec<Uuid> = deliveries.iter().map(|delivery| delivery.row.id).collect();
     let mut attempts = queue::attempt_logs(connection, &ids).await?;
     let held = held_channels(context, connection).await?;
-    let show = |row: DeliveryRow| Delivery {
+
+    let show = |DeliveryDetails { row, event_type, .. }| Delivery {
         id: row.id,
-        event_type: topics.remove(&row.id).and_then(|topic| topic.event_type),
+        event_type,
         reference: row.reference().map(str::to_owned),
         not_sent: row.not_sent().map(str::to_owned),
         is_channel_held: held.iter().any(|held| held.channel == row.channel),
@@ -174,7 +176,7 @@ async fn to_responses(
         last_error: row.last_error,
         attempts: attempts.remove(&row.id).into_iter().flatten().map(Attempt::from).collect(),
     };
-    Ok(rows.into_iter().map(show).collect())
+    Ok(deliveries.into_iter().map(show).collect())
 }
 
 /// The delivery with this id, if the token may see it.
@@ -189,18 +191,15 @@ async fn find_visible(
 
 async fn load_response(context: &ApiContext, connection: &mut PgConnection, id: &str) -> Result<Delivery, ApiError> {
     let found = find_visible(context, connection, id).await?;
-    to_response(context, connection, &found).await
+    to_response(context, connection, found.into_details()).await
 }
 
 async fn to_response(
     context: &ApiContext,
     connection: &mut PgConnection,
-    delivery: &VisibleDelivery,
+    delivery: DeliveryDetails,
 ) -> Result<Delivery, ApiError> {
-    to_responses(context, connection, vec![delivery.row().clone()])
-        .await?
-        .pop()
-        .ok_or_else(|| ApiError::not_found("delivery"))
+    to_responses(context, connection, vec![delivery]).await?.pop().ok_or_else(|| ApiError::not_found("delivery"))
 }
 
 /// The filters of every list of deliveries.
@@ -338,9 +337,15 @@ async fn load_page(
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, ApiError> {
     let after = paging.decode_cursor()?.map(|(CursorPosition::Id(id) | CursorPosition::Legacy(_, id))| id);
-    let page = actions::search(&context.caller, connection, criteria, after, paging.limit()?).await?;
-    let items = to_responses(context, connection, page.rows).await?;
-    let held_channels = held_channels(context, connection).await?;
+
+    let mut snapshot = begin_snapshot(connection).await?;
+    let page = actions::search(&context.caller, &mut snapshot, criteria, after, paging.limit()?).await?;
+    let found = actions::read_details(&context.caller, &mut snapshot, &page).await?;
+    let details = found.into_iter().map(VisibleDelivery::into_details).collect();
+    let items = to_responses(context, &mut snapshot, details).await?;
+    let held_channels = held_channels(context, &mut snapshot).await?;
+    snapshot.commit().await?;
+
     let warning = empty_period_warning(connection, criteria.period).await?;
     Ok(Json(DeliveryPage {
         items,
@@ -354,14 +359,18 @@ async fn load_page(
 
 async fn get(context: ApiContext, Path(id): Path<String>) -> Result<Json<DeliveryWithPayload>, ApiError> {
     let mut connection = context.connect().await?;
-    let found = find_visible(&context, &mut connection, &id).await?;
-    let about = actions::read_content(&mut connection, &found).await?;
-    let delivery = to_response(&context, &mut connection, &found).await?;
-    let payload = RawValue::from_string(about.payload_text).map_err(|error| ApiError::internal(&error))?;
-    let reason = actions::read_reason(&context.caller, &mut connection, DeliveryId::from_uuid(delivery.id)).await?;
-    let StoredReceipt { relay, provider_message_id } =
-        read_receipt(&mut connection, DeliveryId::from_uuid(delivery.id)).await?;
-    let is_withheld = about.withheld.is_some();
+    let mut snapshot = begin_snapshot(&mut connection).await?;
+    let found = find_visible(&context, &mut snapshot, &id).await?;
+    let content = actions::read_content(&mut snapshot, &found).await?;
+    let reason = actions::read_reason(&context.caller, &mut snapshot, found.id()).await?;
+
+    let details = found.into_details();
+    let StoredReceipt { relay, provider_message_id } = details.receipt.clone();
+    let delivery = to_response(&context, &mut snapshot, details).await?;
+    snapshot.commit().await?;
+
+    let payload = RawValue::from_string(content.text).map_err(|error| ApiError::internal(&error))?;
+    let is_withheld = content.withheld.is_some();
     Ok(Json(DeliveryWithPayload { delivery, payload, is_withheld, reason, relay, provider_message_id }))
 }
 

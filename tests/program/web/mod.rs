@@ -2,3 +2,4 @@
 
 mod admin;
 pub mod api;
+mod snapshot;

@@ -1,7 +1,9 @@
 //! `postrider deliveries explain`: says why a delivery is in its present state, and which command changes that.
 
 use postrider::channels::built_in;
-use postrider::internal::diagnosis::{Diagnosis, Explanation, Remedy, diagnose, read_explanation};
+use postrider::internal::diagnosis::{
+    DeliveryDetails, Diagnosis, Explanation, Remedy, begin_snapshot, diagnose, read_explanation,
+};
 use postrider::queue::{self, OperateError};
 use postrider_actors::{ChannelName, DeliveryId};
 use sqlx::PgConnection;
@@ -17,30 +19,42 @@ use crate::suggestions::{append_database_flags, database_flags};
 /// Returns one sentence a line, then the next step and the command that helps. Lines about another delivery, which this
 /// one waits for, are indented.
 pub(super) async fn explain(connection: &mut PgConnection, id: DeliveryId) -> Result<String, Failure> {
-    let explained =
-        read_explanation(&mut *connection, id, &built_in()).await.map_err(query_failure("explaining the delivery"))?;
-    let Explanation { mut diagnosis, lines, .. } =
+    let explained = read_with_cause(connection, id).await.map_err(query_failure("explaining the delivery"))?;
+    let (Explanation { diagnosis, lines, .. }, cause) =
         explained.ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
 
     let mut text = String::new();
-    let mut about = id;
     for line in &lines {
         text += &format!("{}{}\n", if line.is_about_other { "  " } else { "" }, escape_controls(&line.text));
-        about = line.other.unwrap_or(about);
-    }
-
-    // The wait ends with that of the other delivery.
-    if about != id {
-        let diagnoses =
-            diagnose(&mut *connection, &[about.as_uuid()]).await.map_err(query_failure("explaining the delivery"))?;
-        diagnosis = diagnoses.into_values().next().unwrap_or(diagnosis);
     }
 
     text.extend(diagnosis.how_to_read_refusal().map(|how| append_database_flags(&how) + "\n"));
     text.extend(diagnosis.next_step.iter().map(|step| format!("next: {}\n", append_database_flags(step))));
-    let remedy = suggest_command(connection, &diagnosis, about).await?;
+    let remedy = suggest_command(connection, &diagnosis, cause).await?;
     text.extend(remedy.map(|command| format!("then: {command}{}\n", database_flags())));
     Ok(text)
+}
+
+/// Returns the explanation, and the delivery to act on: `id`, or the one that it waits for. The diagnosis is that of
+/// the returned delivery.
+async fn read_with_cause(
+    connection: &mut PgConnection,
+    id: DeliveryId,
+) -> Result<Option<(Explanation, DeliveryId)>, sqlx::Error> {
+    let mut snapshot = begin_snapshot(connection).await?;
+    let Some(details) = DeliveryDetails::read(&mut snapshot, id).await? else { return Ok(None) };
+    let explanation = read_explanation(&mut snapshot, id, &details.receipt, &built_in()).await?;
+    let Some(mut explanation) = explanation else { return Ok(None) };
+
+    let cause = explanation.lines.iter().rev().find_map(|line| line.other).unwrap_or(id);
+    if cause != id
+        && let Some(diagnosis) = diagnose(&mut snapshot, &[cause.as_uuid()]).await?.into_values().next()
+    {
+        explanation.diagnosis = diagnosis;
+    }
+
+    snapshot.commit().await?;
+    Ok(Some((explanation, cause)))
 }
 
 /// The command that ends the wait or the failure of `id`, if an operator can end it.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::channels::receiver_names;
 use postrider::identity::owner_of_mail;
+use postrider::internal::diagnosis::begin_snapshot;
 use postrider::internal::search::{Criteria, interpret};
-use postrider::queue::{Counted, DeliverySearch, messages};
+use postrider::queue::{Counted, DeliveryRow, DeliverySearch, messages};
 use sqlx::PgConnection;
 
 use super::filters::{FilterArguments, FilterPurpose};
@@ -192,7 +193,24 @@ async fn search(
         ));
     }
 
-    DeliveryView::read(connection, page.rows).await
+    read_views(connection, criteria, &page.rows).await
+}
+
+/// The search may take seconds, so only its results are read in a snapshot.
+async fn read_views(
+    connection: &mut PgConnection,
+    criteria: &Criteria,
+    found: &[DeliveryRow],
+) -> Result<Vec<DeliveryView>, sqlx::Error> {
+    let ids: Vec<_> = found.iter().map(|row| row.id).collect();
+    let mut snapshot = begin_snapshot(connection).await?;
+    let mut views = DeliveryView::read(&mut snapshot, &ids).await?;
+    snapshot.commit().await?;
+
+    // A delivery may have changed its status since the search.
+    views.retain(|view| criteria.filter.status.is_none_or(|status| view.row.status == status.as_str()));
+    DeliveryView::add_names(connection, &mut views).await;
+    Ok(views)
 }
 
 /// Says so if a full list lacks matches, because `retry` and `cancel` would change those too.

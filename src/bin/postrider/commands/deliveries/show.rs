@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::internal::diagnosis::{StoredReceipt, read_receipt};
+use postrider::internal::diagnosis::{StoredReceipt, begin_snapshot};
 use postrider::queue::{self, Attempt, OperateError, messages};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
@@ -28,19 +28,28 @@ const ATTEMPT_COLUMNS: [Column; 7] = [
 ];
 
 pub(super) async fn show(connection: &mut PgConnection, id: DeliveryId, json: bool) -> Result<String, Failure> {
+    let found = read_with_attempts(connection, id).await.map_err(query_failure("reading the delivery"))?;
+    let (listed, attempts) = found.ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
     let now = database_now(connection).await?;
-    let found = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))?;
-    let mut listed = DeliveryView::read(connection, found.into_iter().collect())
-        .await
-        .map_err(query_failure("reading its details"))?;
-    let listed = listed.pop().ok_or_else(|| single::to_failure(&OperateError::NotFound(id)))?;
-    let attempts = queue::attempt_log(connection, id).await.map_err(query_failure("reading its attempts"))?;
-    let receipt = read_receipt(connection, id).await.map_err(query_failure("reading its receipt"))?;
     hold::report_held_channels(connection, Some(&listed.row.channel)).await?;
+
     if json {
-        return to_json(&DeliveryJson { listed: &listed, receipt: &receipt, history: &attempts });
+        return to_json(&DeliveryJson { listed: &listed, receipt: &listed.receipt, history: &attempts });
     }
-    Ok(render_delivery(listed, receipt, now) + &render_attempts(&attempts))
+    Ok(render_delivery(listed, now) + &render_attempts(&attempts))
+}
+
+async fn read_with_attempts(
+    connection: &mut PgConnection,
+    id: DeliveryId,
+) -> Result<Option<(DeliveryView, Vec<Attempt>)>, sqlx::Error> {
+    let mut snapshot = begin_snapshot(connection).await?;
+    let mut found = DeliveryView::read(&mut snapshot, &[id.as_uuid()]).await?;
+    let attempts = queue::attempt_log(&mut snapshot, id).await?;
+    snapshot.commit().await?;
+
+    DeliveryView::add_names(connection, &mut found).await;
+    Ok(found.pop().map(|listed| (listed, attempts)))
 }
 
 /// The output of `--json`. docs/cli.md documents its fields.
@@ -74,9 +83,9 @@ fn render_attempts(attempts: &[Attempt]) -> String {
     format!("\n{}", table.render_to_fit())
 }
 
-fn render_delivery(listed: DeliveryView, receipt: StoredReceipt, now: DateTime<Utc>) -> String {
+fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
     let when = listed.format_timing(now);
-    let DeliveryView { row, reason, event_type, address, handle, receiver, metadata } = listed;
+    let DeliveryView { row, reason, event_type, address, handle, receiver, metadata, receipt } = listed;
     let time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();

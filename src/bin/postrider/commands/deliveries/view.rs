@@ -1,12 +1,10 @@
 //! A delivery as `list` and `show` print it. docs/cli.md documents the fields of its JSON.
 
-use std::collections::HashMap;
-
 use chrono::{DateTime, Utc};
 use postrider::channels::holds::is_mail;
+use postrider::channels::receiver_names;
 use postrider::channels::webhook::Webhook;
-use postrider::channels::{receiver_names, topics};
-use postrider::internal::diagnosis::{Diagnosis, Remedy, diagnose, listed_event_type};
+use postrider::internal::diagnosis::{DeliveryDetails, Diagnosis, Remedy, StoredReceipt, diagnose, listed_event_type};
 use postrider::queue::{DeliveryRow, messages};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
@@ -26,37 +24,46 @@ pub(super) struct DeliveryView {
     pub(super) receiver: Option<String>,
     /// The stored text, because the row's parsed metadata has rounded long numbers.
     pub(super) metadata: Option<Box<RawValue>>,
+    pub(super) receipt: StoredReceipt,
 }
 
 impl DeliveryView {
-    pub(super) async fn read(connection: &mut PgConnection, rows: Vec<DeliveryRow>) -> Result<Vec<Self>, sqlx::Error> {
-        let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
-        let mut topics = topics(connection, &ids).await?;
-        let texts = sqlx::query_as(
-            "select d.id, d.metadata::text from postrider.deliveries d where d.id = any ($1) and d.metadata is not null",
-        );
-        let texts = texts.bind(&ids).persistent(false).fetch_all(&mut *connection).await?;
-        let mut texts: HashMap<Uuid, String> = texts.into_iter().collect();
-        let mut reasons = diagnose(&mut *connection, &ids).await?;
-        let owners: Vec<(&str, &str)> = rows.iter().map(|row| (row.channel.as_str(), row.owner.as_str())).collect();
-        // A role that may only use the queue sees ids instead.
+    /// Reads those of `ids` that exist, the newest first. They have no names yet.
+    pub(super) async fn read(snapshot: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Self>, sqlx::Error> {
+        let deliveries = DeliveryDetails::read_all(snapshot, ids).await?;
+        let mut reasons = diagnose(snapshot, ids).await?;
+        let with_reasons =
+            deliveries.into_iter().filter_map(|details| Some((reasons.remove(&details.row.id)?, details)));
+        with_reasons.map(|(reason, details)| Self::new(details, reason)).collect()
+    }
+
+    fn new(details: DeliveryDetails, reason: Diagnosis) -> Result<Self, sqlx::Error> {
+        let DeliveryDetails { row, event_type, address, receipt, metadata_text, .. } = details;
+
+        // The row has a substitute for metadata that would break a reader's parser.
+        let text = metadata_text.filter(|text| serde_json::from_str::<Value>(text).is_ok());
+        let metadata = text.map(RawValue::from_string).or_else(|| row.metadata.as_ref().map(to_raw_value));
+        let metadata = metadata.transpose().map_err(sqlx::Error::decode)?;
+
+        Ok(Self { row, reason, event_type, address, handle: None, receiver: None, metadata, receipt })
+    }
+
+    /// Sets `handle` or `receiver`. A role that may only use the queue is refused the names, and sees ids instead. So
+    /// call this after the snapshot has ended.
+    pub(super) async fn add_names(connection: &mut PgConnection, views: &mut [Self]) {
+        let owners: Vec<_> = views.iter().map(|view| (view.row.channel.as_str(), view.row.owner.as_str())).collect();
         let names = receiver_names(connection, &owners).await.unwrap_or_default();
-        let listed = |(reason, row): (Diagnosis, DeliveryRow)| {
-            // The row has a substitute for metadata that would break a reader's parser.
-            let text = texts.remove(&row.id).filter(|text| serde_json::from_str::<Value>(text).is_ok());
-            let metadata = text.map(RawValue::from_string).or_else(|| row.metadata.as_ref().map(to_raw_value));
-            let topic = topics.remove(&row.id).unwrap_or_default();
-            let event_type = topic.event_type;
-            let address = topic.address;
+
+        for Self { row, handle, receiver, .. } in views {
             let name = names.get(&(row.channel.clone(), row.owner.clone())).cloned();
             // The subject of a webhook is its customer, also after the endpoint's removal.
-            let name = name.or_else(|| row.subject.clone().filter(|_| is_webhook(&row)));
-            let (handle, receiver) = if is_mail(&row.channel) { (name, None) } else { (None, name) };
-            let metadata = metadata.transpose().map_err(sqlx::Error::decode)?;
-            Ok(Self { row, reason, event_type, address, handle, receiver, metadata })
-        };
-        // A delivery has no reason if it was deleted meanwhile.
-        rows.into_iter().filter_map(|row| Some((reasons.remove(&row.id)?, row))).map(listed).collect()
+            let name = name.or_else(|| row.subject.clone().filter(|_| is_webhook(row)));
+            if is_mail(&row.channel) {
+                *handle = name;
+            } else {
+                *receiver = name;
+            }
+        }
     }
 
     /// The owner as scripts get it: a receiver's id, or a name of the person that `--owner` takes.
