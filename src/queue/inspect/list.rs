@@ -154,6 +154,37 @@ pub struct Found {
 }
 
 impl Found {
+    /// The cursor of the next page, or `None` if the list has ended. Use it on a result of [`page`], or of
+    /// `Customer::deliveries`.
+    ///
+    /// A page can be short or empty although more follow, because a search may [stop early](Self::back_to). So go on
+    /// until this returns `None`. The last page is always empty.
+    ///
+    /// ```
+    /// use postrider::queue::{self, Filter};
+    ///
+    /// # async fn print_all(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
+    /// let mut after = None;
+    /// loop {
+    ///     let found = queue::page(connection, &Filter::default(), after, 50).await?;
+    ///     for row in &found.rows {
+    ///         println!("{} {}", row.id, row.status);
+    ///     }
+    ///     after = found.next_cursor();
+    ///     if after.is_none() {
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn next_cursor(&self) -> Option<Cursor> {
+        // A short page does not end the list: it lacks the deliveries that changed their status while it was read.
+        match self.back_to {
+            Some(back_to) => Some(Cursor { status_since: back_to, id: Uuid::max() }),
+            None => self.rows.last().map(|last| Cursor { status_since: last.status_since, id: last.id }),
+        }
+    }
+
     pub(crate) fn from_page(page: SearchPage) -> Self {
         Self { rows: page.rows, back_to: page.back_to }
     }
@@ -182,7 +213,7 @@ pub async fn search_in(
 }
 
 /// Lists the deliveries behind a row that match `filter`, the newest first. No change of status makes the pages skip or
-/// repeat a delivery. If [`Found::back_to`] is set, a cursor of that time and [`Uuid::max`] goes on from there.
+/// repeat a delivery. [`Found::next_cursor`] returns the `after` of the next page.
 ///
 /// # Errors
 /// The database failed.

@@ -197,13 +197,19 @@ impl Customer {
     /// customer. A row has no `dedup_key`, and no metadata but its [reference](crate::queue::DeliveryRow::reference).
     ///
     /// ```
-    /// use postrider::queue::{Cursor, Filter};
+    /// use postrider::queue::Filter;
     ///
-    /// # async fn page(customer: postrider::Customer) -> Result<(), postrider::CustomerError> {
-    /// let first = customer.deliveries(&Filter::default(), None, 50).await?;
-    /// if let Some(last) = first.rows.last() {
-    ///     let after = Cursor { status_since: last.status_since, id: last.id };
-    ///     let second = customer.deliveries(&Filter::default(), Some(after), 50).await?;
+    /// # async fn print_all(customer: postrider::Customer) -> Result<(), postrider::CustomerError> {
+    /// let mut after = None;
+    /// loop {
+    ///     let found = customer.deliveries(&Filter::default(), after, 50).await?;
+    ///     for row in &found.rows {
+    ///         println!("{} {}", row.id, row.status);
+    ///     }
+    ///     after = found.next_cursor();
+    ///     if after.is_none() {
+    ///         break;
+    ///     }
     /// }
     /// # Ok(()) }
     /// ```

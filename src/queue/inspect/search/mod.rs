@@ -95,19 +95,28 @@ impl DeliverySearch {
     pub async fn page(
         &self,
         connection: &mut PgConnection,
-        after: Option<Uuid>,
+        mut after: Option<Uuid>,
         limit: u32,
     ) -> Result<SearchPage, sqlx::Error> {
-        // One more shows whether the list goes on.
-        let ScanResult { mut found, stopped_at } = self.scan(connection, after, limit.saturating_add(1)).await?;
-        let has_more = found.len() > limit as usize;
-        let is_short = found.len() < limit as usize;
-        found.truncate(limit as usize);
-        let next = if has_more { found.last().copied() } else { stopped_at };
-        let mut rows = get_by_ids(connection, &found).await?;
-        rows.retain(|row| self.filter.status.is_none_or(|status| row.status == status.as_str()));
-        rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
-        Ok(SearchPage { rows, next, back_to: stopped_at.filter(|_| is_short).map(timestamp_of) })
+        loop {
+            // One more shows whether the list goes on.
+            let ScanResult { mut found, stopped_at } = self.scan(connection, after, limit.saturating_add(1)).await?;
+            let has_more = found.len() > limit as usize;
+            let is_short = found.len() < limit as usize;
+            found.truncate(limit as usize);
+            let next = if has_more { found.last().copied() } else { stopped_at };
+
+            let mut rows = get_by_ids(connection, &found).await?;
+            rows.retain(|row| self.filter.status.is_none_or(|status| row.status == status.as_str()));
+            rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
+
+            // All deliveries of a full page may have changed meanwhile. Without a row, `Found` would end the list.
+            let has_lost_all = rows.is_empty() && !found.is_empty() && !is_short;
+            if !has_lost_all || next.is_none() {
+                return Ok(SearchPage { rows, next, back_to: stopped_at.filter(|_| is_short).map(timestamp_of) });
+            }
+            after = next;
+        }
     }
 
     /// The first page, for callers that ask for no other. If the search stops early, this adds older deliveries that

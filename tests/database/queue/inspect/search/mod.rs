@@ -10,7 +10,8 @@ use postrider::internal::search::{Criteria, Criterion};
 use postrider::queue::{self, Cursor, Filter, Log, Period};
 use postrider_actors::Status;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use support::{SeededRng, TestDatabase, sized};
+use support::program::TIMEOUT;
+use support::{SeededRng, TestDatabase, eventually, sized};
 use uuid::Uuid;
 
 /// One delivery a minute for ten days. Every hundredth got its status days after it was recorded.
@@ -184,6 +185,54 @@ async fn indexes_find_deliveries_of_any_age_and_other_searches_say_where_they_st
     let selected = failed.select(connection, &[Status::Failed], 1000).await.unwrap().ids;
     let expected = matching(&database, "metadata ->> 'reference' = 'other' and status = 'failed'").await;
     assert_eq!(BTreeSet::from_iter(selected.iter().map(|id| id.as_uuid())), expected);
+}
+
+#[tokio::test]
+async fn the_next_cursor_leads_through_full_pages_and_searches_that_stop_early() {
+    let (database, mut connection) = filled().await;
+    let mark_oldest = "update postrider.deliveries set subject = 'oldest'
+                        where id = (select id from postrider.deliveries order by id limit 1)";
+    database.execute(mark_oldest).await;
+
+    // The first page is full, short or empty.
+    for (subject, limit, stops_early) in [("seldom", 2, false), ("seldom", 50, true), ("oldest", 50, true)] {
+        let filter = Filter { subject: Some(subject.into()), ..Filter::default() };
+        let mut pages = vec![queue::page(&mut connection, &filter, None, limit).await.unwrap()];
+        while let Some(after) = pages.last().unwrap().next_cursor() {
+            pages.push(queue::page(&mut connection, &filter, Some(after), limit).await.unwrap());
+            assert!(pages.len() < 20, "the list does not end");
+        }
+        assert_eq!(pages[0].back_to.is_some(), stops_early);
+        let listed: Vec<Uuid> = pages.iter().flat_map(|page| &page.rows).rev().map(|row| row.id).collect();
+        assert_eq!(listed, Vec::from_iter(matching(&database, &format!("subject = '{subject}'")).await));
+    }
+}
+
+#[tokio::test]
+async fn a_page_whose_deliveries_all_change_while_it_is_read_does_not_end_the_list() {
+    let database = support::granted_database().await;
+    let record =
+        "select postrider.enqueue('webhook', 'x', 'https://a.example/', payload => '{}') from generate_series(1, 2)";
+    database.execute(record).await;
+    let ids = Vec::from_iter(matching(&database, "true").await);
+
+    // The search finds the ids without the lanes, and needs them for the rows.
+    let mut sender = database.connect().await;
+    support::sql::execute(&mut sender, "begin; lock table postrider.delivery_lanes").await;
+    let fail_meanwhile = async {
+        let is_waiting = "select exists (select from pg_locks l join pg_database d on d.oid = l.database
+                                          where d.datname = current_database() and not l.granted)";
+        eventually(TIMEOUT, "the search waits", async || database.scalar(is_waiting).await).await;
+        let fail = format!(
+            "update postrider.deliveries set status = 'failed', last_error = '500' where id = '{}'; commit",
+            ids[1]
+        );
+        support::sql::execute(&mut sender, &fail).await;
+    };
+    let mut connection = database.connect().await;
+    let pending = Filter { status: Some(Status::Pending), ..Filter::default() };
+    let (found, ()) = tokio::join!(queue::page(&mut connection, &pending, None, 1), fail_meanwhile);
+    assert_eq!(Vec::from_iter(found.unwrap().rows.iter().map(|row| row.id)), [ids[0]]);
 }
 
 #[tokio::test]
