@@ -8,6 +8,7 @@ use crate::model::diagnosis::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CH
 use crate::model::names;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::QueueSnapshot;
+use crate::queue::inspect::problems::ChannelVerdict;
 use crate::queue::messages::{ago, format_duration};
 
 /// Says whether resets and logouts are being delivered.
@@ -23,66 +24,26 @@ pub struct Headline {
 
 impl Headline {
     pub(crate) fn from_snapshot(
-        QueueSnapshot { context: scene, verdicts, .. }: &QueueSnapshot,
+        QueueSnapshot { context, verdicts, .. }: &QueueSnapshot,
         access: &[AccessWarning],
     ) -> Self {
         let mut clauses = Vec::new();
-        for (channel, singular, plural) in LOGIN_CRITICAL_CHANNELS {
-            let Some(verdict) = verdicts.get(channel) else { continue };
-            let outcomes = &verdict.outcomes;
-            let share = format_delivered_ratio(&verdict.outcomes, scene.now);
-            let last = ago(outcomes.delivered.last_at.min(scene.now), scene.now);
-            let label = success_label(channel);
-            let verb = label.to_ascii_lowercase();
-            let clause = match verdict.health {
-                DeliveryHealth::Sending => format!("the last {singular} was {verb} {last}; {share}"),
-                DeliveryHealth::Quiet if outcomes.due_count() == 0 => format!("no {singular} was due in the last hour"),
-                DeliveryHealth::Quiet => format!(
-                    "no {singular} was {verb} in the last hour; {} bounced or still waiting",
-                    outcomes.due_count()
-                ),
-                DeliveryHealth::Degraded if outcomes.due_count() == 0 => {
-                    format!("some {plural} are not being delivered. The latest ones have failed")
-                }
-                DeliveryHealth::Degraded => format!("some {plural} are not being delivered. {label}: {share}"),
-                DeliveryHealth::Idle => format!("no replica sends {plural}"),
-                DeliveryHealth::Held => format!("{plural} are not being delivered, because they are held"),
-                DeliveryHealth::Down => format!("{plural} are not being delivered"),
-            };
-            clauses.push((verdict.health.severity_for_logins(), clause));
-            if outcomes.hanging > 0 {
-                let count = outcomes.hanging;
-                let mails = if count == 1 { "e-mail" } else { "e-mails" };
-                let clause = format!("the mail relay has not answered {count} {mails} yet; check its log and its load");
-                clauses.push((Severity::Warning, clause));
-            }
-            if let (DeliveryHealth::Down, Some(fault)) = (verdict.health, &outcomes.ended_link_error) {
-                clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
+        for nouns @ (channel, ..) in LOGIN_CRITICAL_CHANNELS {
+            if let Some(verdict) = verdicts.get(channel) {
+                clauses.extend(login_channel_clauses(nouns, verdict, context.now));
             }
         }
 
-        if let Some(why) = scene.why_stopped() {
+        if let Some(why) = context.why_stopped() {
             clauses.push((Severity::Critical, why));
-        } else if !scene.has_replicas() {
-            clauses.extend(scene.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why.message)));
+        } else if !context.has_replicas() {
+            clauses.extend(context.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why.message)));
         } else if clauses.is_empty() {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
         }
 
-        for (channel, verdict) in verdicts {
-            if verdict.health == DeliveryHealth::Down
-                && LOGIN_CRITICAL_CHANNELS.iter().all(|(urgent, ..)| urgent != channel)
-            {
-                clauses.push((Severity::Warning, format!("nothing is being delivered in the channel {channel}")));
-            } else if verdict.health == DeliveryHealth::Degraded
-                && verdict.has_account_problems
-                && verdict.outcomes.is_widely_affected()
-            {
-                // Simple channels carry sign-in codes. Elsewhere, one receiver's problem is ordinary.
-                let clause = format!("some messages in the channel {channel} are not being delivered");
-                clauses.push((Severity::Warning, clause));
-            }
-        }
+        let warnings = verdicts.iter().filter_map(|(channel, verdict)| channel_warning(channel, verdict));
+        clauses.extend(warnings.map(|warning| (Severity::Warning, warning)));
         // The headline also reaches logs and monitors, so it has no names.
         if !access.is_empty() {
             let clause = "users may still have access at a SCIM destination, because a delivery has failed";
@@ -94,6 +55,63 @@ impl Headline {
         // Good news would get the colour of the bad, and distract from it.
         clauses.retain(|(own, _)| *own != Severity::Notice || severity == Severity::Notice);
         Self { text: clauses.iter().map(|(_, clause)| to_sentence(clause)).collect::<Vec<_>>().join(" "), severity }
+    }
+}
+
+/// Says how a channel that logins depend on is doing, also if it is well.
+fn login_channel_clauses(
+    (channel, singular, plural): (&str, &str, &str),
+    verdict: &ChannelVerdict,
+    now: DateTime<Utc>,
+) -> Vec<(Severity, String)> {
+    let outcomes = &verdict.outcomes;
+    let share = format_delivered_ratio(outcomes, now);
+    let last = ago(outcomes.delivered.last_at.min(now), now);
+    let label = success_label(channel);
+    let verb = label.to_ascii_lowercase();
+
+    let clause = match verdict.health {
+        DeliveryHealth::Sending => format!("the last {singular} was {verb} {last}; {share}"),
+        DeliveryHealth::Quiet if outcomes.due_count() == 0 => format!("no {singular} was due in the last hour"),
+        DeliveryHealth::Quiet => {
+            format!("no {singular} was {verb} in the last hour; {} bounced or still waiting", outcomes.due_count())
+        }
+        DeliveryHealth::Degraded if outcomes.due_count() == 0 => {
+            format!("some {plural} are not being delivered. The latest ones have failed")
+        }
+        DeliveryHealth::Degraded => format!("some {plural} are not being delivered. {label}: {share}"),
+        DeliveryHealth::Idle => format!("no replica sends {plural}"),
+        DeliveryHealth::Held => format!("{plural} are not being delivered, because they are held"),
+        DeliveryHealth::Down => format!("{plural} are not being delivered"),
+    };
+    let mut clauses = vec![(verdict.health.severity_for_logins(), clause)];
+
+    if outcomes.hanging > 0 {
+        let count = outcomes.hanging;
+        let mails = if count == 1 { "e-mail" } else { "e-mails" };
+        let clause = format!("the mail relay has not answered {count} {mails} yet; check its log and its load");
+        clauses.push((Severity::Warning, clause));
+    }
+    if verdict.health == DeliveryHealth::Down
+        && let Some(fault) = &outcomes.ended_link_error
+    {
+        clauses.push((Severity::Critical, format!("a reset link has ended unsent, because {fault}")));
+    }
+    clauses
+}
+
+/// Names any other trouble of a channel that is serious enough for the headline.
+fn channel_warning(channel: &str, verdict: &ChannelVerdict) -> Option<String> {
+    let is_login_critical = LOGIN_CRITICAL_CHANNELS.iter().any(|(critical, ..)| *critical == channel);
+    match verdict.health {
+        DeliveryHealth::Down if !is_login_critical => {
+            Some(format!("nothing is being delivered in the channel {channel}"))
+        }
+        // Simple channels carry sign-in codes. Elsewhere, one receiver's problem is ordinary.
+        DeliveryHealth::Degraded if verdict.has_account_problems && verdict.outcomes.is_widely_affected() => {
+            Some(format!("some messages in the channel {channel} are not being delivered"))
+        }
+        _ => None,
     }
 }
 

@@ -110,17 +110,10 @@ async fn build_page(
         }
     };
 
-    let other = |interpretation: &Interpretation| {
-        let path = delivery_path(interpretation)
-            .unwrap_or_else(|| list_path(context, &apply_interpretation(&given, interpretation)));
-        json!({ "words": interpretation.to_string(), "path": path })
-    };
     let alternative = alternative.filter(|alternative| alternative.is_stored || results["any"] != true);
-    let others = interpretations
-        .iter()
-        .skip(chosen.iter().len())
-        .map(other)
-        .chain(alternative.map(|alternative| alternative.link));
+    let others = interpretations.iter().skip(usize::from(chosen.is_some()));
+    let others = others.map(|interpretation| interpretation_link(context, &given, interpretation));
+    let others = others.chain(alternative.map(|alternative| alternative.link));
 
     // The next search keeps these, and replaces the filters that came from the text.
     let mut kept = given.filter_fields();
@@ -128,11 +121,6 @@ async fn build_page(
     let receiver = context.filtered_receiver_name(connection, &channels).await;
     let announcement = announcements::subject_for_filter(context, connection).await.ok().flatten();
 
-    let preset = |(hours, name): (i64, &str)| {
-        // The link has the time itself, so that the range stays the same until an action is confirmed.
-        let since = (now - TimeDelta::hours(hours)).to_rfc3339_opts(SecondsFormat::Secs, true);
-        json!({ "name": name, "path": list_path(context, &fields.without(&["until"]).with("since", &since)) })
-    };
     let channel = |name: &String| json!({ "name": name, "path": list_path(context, &fields.with("channel", name)) });
     let is_text = |interpretation: &Interpretation| {
         interpretation.filters().iter().any(|(criterion, _)| *criterion == Criterion::Text)
@@ -144,7 +132,7 @@ async fn build_page(
         "labels": filter_labels(context, &fields, receiver.as_deref(), announcement.as_deref()),
         "unknown": chosen.is_some_and(is_text),
         "others": others.collect::<Value>(),
-        "lately": TIME_RANGE_PRESETS.map(preset),
+        "lately": time_range_links(context, &fields, now),
         "channels": channels.iter().map(channel).collect::<Value>(),
         "receiver": receiver,
         "narrow": !fields.filter_fields().is_empty(),
@@ -152,6 +140,21 @@ async fn build_page(
         "results": results,
         "toggled": build_query(&fields.filter_fields(), context.toggled_masking_params()),
     }))
+}
+
+/// The link that searches by another meaning of the text.
+fn interpretation_link(context: &RequestContext, given: &FormFields, interpretation: &Interpretation) -> Value {
+    let path = delivery_path(interpretation)
+        .unwrap_or_else(|| list_path(context, &apply_interpretation(given, interpretation)));
+    json!({ "words": interpretation.to_string(), "path": path })
+}
+
+fn time_range_links(context: &RequestContext, fields: &FormFields, now: DateTime<Utc>) -> [Value; 4] {
+    TIME_RANGE_PRESETS.map(|(hours, name)| {
+        // The link has the time itself, so that the range stays the same until an action is confirmed.
+        let since = (now - TimeDelta::hours(hours)).to_rfc3339_opts(SecondsFormat::Secs, true);
+        json!({ "name": name, "path": list_path(context, &fields.without(&["until"]).with("since", &since)) })
+    })
 }
 
 /// The text in the box.
@@ -306,6 +309,7 @@ async fn load_results(
     });
 
     let not_searched = criteria.partial_search_warning(connection).await?;
+
     let around = json!({
         "not_searched": not_searched.map(to_sentence),
         "tabs": counts.iter().map(tab).collect::<Value>(),

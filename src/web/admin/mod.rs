@@ -16,7 +16,8 @@
 //! #[derive(Clone)]
 //! struct Colleague { name: String, on_call: bool }
 //!
-//! # fn host(database: sqlx::postgres::PgConnectOptions, subsystem: postrider::Subsystem) -> Result<axum::Router, postrider::web::admin::BrokenTemplate> {
+//! # fn host(database: sqlx::postgres::PgConnectOptions, subsystem: postrider::Subsystem)
+//! # -> Result<axum::Router, postrider::web::admin::BrokenTemplate> {
 //! let who = |request: &Parts| {
 //!     let colleague = request.extensions.get::<Colleague>()?;
 //!     let role = if colleague.on_call { Role::Operator } else { Role::Viewer };

@@ -84,25 +84,8 @@ pub(super) async fn build_page_sections(
     let backlog = queue::backlogs(connection, &[(channel, owner)], MAX_BACKLOG_COUNT).await?.pop().unwrap_or_default();
 
     let range = TimeRange::from_name(context.query.get("range"));
-    let (activity, back_to) =
-        queue::activity_of_owner(connection, channel, owner, range.length(), range.step()).await?;
-    let mut chart = build_chart(&activity, range, now, &context.query.only(&["owner", "addresses"]));
-    if let Some(back_to) = back_to.filter(|back_to| *back_to > now - range.length()) {
-        let searched = "only the channel's latest 20,000 are searched";
-        chart["limit"] =
-            format!("Successes before {} are missing, because {searched}.", format_timestamp(back_to)).into();
-    }
-
-    let list = |status| {
-        Some(format!("/deliveries?{}", build_query(&[], &[("channel", channel), ("owner", owner), ("status", status)])))
-    };
-    let oldest = backlog.oldest_pending.map_or_else(|| "none".into(), |oldest| time_view(oldest, now)["ago"].clone());
-    let tiles = [
-        stat_tile("Pending", backlog.pending.to_string(), list("pending")),
-        stat_tile("Oldest pending", oldest, None),
-        stat_tile("Failed", backlog.failed.to_string(), list("failed")),
-        stat_tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded")),
-    ];
+    let chart = read_chart(context, connection, (channel, owner), range, now).await?;
+    let tiles = backlog_tiles((channel, owner), &backlog, range, &chart, now);
 
     let mut rows = Vec::new();
     let mut repair = Value::Null;
@@ -112,20 +95,7 @@ pub(super) async fn build_page_sections(
             _ => None,
         };
         rows = settings_rows(context, connection, receiver, endpoint.as_ref(), now).await?;
-        if let Some(kind) = kind_for_channel(channel) {
-            // An attempt to a SCIM destination reads the URL itself.
-            let at_old_url =
-                if channel == names::SCIM { 0 } else { receivers::at_old_url(connection, receiver).await? };
-            let generation = endpoint.map(|details| details.endpoint.generation);
-            let edit = edit_path(channel, owner);
-            repair = json!({
-                "noun": kind.noun,
-                "edit": edit,
-                "generation": generation,
-                "at_old_url": at_old_url,
-                "has_former_customer": at_old_url > 0 && has_former_customer_backlog(connection, receiver).await?,
-            });
-        }
+        repair = repair_view(connection, (channel, owner), receiver, endpoint.as_ref()).await?;
     }
 
     let tested = match context.query.parse_value("tested")? {
@@ -140,6 +110,65 @@ pub(super) async fn build_page_sections(
         "facts": rows,
         "repair": repair,
         "tested": tested,
+    }))
+}
+
+async fn read_chart(
+    context: &RequestContext,
+    connection: &mut PgConnection,
+    (channel, owner): (&str, &str),
+    range: TimeRange,
+    now: DateTime<Utc>,
+) -> Result<Value, PageError> {
+    let (activity, back_to) =
+        queue::activity_of_owner(connection, channel, owner, range.length(), range.step()).await?;
+    let mut chart = build_chart(&activity, range, now, &context.query.only(&["owner", "addresses"]));
+    if let Some(back_to) = back_to.filter(|back_to| *back_to > now - range.length()) {
+        let searched = "only the channel's latest 20,000 are searched";
+        chart["limit"] =
+            format!("Successes before {} are missing, because {searched}.", format_timestamp(back_to)).into();
+    }
+    Ok(chart)
+}
+
+fn backlog_tiles(
+    (channel, owner): (&str, &str),
+    backlog: &Backlog,
+    range: TimeRange,
+    chart: &Value,
+    now: DateTime<Utc>,
+) -> [Value; 4] {
+    let list = |status| {
+        Some(format!("/deliveries?{}", build_query(&[], &[("channel", channel), ("owner", owner), ("status", status)])))
+    };
+    let oldest = backlog.oldest_pending.map_or_else(|| "none".into(), |oldest| time_view(oldest, now)["ago"].clone());
+    [
+        stat_tile("Pending", backlog.pending.to_string(), list("pending")),
+        stat_tile("Oldest pending", oldest, None),
+        stat_tile("Failed", backlog.failed.to_string(), list("failed")),
+        stat_tile(&format!("Succeeded, last {}", range.name()), chart["succeeded"].clone(), list("succeeded")),
+    ]
+}
+
+/// The values for the buttons that edit the receiver and redirect its deliveries. Null if it has no form.
+async fn repair_view(
+    connection: &mut PgConnection,
+    (channel, owner): (&str, &str),
+    receiver: &Receiver,
+    endpoint: Option<&EndpointDetails>,
+) -> Result<Value, PageError> {
+    let Some(kind) = kind_for_channel(channel) else { return Ok(Value::Null) };
+
+    // An attempt to a SCIM destination reads the URL itself.
+    let at_old_url = if channel == names::SCIM { 0 } else { receivers::at_old_url(connection, receiver).await? };
+    let has_former_customer = at_old_url > 0 && has_former_customer_backlog(connection, receiver).await?;
+
+    Ok(json!({
+        "noun": kind.noun,
+        "edit": edit_path(channel, owner),
+        "generation": endpoint.map(|details| details.endpoint.generation),
+        "at_old_url": at_old_url,
+        "has_former_customer": has_former_customer,
     }))
 }
 

@@ -19,8 +19,8 @@ use sqlx::PgConnection;
 use self::context::DiagnosisContext;
 use self::problem::{Problem, ProblemState};
 use crate::model::diagnosis::{
-    ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Party, assess_channel_health,
-    first_replaced_faults, retain_unrefuted,
+    ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Finding, Party,
+    assess_channel_health, first_replaced_faults, retain_unrefuted,
 };
 use crate::queue::replicas::report::ChannelActorHealth;
 
@@ -79,83 +79,25 @@ impl QueueSnapshot {
     ) -> Result<Self, sqlx::Error> {
         let mut context = DiagnosisContext::read(connection).await?;
         let mut parts = held::read_hold_problems(connection).await?;
-        for disagreement in context.replicas.settings_mismatches() {
-            parts.push(Problem::new(
-                disagreement.channel,
-                None,
-                &DeliverySituation::SettingMismatch(disagreement.message),
-                0,
-                disagreement.replica.started_at,
-            ));
-        }
-
-        for part in &parts {
-            if !context.channels.contains(&part.channel) {
-                context.channels.push(part.channel.clone());
-            }
-        }
-        context.channels.retain(|name| channel.is_none_or(|channel| name == channel));
-        parts.retain(|part| {
-            context.channels.contains(&part.channel)
-                && owner.zip(part.owner.as_ref()).is_none_or(|(owner, its)| owner == its)
-        });
+        parts.extend(setting_mismatches(&context));
+        narrow_to_scope(&mut context, &mut parts, channel, owner);
 
         context.read_successes(connection).await?;
-        let mut groups = match owner {
-            Some(owner) => facts::read_for_owner(connection, &context, owner).await?,
-            None => facts::read_problem_candidates(connection, &context).await?,
-        };
-        let hangs = |group: &DeliveryGroup| {
-            context
-                .successes
-                .get(&group.channel)
-                .is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
-        };
-
-        let mut replaced = match owner {
-            Some(_) => Vec::new(),
-            None => facts::read_replaced(connection, &context, &groups).await?,
-        };
-        replaced.retain(|group| group.has_fault || hangs(group));
-        retain_unrefuted(&mut replaced, &groups);
-        let mut replaced = context.diagnose_groups(connection, replaced).await?;
-
-        // The sender of a test message sees its result.
-        groups.retain(|group| {
-            if group.has_fault || group.status != DeliveryState::Pending {
-                !group.is_test
-            } else {
-                group.is_late || hangs(group)
-            }
-        });
-        let mut findings = context.diagnose_groups(connection, groups).await?;
+        let Findings { mut current, mut replaced } = Findings::read(connection, &context, owner).await?;
 
         let mut verdicts = BTreeMap::new();
-        for (name, delivered) in &context.successes {
-            let mut own: Vec<_> = findings.extract_if(.., |finding| finding.group.channel == *name).collect();
-            let own_replaced: Vec<_> = replaced.extract_if(.., |finding| finding.group.channel == *name).collect();
+        for name in context.successes.keys() {
+            let is_of_channel = |finding: &mut Finding| finding.group.channel == *name;
+            let mut own = Findings {
+                current: current.extract_if(.., is_of_channel).collect(),
+                replaced: replaced.extract_if(.., is_of_channel).collect(),
+            };
             if owner.is_none() {
-                let actors = ChannelActorHealth::from_reports(&context.reports, name);
-                let mut outcomes = ChannelOutcomes {
-                    is_held: parts
-                        .iter()
-                        .any(|part| part.channel == *name && part.state == ProblemState::Held && part.owner.is_none()),
-                    has_sender: actors != ChannelActorHealth::Absent,
-                    is_stopped: actors == ChannelActorHealth::Stopped,
-                    delivered: delivered.clone(),
-                    ..ChannelOutcomes::default()
-                };
-                let health = assess_channel_health(&mut outcomes, &mut own, &own_replaced, context.now);
-                let has_account_problems = own.iter().any(|finding| finding.group.account.is_some());
-                verdicts.insert(name.clone(), ChannelVerdict { health, outcomes, has_account_problems });
+                verdicts.insert(name.clone(), own.judge_channel(&context, name, &parts));
             }
-            let first_faults = first_replaced_faults(&own_replaced);
-            for finding in own {
-                let key = (finding.group.owner.as_str(), finding.group.fault.error.as_str());
-                let replaced_since = first_faults.get(&key).copied();
-                parts.extend(Problem::from_finding(finding).map(|problem| Problem { replaced_since, ..problem }));
-            }
+            parts.extend(own.into_problems());
         }
+
         Ok(Self { context, verdicts, unmerged_problems: parts })
     }
 
@@ -186,4 +128,107 @@ impl QueueSnapshot {
         problems.sort_by_key(|problem| Reverse((problem.blocked + problem.deliveries, problem.since)));
         problems
     }
+}
+
+/// The diagnosed groups of deliveries that have problems.
+struct Findings {
+    current: Vec<Finding>,
+    /// Deliveries that were in trouble until newer ones replaced them.
+    replaced: Vec<Finding>,
+}
+
+impl Findings {
+    async fn read(
+        connection: &mut PgConnection,
+        context: &DiagnosisContext,
+        owner: Option<&str>,
+    ) -> Result<Self, sqlx::Error> {
+        let mut groups = match owner {
+            Some(owner) => facts::read_for_owner(connection, context, owner).await?,
+            None => facts::read_problem_candidates(connection, context).await?,
+        };
+        let hangs = |group: &DeliveryGroup| {
+            let delivered = context.successes.get(&group.channel);
+            delivered.is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
+        };
+
+        let mut replaced = match owner {
+            Some(_) => Vec::new(),
+            None => facts::read_replaced(connection, context, &groups).await?,
+        };
+        replaced.retain(|group| group.has_fault || hangs(group));
+        retain_unrefuted(&mut replaced, &groups);
+        let replaced = context.diagnose_groups(connection, replaced).await?;
+
+        // The sender of a test message sees its result.
+        groups.retain(|group| {
+            if group.has_fault || group.status != DeliveryState::Pending {
+                !group.is_test
+            } else {
+                group.is_late || hangs(group)
+            }
+        });
+        let current = context.diagnose_groups(connection, groups).await?;
+        Ok(Self { current, replaced })
+    }
+
+    /// Judges the channel that these findings belong to. `known` has the holds.
+    fn judge_channel(&mut self, context: &DiagnosisContext, channel: &str, known: &[Problem]) -> ChannelVerdict {
+        let actors = ChannelActorHealth::from_reports(&context.reports, channel);
+        let holds_channel =
+            |part: &Problem| part.channel == channel && part.state == ProblemState::Held && part.owner.is_none();
+        let mut outcomes = ChannelOutcomes {
+            is_held: known.iter().any(holds_channel),
+            has_sender: actors != ChannelActorHealth::Absent,
+            is_stopped: actors == ChannelActorHealth::Stopped,
+            delivered: context.successes.get(channel).cloned().unwrap_or_default(),
+            ..ChannelOutcomes::default()
+        };
+
+        let health = assess_channel_health(&mut outcomes, &mut self.current, &self.replaced, context.now);
+        let has_account_problems = self.current.iter().any(|finding| finding.group.account.is_some());
+        ChannelVerdict { health, outcomes, has_account_problems }
+    }
+
+    fn into_problems(self) -> Vec<Problem> {
+        let first_faults = first_replaced_faults(&self.replaced);
+        let mut problems = Vec::new();
+        for finding in self.current {
+            let key = (finding.group.owner.as_str(), finding.group.fault.error.as_str());
+            let replaced_since = first_faults.get(&key).copied();
+            problems.extend(Problem::from_finding(finding).map(|problem| Problem { replaced_since, ..problem }));
+        }
+        problems
+    }
+}
+
+/// A problem for each setting that differs between replicas.
+fn setting_mismatches(context: &DiagnosisContext) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for mismatch in context.replicas.settings_mismatches() {
+        let situation = DeliverySituation::SettingMismatch(mismatch.message);
+        problems.push(Problem::new(mismatch.channel, None, &situation, 0, mismatch.replica.started_at));
+    }
+    problems
+}
+
+/// Keeps only the channels and the problems that were asked for. A channel without deliveries counts if it has
+/// a problem.
+fn narrow_to_scope(
+    context: &mut DiagnosisContext,
+    parts: &mut Vec<Problem>,
+    channel: Option<&str>,
+    owner: Option<&str>,
+) {
+    for part in parts.iter() {
+        if !context.channels.contains(&part.channel) {
+            context.channels.push(part.channel.clone());
+        }
+    }
+
+    context.channels.retain(|name| channel.is_none_or(|channel| name == channel));
+    parts.retain(|part| {
+        context.channels.contains(&part.channel)
+            && owner.zip(part.owner.as_ref()).is_none_or(|(owner, its)| owner == its)
+    });
 }

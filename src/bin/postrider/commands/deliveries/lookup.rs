@@ -104,7 +104,8 @@ pub(super) async fn resolve_single_owner(
     channel: Option<&ChannelName>,
     owner: Option<&str>,
 ) -> Result<Option<String>, Failure> {
-    let (Some(channel), Some(name)) = (channel, owner) else { return Ok(owner.map(str::to_owned)) };
+    let Some(name) = owner else { return Ok(None) };
+    let Some(channel) = channel else { return Ok(Some(name.to_owned())) };
 
     let mut owners =
         owners_meant(connection, channel, name).await.map_err(super::query_failure("looking for the owner"))?;
