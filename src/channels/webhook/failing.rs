@@ -147,7 +147,7 @@ async fn mark_failing(connection: &mut PgConnection, ids: Vec<uuid::Uuid>) -> Re
 
 /// The requests whose outcomes this transaction has written. The others belong to another recording, or have lost their
 /// lease, for example because an operator has moved the delivery to a new URL.
-async fn retain_written_in_transaction(
+async fn retain_if_outcome_was_written(
     transaction: &mut PgConnection,
     mut requests: Vec<HoldRequest>,
 ) -> Result<Vec<HoldRequest>, sqlx::Error> {
@@ -193,9 +193,10 @@ async fn endpoints_to_hold(
     .await
 }
 
-/// Holds endpoints, and tells the host's own endpoints. They get each URL without its query, which can be a secret.
+/// Marks the endpoints as failing, holds those that qualify, and sends the host an `endpoint.held` webhook for each.
+/// That webhook leaves out the URL's query, which can be a secret.
 async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>) -> Result<(), sqlx::Error> {
-    let requests = retain_written_in_transaction(connection, requests).await?;
+    let requests = retain_if_outcome_was_written(connection, requests).await?;
     let failing = requests.iter().map(|request| request.endpoint.0).collect();
     mark_failing(connection, failing).await?;
 

@@ -196,51 +196,59 @@ async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Res
         .await
 }
 
-/// Puts a finding into the released form.
+/// Lists why the delivery is in its current state, with the most important reason first.
 fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) -> Vec<Why> {
-    let Finding { group: facts, situation, restrictions: restraint, .. } = finding;
-    let since = facts.counts.since;
-    let due_at = facts.counts.due_at;
-    let behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
+    let Finding { group, situation, restrictions, .. } = finding;
+    let since = group.counts.since;
+    let due_at = group.counts.due_at;
+    let waits_behind = |other: Uuid, count| vec![Why::Behind(DeliveryId::from_uuid(other), count)];
 
-    match (situation, details.head) {
-        (DeliverySituation::Delivered, _) => return vec![Why::Succeeded(since)],
-        (DeliverySituation::NotNeeded(fault), _) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
-        (DeliverySituation::TestFailed(_) | DeliverySituation::CancelledAfter(_), _) => {
+    match situation {
+        DeliverySituation::Delivered => return vec![Why::Succeeded(since)],
+        DeliverySituation::NotNeeded(fault) => return vec![Why::Cancelled(since, Some(fault.error.clone()))],
+        DeliverySituation::TestFailed(_) | DeliverySituation::CancelledAfter(_) => {
             return vec![Why::Cancelled(since, None)];
         }
-        (DeliverySituation::Cancelled(fault), _) => {
-            let since = if facts.status == DeliveryState::CancelPostponed { details.now } else { since };
+        DeliverySituation::Cancelled(fault) => {
+            let since = if group.status == DeliveryState::CancelPostponed { details.now } else { since };
             return vec![Why::Cancelled(since, fault.as_ref().and_then(format_error))];
         }
-        (DeliverySituation::Failed(fault), _) => {
+        DeliverySituation::Failed(fault) => {
             let holds_back = (details.behind > 0).then_some(Why::HoldsBack(details.behind));
             return [Why::Failed(since, format_error(fault))].into_iter().chain(holds_back).collect();
         }
         // The lease stays after a failed effect, and is the wait for the next attempt.
-        (DeliverySituation::Retrying(fault), _) if !facts.is_due && fault.is_failed_effect() => {
+        DeliverySituation::Retrying(fault) if !group.is_due && fault.is_failed_effect() => {
             return vec![Why::Backoff(due_at, details.attempt, fault.error.clone())];
         }
-        _ if facts.is_claimed && !facts.is_due => return vec![Why::UnderWay(due_at)],
-        (_, Some(head)) if !facts.is_head && details.before > 0 => return behind(head, details.before),
+        _ if group.is_claimed && !group.is_due => return vec![Why::UnderWay(due_at)],
         _ => {}
+    }
+    if let Some(head) = details.head
+        && !group.is_head
+        && details.before > 0
+    {
+        return waits_behind(head, details.before);
     }
 
     let mut reasons = Vec::from_iter(restraint_reason(finding, details.now));
-    reasons.extend(facts.is_claimed.then_some(Why::LeaseEnded(due_at)));
-    if !facts.is_due {
-        let backoff = format_error(&facts.fault).map(|error| Why::Backoff(due_at, details.attempt.max(1), error));
-        reasons.push(details.key_rests_until.map(Why::KeyRests).or(backoff).unwrap_or(Why::Delayed(due_at)));
+    reasons.extend(group.is_claimed.then_some(Why::LeaseEnded(due_at)));
+    if !group.is_due {
+        reasons.push(match (details.key_rests_until, format_error(&group.fault)) {
+            (Some(until), _) => Why::KeyRests(until),
+            (None, Some(error)) => Why::Backoff(due_at, details.attempt.max(1), error),
+            (None, None) => Why::Delayed(due_at),
+        });
     } else if reasons.is_empty() {
         if let Some(earlier) = details.earlier_mail.filter(|_| !has_expired) {
-            return behind(earlier, 1);
+            return waits_behind(earlier, 1);
         }
-        let takes_turns = details.owners_attempts > 0 || details.is_in_lane || restraint.turn_at > Some(details.now);
+        let takes_turns = details.owners_attempts > 0 || details.is_in_lane || restrictions.turn_at > Some(details.now);
         reasons.push(if takes_turns { Why::OwnersTurn(details.owners_attempts) } else { Why::Due(due_at) });
     }
 
     if let DeliverySituation::Late(DelayCause::Unserved(_) | DelayCause::ActorsDown) = situation {
-        reasons.push(Why::NobodyServes(facts.channel.clone()));
+        reasons.push(Why::NobodyServes(group.channel.clone()));
     }
     reasons
 }

@@ -296,9 +296,11 @@ fn flag_postponed_keys(queue: &PgQueue, channel: &ChannelPolicy, released: Unblo
     }
 }
 
-/// Writes the outcomes under their claim tokens, applies their effect and commits. If the server refuses something from
-/// the effect on, the effect has failed, unless another session's lock is the reason. The outcomes then stay
-/// unrecorded. Also returns how many deliveries became claimable.
+/// Writes the outcomes under their claim tokens, applies their effect and commits. Returns the result for each outcome,
+/// and how many deliveries became claimable.
+///
+/// A lock timeout gives `Unrecorded`. Any other refusal of the effect, the unblocking or the commit gives
+/// `EffectFailed`.
 pub(in crate::queue) async fn store_with_effect(
     queue: &PgQueue,
     connection: &mut PgConnection,
@@ -306,16 +308,17 @@ pub(in crate::queue) async fn store_with_effect(
     outcomes: &[&Ended<Effect>],
     effect: &Effect,
 ) -> Result<(Vec<Settled>, usize), sqlx::Error> {
-    let all_are = |settled| Ok((vec![settled; outcomes.len()], 0));
+    let none_stored = |reason| (vec![reason; outcomes.len()], 0);
     let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { EXTEND_IDLE_TIMEOUT_SQL };
     let begin = format!("begin; set local lock_timeout = '100ms'; {limits}");
     let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
 
-    // The key goes on only after the effect, because hosts that record to it wait for its row.
-    let written = match write_outcomes(&mut transaction, channel, outcomes, queue, None).await {
+    // Ordering keys are unblocked only after the effect, because that locks their rows, for which hosts wait.
+    let no_handover = None;
+    let written = match write_outcomes(&mut transaction, channel, outcomes, queue, no_handover).await {
         Err(error) if is_lock_timeout(&error) => {
             transaction.rollback().await?;
-            return all_are(Settled::Unrecorded);
+            return Ok(none_stored(Settled::Unrecorded));
         }
         written => written?,
     };
@@ -330,7 +333,7 @@ pub(in crate::queue) async fn store_with_effect(
             flag_postponed_keys(queue, channel, released);
             Ok((settled, released.claimable))
         }
-        Err(failed) if failed.database_error().is_some_and(is_lock_timeout) => all_are(Settled::Unrecorded),
+        Err(failed) if failed.database_error().is_some_and(is_lock_timeout) => Ok(none_stored(Settled::Unrecorded)),
         Err(failed) => {
             let delivery = outcomes[0].delivery;
             let channel = &channel.name;
@@ -342,7 +345,7 @@ pub(in crate::queue) async fn store_with_effect(
             );
             tracing::debug!(error = ?failed, %delivery, "effect failed");
             failed_effect::store_failure(connection, &queue.replica, outcomes).await;
-            all_are(Settled::EffectFailed)
+            Ok(none_stored(Settled::EffectFailed))
         }
     }
 }

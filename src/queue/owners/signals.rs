@@ -191,6 +191,8 @@ async fn reset_failures(
     Ok(())
 }
 
+/// Adds `failures[i]` to the count of `owners[i]`. An owner that reaches `hold_after` ($4) is held automatically, and
+/// is probed after `FIRST_PROBE_DELAY` ($5) at the earliest. The column `stands` makes its lane start again slowly.
 async fn add_failures_and_hold(
     connection: &mut PgConnection,
     channel: &ChannelName,

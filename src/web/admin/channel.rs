@@ -37,14 +37,15 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
 
     let status = read_status(&mut connection, Some(name), owner).await?;
     let now = status.now;
-    let incidents = incidents_view(context, &status, false);
+    let shows_replicas = false;
+    let incidents = incidents_view(context, &status, shows_replicas);
 
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = read_latest(&mut connection, &filter).await?;
     let latest = build_delivery_rows(context, &mut connection, &latest, now).await;
 
     let held = queue::is_held(&mut connection, &channel, owner).await?;
-    let parts = match owner {
+    let sections = match owner {
         Some(owner) => receiver::build_page_sections(context, &mut connection, (name, owner), now).await?,
         None => {
             let range = TimeRange::from_name(context.query.get("range"));
@@ -59,31 +60,39 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         }
     };
 
-    // The recipient of a mail may be known only from its deliveries.
-    let known = parts["name"].as_str().or(latest[0]["receiver"].as_str());
     let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
     let in_progress = if is_of_announcements {
         announcements::in_progress_cards(context, &mut connection, now).await?
     } else {
         json!([])
     };
+
+    // The recipient of a mail may be known only from its deliveries.
+    let latest_receiver = latest.get(0).and_then(|row| row["receiver"].as_str());
+    let display_name = match sections["name"].as_str().or(latest_receiver) {
+        Some(known_name) => known_name.to_owned(),
+        None => context.mask(owner.unwrap_or(name)),
+    };
+    let all_deliveries_query = build_query(&context.query.only(&["owner", "addresses"]), &[("channel", name)]);
+    let test_target = testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" });
+    let toggle_masking_query = build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params());
     Ok(json!({
         "announcements": in_progress,
         "channel": name,
         "owner": owner,
-        "name": known.map_or_else(|| context.mask(owner.unwrap_or(name)), str::to_owned),
-        "state": parts["state"],
-        "tiles": parts["tiles"],
-        "chart": parts["chart"],
-        "facts": parts["facts"],
-        "repair": parts["repair"],
-        "tested": parts["tested"],
+        "name": display_name,
+        "state": sections["state"],
+        "tiles": sections["tiles"],
+        "chart": sections["chart"],
+        "facts": sections["facts"],
+        "repair": sections["repair"],
+        "tested": sections["tested"],
         "wrong": incidents,
         "held": held,
         "rows": latest,
-        "all": build_query(&context.query.only(&["owner", "addresses"]), &[("channel", name)]),
-        "tests": testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" }),
-        "toggled": build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params()),
+        "all": all_deliveries_query,
+        "tests": test_target,
+        "toggled": toggle_masking_query,
         "done": context.query.get("done").and_then(flash_message),
     }))
 }

@@ -37,9 +37,9 @@ pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
 
 async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Result<Response, ApiError> {
     let _in_flight = api.limits.try_acquire()?;
-    let text = bearer_token(request.headers()).unwrap_or_default().to_owned();
+    let bearer = bearer_token(request.headers()).unwrap_or_default().to_owned();
     // Nothing is cached, so a revocation applies to the next request on every replica.
-    let token = match tokens::find(&api.config.connections.pool, &text).await? {
+    let token = match tokens::find(&api.config.connections.pool, &bearer).await? {
         TokenLookup::Valid(token) => token,
         lookup => {
             api.limits.check_rate(None)?;
@@ -65,7 +65,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     let declared = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
     let _body_permit = api.limits.acquire_body_permit(declared.unwrap_or(max_bytes).min(max_bytes)).await?;
     let body = read_body(body, max_bytes).await?;
-    let idempotency = IdempotencyKey::from_request(&text, &head, &body)?;
+    let idempotency = IdempotencyKey::from_request(&bearer, &head, &body)?;
     head.extensions.insert(ApiContext::new(api, token, idempotency, body.len()));
 
     let mut retries = LockRetries::default();

@@ -109,59 +109,59 @@ impl ReceiverFlags for StreamFlags {
     }
 }
 
-pub(crate) async fn run(global: &GlobalArguments, command: &StreamsCommand) -> Result<String, Failure> {
-    let (id, status, text) = match command {
-        StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
-        StreamsCommand::Pause(change) => {
-            (&change.id, Some((StreamStatus::Paused, change.by.operator_or_uid()?)), &change.reason)
-        }
-        StreamsCommand::Resume(change) => {
-            (&change.id, Some((StreamStatus::Enabled, change.by.operator_or_uid()?)), &change.reason)
-        }
-        StreamsCommand::Disable(change) => {
-            (&change.id, Some((StreamStatus::Disabled, change.by.operator_or_uid()?)), &change.reason)
-        }
-        StreamsCommand::Verify { id, state } => (id, None, state),
-    };
-    with_connection(global, TIMEOUT_HINT, async |connection| {
-        change_status_or_verify(connection, id, status, text.as_deref()).await
-    })
-    .await
+enum StreamAction<'a> {
+    SetStatus { status: StreamStatus, by: Operator, reason: Option<&'a str> },
+    Verify { state: Option<&'a str> },
 }
 
-/// Records a new status with its reason, or else a verification event with its state.
-async fn change_status_or_verify(
-    connection: &mut PgConnection,
-    id: &str,
-    status: Option<(StreamStatus, Operator)>,
-    text: Option<&str>,
-) -> Result<String, Failure> {
+impl StatusChangeArguments {
+    fn to_action(&self, status: StreamStatus) -> Result<StreamAction<'_>, Failure> {
+        Ok(StreamAction::SetStatus { status, by: self.by.operator_or_uid()?, reason: self.reason.as_deref() })
+    }
+}
+
+pub(crate) async fn run(global: &GlobalArguments, command: &StreamsCommand) -> Result<String, Failure> {
+    let (id, action) = match command {
+        StreamsCommand::Shared(verb) => return receivers::run(global, verb).await,
+        StreamsCommand::Pause(change) => (&change.id, change.to_action(StreamStatus::Paused)?),
+        StreamsCommand::Resume(change) => (&change.id, change.to_action(StreamStatus::Enabled)?),
+        StreamsCommand::Disable(change) => (&change.id, change.to_action(StreamStatus::Disabled)?),
+        StreamsCommand::Verify { id, state } => (id, StreamAction::Verify { state: state.as_deref() }),
+    };
+    with_connection(global, TIMEOUT_HINT, async |connection| apply_action(connection, id, action).await).await
+}
+
+async fn apply_action(connection: &mut PgConnection, id: &str, action: StreamAction<'_>) -> Result<String, Failure> {
     let receiver = receivers::find_receiver::<StreamFlags>(connection, id).await?;
     let stream = receiver.id.parse().map(StreamId).map_err(|_| not_found_failure::<StreamFlags>(id))?;
     let name = receivers::format_shell_argument::<StreamFlags>(connection, &receiver).await;
 
-    let recorder = Streams::recorder()?;
-    let mut transaction = connection.begin().await.map_err(query_failure("beginning"))?;
-    let message = match status {
-        Some((status, by)) => {
-            match identity::set_stream_status(&mut transaction, &recorder, stream, status, text).await {
-                Ok(changed) if changed.value => {
-                    let noted = store_stream_status_change(&mut transaction, stream.0, status, &by).await;
-                    noted.map(|()| format!("stream {name} is now {status}")).map_err(ActError::Database)
-                }
-                unchanged => unchanged.map(|_| format!("stream {name} was already {status}")),
-            }
-        }
-        None => identity::request_stream_verification(&mut transaction, &recorder, stream, text)
-            .await
-            .map(|_| "recorded a verification event; it is sent after the events that already wait".to_owned()),
-    };
-
-    let message = message.map_err(|error| match error {
+    let to_failure = |error: ActError| match error {
         ActError::NoSuch(_) => not_found_failure::<StreamFlags>(id),
         ActError::Database(error) => query_failure("changing the stream")(error),
         error => Failure::of(Exit::Failed, &error),
-    })?;
+    };
+
+    let recorder = Streams::recorder()?;
+    let mut transaction = connection.begin().await.map_err(query_failure("beginning"))?;
+    let message = match action {
+        StreamAction::SetStatus { status, by, reason } => {
+            let result = identity::set_stream_status(&mut transaction, &recorder, stream, status, reason).await;
+            let has_changed = result.map_err(to_failure)?.value;
+            if has_changed {
+                let stored = store_stream_status_change(&mut transaction, stream.0, status, &by).await;
+                stored.map_err(query_failure("changing the stream"))?;
+                format!("stream {name} is now {status}")
+            } else {
+                format!("stream {name} was already {status}")
+            }
+        }
+        StreamAction::Verify { state } => {
+            let result = identity::request_stream_verification(&mut transaction, &recorder, stream, state).await;
+            let _ = result.map_err(to_failure)?;
+            "recorded a verification event; it is sent after the events that already wait".to_owned()
+        }
+    };
 
     transaction.commit().await.map_err(query_failure("committing"))?;
     print_stderr(message);

@@ -42,7 +42,7 @@ impl<'a> LoanRole<'a> {
     }
 
     /// Waits for a loan, and holds it. This never returns; the caller drops it when the attempt ends.
-    pub(super) async fn borrow_connection<T>(&self, context: &dyn AttemptContext) -> T {
+    pub(super) async fn release_slot_when_granted<T>(&self, context: &dyn AttemptContext) -> T {
         let Self::Borrower { budget, urgent, .. } = self else { return pending().await };
         let _loan = budget.wait_for_loan(|| urgent.load(Ordering::Relaxed)).await;
         context.release_slot();

@@ -162,12 +162,13 @@ impl Smtp {
         }
 
         let deadline = AttemptDeadline::start(context, self.total_timeout);
+        // Bulk mail may borrow a connection of urgent mail, which frees its slot for the next mail.
         let loan_role = LoanRole::begin(self, message.bytes().len(), context);
         let result = tokio::select! {
             biased;
             result = self.try_each_relay(&message, &deadline) => result,
             never = deadline.keep_extending() => never,
-            never = loan_role.borrow_connection(context) => never,
+            never = loan_role.release_slot_when_granted(context) => never,
         };
         if matches!(result, RelayOutcome::Accepted) {
             loan_role.observe_acceptance();
