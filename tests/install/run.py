@@ -184,7 +184,7 @@ def sends_a_reset(way: str, program: list[Path]) -> None:
                 assert process.stdout
                 timer = threading.Timer(30, process.kill)
                 timer.start()
-                assert any(b"The mail's status is succeeded." in line for line in process.stdout), "no result is printed"
+                assert any(b"The relay has accepted the mail." in line for line in process.stdout), "no result is printed"
                 timer.cancel()
                 interrupt(process)
                 assert process.wait(30) == 0

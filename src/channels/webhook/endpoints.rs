@@ -250,7 +250,9 @@ mod tests {
             (4, 0, "event types is empty", "customer"),
             (4, 101, "has 101 event types", "customer"),
         ] {
-            let error = validate_settings(Some(&"a".repeat(bytes)), Some(&types(count))).unwrap_err();
+            let Err(error) = validate_settings(Some(&"a".repeat(bytes)), Some(&types(count))) else {
+                unreachable!("{bytes} bytes and {count} types are accepted")
+            };
             let text = error.to_string();
             assert!(text.contains(named) && !text.contains(unnamed), "{text}");
             assert!(matches!(error.into_released(), EndpointRefused::Unfit), "{text}");

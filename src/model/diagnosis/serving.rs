@@ -11,10 +11,10 @@ pub(crate) const CANNOT_SEND_MESSAGE: &str = "cannot send";
 /// The settings for which a replica can leave a channel to others. Replicas compare the flags, so those are stored.
 const VARIABLES: [(&str, &str); 7] = [
     ("--issuer", "POSTRIDER_ISSUER"),
-    ("--link-key", "POSTRIDER_LINK_KEYS"),
-    ("--seal-key", "POSTRIDER_SEAL_KEYS"),
+    ("--link-key", "POSTRIDER_LINK_KEY(S)"),
+    ("--seal-key", "POSTRIDER_SEAL_KEY(S)"),
     (SEND_OFF_FLAG, "POSTRIDER_SEND=off"),
-    ("--signing-key", "POSTRIDER_SIGNING_KEYS"),
+    ("--signing-key", "POSTRIDER_SIGNING_KEY(S)"),
     ("--smtp-url", "POSTRIDER_SMTP_URLS"),
     ("--webhook-key", "POSTRIDER_WEBHOOK_KEY"),
 ];

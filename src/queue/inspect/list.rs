@@ -177,6 +177,8 @@ impl Found {
     /// }
     /// # Ok(()) }
     /// ```
+    ///
+    /// The cursor does not keep an upper bound on the time that an earlier cursor with the nil id has set.
     pub fn next_cursor(&self) -> Option<Cursor> {
         // A short page does not end the list: it lacks the deliveries that changed their status while it was read.
         match self.back_to {

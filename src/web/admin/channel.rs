@@ -37,8 +37,8 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
 
     let status = read_status(&mut connection, Some(name), owner).await?;
     let now = status.now;
-    let shows_replicas = false;
-    let incidents = incidents_view(context, &status, shows_replicas);
+    let has_replicas = false;
+    let incidents = incidents_view(context, &status, has_replicas);
 
     let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
     let latest = read_latest(&mut connection, &filter).await?;

@@ -165,7 +165,7 @@ impl PageError {
                 "Narrow it down: filter by channel and status, by receiver or by ordering key.",
             ),
             Self::Locked => (
-                "Another transaction has locked what the change needs, or this process stalled",
+                "Another transaction has locked what this request needs, or this process stalled",
                 "Try again in a moment.",
             ),
             Self::ReadOnly => (

@@ -193,22 +193,23 @@ async fn search(
         ));
     }
 
-    read_views(connection, criteria, &page.rows).await
+    read_views(connection, &page.rows).await
 }
 
-/// The search may take seconds, so only its results are read in a snapshot.
-async fn read_views(
-    connection: &mut PgConnection,
-    criteria: &Criteria,
-    found: &[DeliveryRow],
-) -> Result<Vec<DeliveryView>, sqlx::Error> {
-    let ids: Vec<_> = found.iter().map(|row| row.id).collect();
-    let mut snapshot = begin_snapshot(connection).await?;
-    let mut views = DeliveryView::read(&mut snapshot, &ids).await?;
-    snapshot.commit().await?;
+/// The search may take seconds, so only its results are read in a snapshot. A delivery that has changed its status
+/// since then stays in the list, with its new status. Otherwise a busy queue could show no pending delivery at all.
+async fn read_views(connection: &mut PgConnection, found: &[DeliveryRow]) -> Result<Vec<DeliveryView>, sqlx::Error> {
+    // The server ends a snapshot that waits for a long download.
+    const ROWS_PER_SNAPSHOT: usize = 500;
 
-    // A delivery may have changed its status since the search.
-    views.retain(|view| criteria.filter.status.is_none_or(|status| view.row.status == status.as_str()));
+    let ids: Vec<_> = found.iter().map(|row| row.id).collect();
+    let mut views = Vec::new();
+    for ids in ids.chunks(ROWS_PER_SNAPSHOT) {
+        let mut snapshot = begin_snapshot(connection).await?;
+        views.extend(DeliveryView::read(&mut snapshot, ids).await?);
+        snapshot.commit().await?;
+    }
+
     DeliveryView::add_names(connection, &mut views).await;
     Ok(views)
 }
