@@ -238,10 +238,10 @@ impl<Q: Queue> Claimer<Q> {
             state.request_search(Search::Ahead);
         }
 
-        let gathers_for = self.gather_outcomes(state);
+        let gather_delay = self.gather_outcomes(state);
         if state.write_backoff.remaining_delay().is_none() {
             self.release_unstarted_leases(state);
-            if gathers_for.is_none() {
+            if gather_delay.is_none() {
                 self.write_outcomes(state, QueueCallKind::WriteOutcomes);
             }
             if state.claim_backoff.remaining_delay().is_none() {
@@ -250,12 +250,10 @@ impl<Q: Queue> Claimer<Q> {
             }
         }
 
-        let wait =
-            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), again_in, gathers_for]
-                .into_iter()
-                .flatten()
-                .min();
-        state._retry = wait.map(|wait| state.me.send_after(wait, ClaimerMsg::Step));
+        let delays =
+            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), again_in, gather_delay];
+        let shortest_delay = delays.into_iter().flatten().min();
+        state._retry = shortest_delay.map(|delay| state.me.send_after(delay, ClaimerMsg::Step));
 
         if state.draining && self.calls.is_drained() {
             let child = ChildId::Claimer(self.channel.name.clone());
@@ -380,13 +378,12 @@ impl<Q: Queue> Claimer<Q> {
         }
 
         let mut are_done = Vec::with_capacity(recorded.settled.len());
-        for (ended, settled) in
-            batch.ended_attempts().zip(recorded.settled.into_iter().chain(repeat(Settled::Unrecorded)))
-        {
+        let settlements = recorded.settled.into_iter().chain(repeat(Settled::Unrecorded));
+        for (ended, settled) in batch.ended_attempts().zip(settlements) {
             self.log_settlement(ended.delivery, settled);
             are_done.push(settled != Settled::Unrecorded || self.queue.keeps(ended.token));
             if matches!(ended.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. }) {
-                // The delivery may have kept its place in the line, which lies behind the last claim.
+                // The delivery may have kept its place in the queue, which a search ahead of the last claim would miss.
                 state.request_search(Search::All);
             }
         }

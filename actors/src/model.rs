@@ -149,7 +149,7 @@ impl ModelQueue {
     ) -> Vec<Lease> {
         let defect = store.defect;
         let mut leases = Vec::new();
-        for (due, position) in due {
+        for (due_since, position) in due {
             let Some(row) = store.rows.get_mut(&position) else { continue };
             let token = match row.token {
                 Some(held) if defect == Some(Defect::TokenKept) => held,
@@ -158,11 +158,11 @@ impl ModelQueue {
 
             // If the last lease ran out, the next one is longer.
             row.lapsed_leases = if row.token.is_some() { (row.lapsed_leases + 1).min(6) } else { 0 };
-            let time = (lease * (1 << row.lapsed_leases)).min(MAX_LEASE_DURATION.max(lease));
-            let counted = u32::from(defect != Some(Defect::AttemptNotCounted));
-            (row.token, row.due, row.attempt) = (Some(token), now + time, row.attempt + counted);
+            let granted_lease = (lease * (1 << row.lapsed_leases)).min(MAX_LEASE_DURATION.max(lease));
+            let attempt_increment = u32::from(defect != Some(Defect::AttemptNotCounted));
+            (row.token, row.due, row.attempt) = (Some(token), now + granted_lease, row.attempt + attempt_increment);
             if defect == Some(Defect::LeaseByAnothersClock) {
-                row.due = self.began.elapsed() + time;
+                row.due = self.began.elapsed() + granted_lease;
             }
 
             leases.push(Lease {
@@ -171,7 +171,7 @@ impl ModelQueue {
                 attempt: row.attempt,
                 attempt_since_retry: row.attempt - row.attempts_at_retry,
                 age: now.saturating_sub(row.status_since),
-                waited: now.saturating_sub(due),
+                waited: now.saturating_sub(due_since),
             });
         }
 
@@ -224,12 +224,12 @@ impl Queue for ModelQueue {
         let mut recorded = Recorded::default();
         let defect = store.defect;
         for (index, outcome) in ended.iter().enumerate() {
-            let holds = |row: &ModelRow| match defect {
+            let is_lease_held = |row: &ModelRow| match defect {
                 Some(Defect::RecordWithoutToken) => row.status == Status::Pending,
                 Some(Defect::LateOutcomeOverwrites) => row.token == Some(outcome.token) || row.token.is_none(),
                 _ => row.token == Some(outcome.token),
             };
-            let Some(row) = store.find(outcome.delivery).filter(|row| holds(row)) else {
+            let Some(row) = store.find(outcome.delivery).filter(|row| is_lease_held(row)) else {
                 recorded.settled.push(Settled::LeaseLost);
                 continue;
             };
@@ -247,7 +247,7 @@ impl Queue for ModelQueue {
             }
 
             row.token = None;
-            let ends_at = row.status_since + channel.max_age;
+            let expires_at = row.status_since + channel.max_age;
             let verdict = match defect {
                 Some(Defect::FirstOutcomeForAll) if index > 0 => ended[0].verdict,
                 Some(Defect::RetryEndsIt) if !matches!(outcome.verdict, Verdict::Defer { .. }) => Verdict::Succeeded,
@@ -257,13 +257,13 @@ impl Queue for ModelQueue {
                 Verdict::Succeeded => (Status::Succeeded, row.due, None),
                 Verdict::Failed { reason } => (Status::Failed, row.due, Some(reason)),
                 Verdict::Cancelled { reason } => (Status::Cancelled, row.due, Some(reason)),
-                Verdict::Retry { reason, wait, .. } if now.saturating_add(wait) > ends_at => {
+                Verdict::Retry { reason, wait, .. } if now.saturating_add(wait) > expires_at => {
                     (Status::Failed, row.due, Some(reason))
                 }
                 Verdict::Retry { reason, wait, .. } => (Status::Pending, now + wait, Some(reason)),
                 Verdict::Defer { reason, wait } => {
                     row.attempt = row.attempt.saturating_sub(1);
-                    (Status::Pending, now.saturating_add(wait).min(ends_at), Some(reason))
+                    (Status::Pending, now.saturating_add(wait).min(expires_at), Some(reason))
                 }
             };
             (row.status, row.due, row.last_error) = (status, due, reason);
@@ -274,10 +274,10 @@ impl Queue for ModelQueue {
             let ends_its_turn = matches!(status, Status::Succeeded | Status::Cancelled);
             let ended_key = row.delivery.ordering_key.clone().filter(|_| ends_its_turn);
             recorded.settled.push(Settled::Recorded(status));
-            let of_key = |row: &&ModelRow| row.delivery.ordering_key == ended_key && row.status == Status::Pending;
-            if let Some(next) =
-                store.rows.values().find(of_key).filter(|_| ended_key.is_some()).map(|next| next.position)
-            {
+            let is_pending_with_key =
+                |row: &&ModelRow| row.delivery.ordering_key == ended_key && row.status == Status::Pending;
+            let successor = store.rows.values().find(is_pending_with_key).filter(|_| ended_key.is_some());
+            if let Some(next) = successor.map(|row| row.position) {
                 recorded.released += 1;
                 store.rows.entry(next).and_modify(|row| row.unblocked_at = now);
                 if defect == Some(Defect::NextNotWoken) {
@@ -334,22 +334,22 @@ impl Queue for ModelQueue {
         self.simulate_call("cleaning up").await?;
         let (mut store, now) = self.lock_store_with_time();
 
-        let before = store.rows.len();
+        let rows_before = store.rows.len();
         let mut abandoned = Vec::new();
         store.rows.retain(|_, row| {
             let age = now.saturating_sub(row.status_since);
-            let old = match row.status {
+            let is_expired = match row.status {
                 Status::Pending => false,
                 Status::Succeeded => age > retention.succeeded,
                 Status::Failed | Status::Cancelled => age > retention.failed,
             };
-            if old && row.status == Status::Failed {
+            if is_expired && row.status == Status::Failed {
                 abandoned.extend(row.delivery.ordering_key.clone().map(|key| (row.delivery.channel.clone(), key)));
             }
-            !old
+            !is_expired
         });
         let mut cleaned = CleanedUp { abandoned_keys: abandoned.len() as u64, ..CleanedUp::default() };
-        cleaned.deleted = (before - store.rows.len()) as u64 - cleaned.abandoned_keys;
+        cleaned.deleted = (rows_before - store.rows.len()) as u64 - cleaned.abandoned_keys;
 
         for row in store.rows.values_mut().filter(|row| row.status == Status::Pending) {
             let key = row.delivery.ordering_key.clone().map(|key| (row.delivery.channel.clone(), key));

@@ -136,8 +136,8 @@ impl<Q: Queue> Actor for Supervisor<Q> {
             SupervisorMsg::Hint(channel) => {
                 let was_sent = state.claimers.get(&channel).is_some_and(|claimer| claimer.send(ClaimerMsg::Hint));
                 if !was_sent {
-                    // A claimer looks for due deliveries when it starts, so this hint is not needed. Later ones must
-                    // get through.
+                    // A claimer looks for due deliveries when it starts, so this hint is not needed. Clear the flag,
+                    // or later hints would not be sent.
                     self.hints.flag(&channel).store(false, Ordering::Release);
                 }
             }

@@ -147,7 +147,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
     };
 
     if payload.get(super::simple::payload::MARKER_FIELD).is_some() {
-        // Views say of `Sealed` that a cancel erases the content, which is true only of mail.
+        // For `Sealed`, the views say that a cancel erases the content. That is true only of mail.
         let reason = if is_erased { Withheld::Sealed } else { Withheld::Secret };
         return (Value::Object(serde_json::Map::new()), Some(reason));
     }
@@ -161,7 +161,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
         return (Value::Null, Some(Withheld::Secret));
     };
 
-    let members = message.len();
+    let original_field_count = message.len();
     let reason = if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret };
     // Only the body of a large mail tells an operator anything.
     if message.contains_key("small") {
@@ -171,7 +171,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
 
     // A link has no content. Other mail has none once its sealed body is erased.
     let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
-    let withheld = if message.len() < members || message.contains_key("body") {
+    let withheld = if message.len() < original_field_count || message.contains_key("body") {
         Some(reason)
     } else {
         had_content.then_some(Withheld::Sealed)

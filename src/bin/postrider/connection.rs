@@ -41,7 +41,7 @@ impl ReconnectingSession<'_> {
         loop {
             let error = match action(&mut self.connection).await {
                 Err(error) if is_session_terminated(&error) => error,
-                done => return done,
+                result => return result,
             };
             if retries == MAX_TRANSACTION_RETRIES {
                 print_stderr(format!(
@@ -58,11 +58,12 @@ impl ReconnectingSession<'_> {
                     (self.timeouts.idle_in_transaction * 2).min(DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT);
             }
 
-            let Ok(next) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.timeouts).await else {
+            let Ok(new_connection) = connect_with_timeouts(self.database, ConnectAttempts::Once, self.timeouts).await
+            else {
                 return Err(error);
             };
             print_stderr("the database ended the session and rolled back its last transaction; repeating that");
-            self.connection = next;
+            self.connection = new_connection;
             retries += 1;
         }
     }
@@ -125,12 +126,12 @@ async fn with_session<T>(
     work: impl AsyncFnOnce(&mut ReconnectingSession<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let database = CommandDatabase::open(global).await?;
-    let done = match connect_with_timeouts(&database, ConnectAttempts::Once, timeouts).await {
+    let result = match connect_with_timeouts(&database, ConnectAttempts::Once, timeouts).await {
         Ok(connection) => {
             let mut session = ReconnectingSession { connection, database: &database, timeouts };
-            let work = async {
-                let fits = check_schema(&mut session.connection).await;
-                fits.map_err(|error| schema_failure(&database, &error))?;
+            let checked_work = async {
+                let schema_check = check_schema(&mut session.connection).await;
+                schema_check.map_err(|error| schema_failure(&database, &error))?;
                 match work(&mut session).await {
                     Err(failure)
                         if mentions_identity_schema(&failure)
@@ -138,20 +139,21 @@ async fn with_session<T>(
                     {
                         Err(missing_identity_schema_failure(&database, "this command"))
                     }
-                    done => done,
+                    result => result,
                 }
             };
 
-            let unfinished = || database.timeout_failure(timeouts.command).advise(hint);
-            let done = tokio::time::timeout(timeouts.command, work).await.unwrap_or_else(|_| Err(unfinished()));
+            let timeout_failure = || database.timeout_failure(timeouts.command).advise(hint);
+            let result =
+                tokio::time::timeout(timeouts.command, checked_work).await.unwrap_or_else(|_| Err(timeout_failure()));
             // The work is done, so an error while closing does not matter.
             let _ = tokio::time::timeout(Duration::from_secs(1), session.connection.close()).await;
-            done
+            result
         }
         Err(failure) => Err(failure),
     };
     database.close().await?;
-    done
+    result
 }
 
 /// Whether the database's error names a table or function of the identity schema. Names are the same in every language

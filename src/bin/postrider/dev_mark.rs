@@ -30,7 +30,7 @@ pub(crate) async fn served_by(connection: &mut PgConnection) -> Result<ServedBy,
         return Ok(ServedBy::Nobody);
     }
 
-    let names: Vec<String> = built_in().iter().map(|channel| channel.name.to_string()).collect();
+    let built_in_names: Vec<String> = built_in().iter().map(|channel| channel.name.to_string()).collect();
     if has_channels {
         let (is_marked, is_declared_later): (bool, bool) = sqlx::query_as(
             "select mark.at is not null,
@@ -38,19 +38,21 @@ pub(crate) async fn served_by(connection: &mut PgConnection) -> Result<ServedBy,
                              where c.name = any ($1) and c.declared_at > coalesce(mark.at, '-infinity'))
                from (select (select (to_jsonb(c) ->> 'dev_started_at')::timestamptz from postrider.compatibility c)) mark (at)",
         )
-        .bind(&names)
+        .bind(&built_in_names)
         .fetch_one(&mut *connection)
         .await?;
-        match (is_marked, is_declared_later) {
-            (_, true) => return Ok(ServedBy::Service),
-            (true, false) => return Ok(ServedBy::Dev),
-            (false, false) => {}
+        if is_declared_later {
+            return Ok(ServedBy::Service);
+        }
+        if is_marked {
+            return Ok(ServedBy::Dev);
         }
     }
 
     // The first release declared no channels.
-    let attempted = "select exists (select from postrider.deliveries d where d.channel = any ($1) and d.attempt > 0)";
-    let was_attempted: bool = sqlx::query_scalar(attempted).bind(&names).fetch_one(connection).await?;
+    let attempted_sql =
+        "select exists (select from postrider.deliveries d where d.channel = any ($1) and d.attempt > 0)";
+    let was_attempted: bool = sqlx::query_scalar(attempted_sql).bind(&built_in_names).fetch_one(connection).await?;
     Ok(if was_attempted { ServedBy::Service } else { ServedBy::Nobody })
 }
 

@@ -73,13 +73,13 @@ fn main() -> ExitCode {
         _ => {}
     }
 
-    let has_usual_log =
+    let has_default_log_filter =
         matches.value_source("log") == Some(ValueSource::DefaultValue) && arguments.global.log == "info";
-    if matches!(&arguments.command, Command::Demo(demo) if !demo.admin) && has_usual_log {
+    if matches!(&arguments.command, Command::Demo(demo) if !demo.admin) && has_default_log_filter {
         // The demo causes faults on purpose, and describes them itself.
         arguments.global.log = "error,postrider_actors::root=off,sqlx=error".into();
     }
-    if matches!(arguments.command, Command::Dev(_)) && has_usual_log {
+    if matches!(arguments.command, Command::Dev(_)) && has_default_log_filter {
         // `dev` describes each failure itself.
         arguments.global.log = "warn,postrider::failures=off".into();
     }
@@ -137,7 +137,8 @@ async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<Command
         Command::Mail(command) => mail::run(command, signals).await,
         // `serve` handles signals itself: the first one starts an orderly shutdown.
         Command::Serve { settings, public } => {
-            serve::run(global, settings, public, None, signals).await.map(|()| String::new())
+            let guarded = None;
+            serve::run(global, settings, public, guarded, signals).await.map(|()| String::new())
         }
         Command::Dev(arguments) => serve::dev(global, arguments, signals).await.map(|()| String::new()),
         Command::Demo(arguments) if arguments.admin => {

@@ -31,7 +31,10 @@ pub struct NeededKey {
 pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>, sqlx::Error> {
     // A seal begins with one byte of version and eight of the key's id, which are twelve characters of base64. A large
     // seal is in a body, and the payload has an empty text for it.
-    let found: Vec<(String, String, i64)> = sqlx::query_as(
+    //
+    // $1: the built-in mail channels. $2: the error of a missing seal key. $3: the size of each sample (the oldest, the
+    // newest, and those with that error). $4: the field that marks a sealed payload in a host's own channel.
+    let rows: Vec<(String, String, i64)> = sqlx::query_as(
         "select pg_catalog.encode(pg_catalog.substr(s.head, 2, 8), 'hex'), c.name, pg_catalog.count(*)
            from (select pg_catalog.unnest($1::text[])
                  union
@@ -66,9 +69,9 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     .await?;
 
     let replicas = replicas(connection).await?;
-    let needed = |(id, channel, deliveries): (String, String, i64)| {
+    let to_needed_key = |(id, channel, deliveries): (String, String, i64)| {
         let is_at_hand = replicas.any_has_setting(&channel, "--seal-key", &id);
         NeededKey { id, channel, deliveries, is_at_hand }
     };
-    Ok(found.into_iter().map(needed).collect())
+    Ok(rows.into_iter().map(to_needed_key).collect())
 }

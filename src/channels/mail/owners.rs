@@ -40,6 +40,8 @@ async fn find_owners_of_spelling(
     name: &str,
     accounts: &[String],
 ) -> Result<Vec<String>, sqlx::Error> {
+    // $1: `name`. $2: `accounts`. $3: the channel. $4: the subject of test deliveries, which the search by address
+    // leaves out. The second statement has the same $1 and $2.
     let mut owners: Vec<String> = sqlx::query_scalar(AssertSqlSafe(format!(
         "with named (address) as (select postrider.mail_address($1))
          select pg_catalog.unnest($2::text[])
@@ -66,7 +68,7 @@ async fn find_owners_of_spelling(
     .await?;
 
     if can_read_accounts(connection).await? {
-        let of_addresses: Vec<String> = sqlx::query_scalar(
+        let owners_of_verified_addresses: Vec<String> = sqlx::query_scalar(
             "select pg_catalog.unnest(array[e.account_id, postrider.mail_owner(account => null, address => e.address)])::text
                from postrider_identity.email_addresses e
               where e.verified_at is not null and e.removed_at is null
@@ -77,7 +79,7 @@ async fn find_owners_of_spelling(
         .bind(accounts)
         .fetch_all(connection)
         .await?;
-        owners.extend(of_addresses);
+        owners.extend(owners_of_verified_addresses);
     }
     Ok(owners)
 }

@@ -86,7 +86,8 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AnnounceArguments)
         let reach = sent?;
         transaction.commit().await.map_err(query_failure("committing"))?;
 
-        let is_held = queue::is_held(connection, &Announcement::channel_name(), None).await.unwrap_or_default();
+        let owner = None;
+        let is_held = queue::is_held(connection, &Announcement::channel_name(), owner).await.unwrap_or_default();
         print_stderr(match is_held {
             true => "recorded; the e-mails wait, because the channel announcement is held",
             false => "recorded; `postrider serve` sends the e-mails now",

@@ -47,10 +47,8 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AuditArguments) ->
         let repair = async |connection: &mut _| {
             repair_keys(connection, &by).await.map_err(query_failure("repairing ordering keys"))
         };
-        print_stderr(format!(
-            "ordering keys repaired: {}",
-            with_connection_within(BULK_TIMEOUT, global, "run it again", repair).await?
-        ));
+        let repaired = with_connection_within(BULK_TIMEOUT, global, "run it again", repair).await?;
+        print_stderr(format!("ordering keys repaired: {repaired}"));
     }
 
     let audit = with_connection(global, "read fewer rows with a lower --limit", async |connection| {
@@ -62,11 +60,8 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &AuditArguments) ->
 
     let text = if arguments.json { render_json(&audit)? } else { render_findings(&audit.findings) };
     if !arguments.json {
-        audit
-            .looked
-            .iter()
-            .filter(|checked| checked.part)
-            .for_each(|checked| print_stderr(describe_partial_check(checked)));
+        let partial_checks = audit.looked.iter().filter(|checked| checked.part);
+        partial_checks.for_each(|checked| print_stderr(describe_partial_check(checked)));
         if audit.findings.is_empty() {
             print_stderr("no problem found");
         }

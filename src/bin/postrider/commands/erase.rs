@@ -61,10 +61,11 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
     let EraseArguments { dry_run, yes, .. } = *arguments;
     let by = arguments.by.operator_or_uid()?;
     let is_interactive = !dry_run && !yes;
-    let may_name = dry_run || is_interactive;
+    let may_print_all_names = dry_run || is_interactive;
 
-    let passed = [&arguments.name, &arguments.account, &arguments.address];
-    let may_print = |name: &String| may_name || passed.into_iter().flatten().any(|value| value == name);
+    let passed_names = [&arguments.name, &arguments.account, &arguments.address];
+    let may_print =
+        |name: &String| may_print_all_names || passed_names.into_iter().flatten().any(|value| value == name);
 
     if is_interactive && !is_terminal() {
         confirm(CONFIRMATION_PROMPT, false).await?;
@@ -73,26 +74,26 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
     let report = with_locking_session(timeout, global, "run the command again", async |session| {
         let person = resolve_person(session, arguments).await?;
         let mut account = ignore_permission_denied(person.her_account(session).await)?;
-        let confusable = match (&arguments.account, &account) {
+        let account_with_id_as_handle = match (&arguments.account, &account) {
             (Some(id), None) => ignore_permission_denied(Account::find(session, Key::Handle(id)).await)?,
             _ => None,
         };
 
         if account.is_none() && !is_stored(session, &person).await? {
-            report_not_found(&person, confusable.as_ref())?;
+            report_not_found(&person, account_with_id_as_handle.as_ref())?;
             return Ok(ErasureReport::default());
         }
 
-        if may_name {
+        if may_print_all_names {
             print_stderr(format!("found {}", describe_person(&person, account.as_ref())));
         }
-        confusable.iter().for_each(|other| print_stderr(handle_as_id_hint(other, &person)));
+        account_with_id_as_handle.iter().for_each(|other| print_stderr(handle_as_id_hint(other, &person)));
 
         if is_interactive {
             confirm(CONFIRMATION_PROMPT, false).await?;
             if ignore_permission_denied(person.her_account(session).await)? != account {
-                let what = "nothing was erased, because the account has changed meanwhile";
-                return Err(Failure::new(Exit::Failed, what).advise("run the command again"));
+                let message = "nothing was erased, because the account has changed meanwhile";
+                return Err(Failure::new(Exit::Failed, message).advise("run the command again"));
             }
         }
 

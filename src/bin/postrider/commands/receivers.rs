@@ -203,7 +203,8 @@ async fn add_receiver<F: ReceiverFlags>(
     let mut settings = arguments.flags.settings(Some(add_arguments));
     let by = arguments.by.operator_or_uid()?;
     networks.check(url, F::CREDENTIALS_HINT)?;
-    arguments.flags.read_files(&mut settings, false)?;
+    let has_new_url = false;
+    arguments.flags.read_files(&mut settings, has_new_url)?;
 
     let policy = networks.policy();
     let (id, duplicate) = connection
@@ -236,7 +237,8 @@ async fn change_receiver<F: ReceiverFlags>(
     let mut change = Change::default();
     change.url = arguments.url.clone();
     change.redirect_waiting = redirect;
-    change.settings = arguments.flags.settings(None);
+    let add_arguments = None;
+    change.settings = arguments.flags.settings(add_arguments);
     let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
     networks.check(arguments.url.as_deref(), F::CREDENTIALS_HINT)?;
     arguments.flags.read_files(&mut change.settings, arguments.url.is_some())?;

@@ -78,7 +78,7 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
             scope.permissions = allow.clone();
             scope.is_send_only = *send_only;
             scope.expires_in = *expires_in;
-            let text = tokens::add(connection, name, &scope, &by.operator_or_uid()?).await.map_err(to_failure)?;
+            let token = tokens::add(connection, name, &scope, &by.operator_or_uid()?).await.map_err(to_failure)?;
 
             print_stderr(
                 "save the token now, because only its digest is stored; use the token for requests to /api/v1 of \
@@ -90,7 +90,7 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
                      with --send-only",
                 );
             }
-            Ok(format!("{text}\n"))
+            Ok(format!("{token}\n"))
         }
         TokensCommand::List { json } => {
             let listed = tokens::list(connection).await.map_err(query_failure("listing tokens"))?;

@@ -90,10 +90,11 @@ async fn cancel_pending(connection: &mut PgConnection) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the data of earlier demos, and returns the number of their deliveries. Those of other programs stay.
+/// Deletes the data of earlier demos, and returns the number of their deliveries. Other programs' deliveries stay.
 pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bool) -> Result<usize> {
-    // A demo that was killed has not done this. In the demo's own folder, no hold protects anything.
-    release_holds(connection, if is_in_own_folder { "" } else { DEMO_NAME_PREFIX }).await?;
+    // A demo that was killed has left its holds behind. In the demo's own folder, every hold may be released.
+    let author_prefix = if is_in_own_folder { "" } else { DEMO_NAME_PREFIX };
+    release_holds(connection, author_prefix).await?;
 
     let mut transaction = connection.begin().await?;
     let owners = find_earlier_owners(&mut transaction, is_in_own_folder).await?;

@@ -99,37 +99,39 @@ impl LogoutDemo {
             receivers.push((client, self.start_client(demo, client).await?));
         }
 
-        let alone = sign_in(demo, "ada", &[KILLED_SENDER_CLIENT]).await?;
-        let kept = sign_in(demo, "bob", &CLIENTS).await?;
-        let ended = sign_in(demo, "carol", &CLIENTS).await?;
+        let ada_session = sign_in(demo, "ada", &[KILLED_SENDER_CLIENT]).await?;
+        let bob_session = sign_in(demo, "bob", &CLIENTS).await?;
+        let carol_session = sign_in(demo, "carol", &CLIENTS).await?;
 
-        sign_out(demo, "ada", alone, true).await?;
+        let commit = true;
+        let roll_back = false;
+        sign_out(demo, "ada", ada_session, commit).await?;
         wait_for(|| receivers.iter().find(|(_, receiver)| !receiver.requests().is_empty())).await;
         kill_the_busy_sender(demo).await;
         wait_for(|| receivers.iter().find(|(_, receiver)| receiver.requests().len() > 1)).await;
         print_health(demo).await?;
-        sign_out(demo, "bob", kept, false).await?;
-        sign_out(demo, "carol", ended, true).await?;
+        sign_out(demo, "bob", bob_session, roll_back).await?;
+        sign_out(demo, "carol", carol_session, commit).await?;
 
         let mut results = ResultsTable::default();
         let jwks = self.keys.jwks();
         let mut sessions = Vec::new();
         for (client, receiver) in &receivers {
             let id = demo.unique_name(client.name);
-            let found = wait_until_settled(&mut demo.connection, &id, client.expected.result).await?;
+            let deliveries = wait_until_settled(&mut demo.connection, &id, client.expected.result).await?;
             let tokens: Vec<Value> = receiver
                 .requests()
                 .iter()
                 .filter_map(|request| verify_logout_token(&request.body, &jwks, &id))
                 .collect();
             let arrivals = |delivery: &str| tokens.iter().filter(|token| token["jti"] == delivery).count();
-            results.check_delivery((client.name, client.behaviour), client.expected, &found, arrivals);
+            results.check_delivery((client.name, client.behaviour), client.expected, &deliveries, arrivals);
             sessions.extend(tokens.iter().map(|token| token["sid"].clone()));
         }
 
         results.check(
             "no client heard of the sign-out that was rolled back",
-            !sessions.contains(&kept.to_string().into()),
+            !sessions.contains(&bob_session.to_string().into()),
         );
         demo.receivers.extend(receivers.into_iter().map(|(_, receiver)| receiver));
         Ok(results.print())

@@ -78,11 +78,11 @@ pub(crate) async fn run(
     let run_id = Uuid::new_v4().simple().to_string()[..8].to_owned();
     let mut demo = DemoContext { connection, post, ca, narrator, receivers: Vec::new(), run_id };
 
-    let parts = async {
+    let scenarios = async {
         Result::Ok([logouts.run(&mut demo).await?, mail.run(&mut demo).await?, webhooks.run(&mut demo).await?])
     };
     let as_expected = tokio::select! {
-        as_expected = parts => as_expected,
+        as_expected = scenarios => as_expected,
         failure = guard.wait_for_real_service() => Err(failure.into()),
         () = stop.cancelled() => Err(Failure::interrupted().into()),
     };

@@ -34,15 +34,18 @@ impl WebhookDemo {
         print("\n3. Webhooks: an endpoint wants its events in order, and fails at first.\n");
         let narrator = demo.narrator;
         let customer = demo.unique_name("acme");
-        let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, before| {
-            let status =
-                if before < FAILING_REQUEST_COUNT { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NO_CONTENT };
+        let receiver = Receiver::start(demo.ca.certify(&[LOOPBACK]), move |request, earlier_requests| {
+            let status = if earlier_requests < FAILING_REQUEST_COUNT {
+                StatusCode::INTERNAL_SERVER_ERROR
+            } else {
+                StatusCode::NO_CONTENT
+            };
             narrator.say(format_args!("acme gets {} and answers {}", event_type(request), status.as_u16()));
             Answer::with(status)
         });
         let receiver = receiver.await?;
 
-        let new = NewEndpoint {
+        let new_endpoint = NewEndpoint {
             owner: &customer,
             url: &receiver.url("/events"),
             event_types: &["user.*".to_owned()],
@@ -50,7 +53,7 @@ impl WebhookDemo {
             is_ordered: true,
             per_second: None,
         };
-        let id = add_endpoint(&mut demo.connection, &new, &policy_allowing([127, 0, 0, 1])).await?;
+        let id = add_endpoint(&mut demo.connection, &new_endpoint, &policy_allowing([127, 0, 0, 1])).await?;
         let added = endpoint(&mut demo.connection, id).await?.ok_or("the endpoint was removed")?;
         let secret = self.key.secret(id, added.generation).to_text();
 
@@ -61,10 +64,10 @@ impl WebhookDemo {
         }
         transaction.commit().await?;
 
-        let found = wait_until_settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
+        let deliveries = wait_until_settled(&mut demo.connection, &id.to_string(), "succeeded").await?;
         let requests = receiver.requests();
         let mut results = ResultsTable::default();
-        for (index, (event, delivery)) in EVENT_TYPES.into_iter().zip(found.chunks(1)).enumerate() {
+        for (index, (event, delivery)) in EVENT_TYPES.into_iter().zip(deliveries.chunks(1)).enumerate() {
             let expected = ExpectedResult::succeeds(if index == 0 { FAILING_REQUEST_COUNT + 1 } else { 1 });
             let arrivals =
                 |id: &str| requests.iter().filter(|request| request.header("webhook-id") == Some(id)).count();

@@ -59,13 +59,14 @@ async fn run_connected_checks(
         ));
     }
     let schema = queue::check_migrations(connection, database, needs_identity).await;
-    let fits = schema.is_pass();
+    let is_schema_usable = schema.is_pass();
     checks.push(schema);
 
-    if fits {
+    if is_schema_usable {
         checks.extend(run_with_timeout("secrets", receivers::check_secrets(connection, &serve.local_secrets())).await);
         checks.extend(run_with_timeout("queue", queue::run_checks(connection)).await);
-        if !checks.iter().any(|check| check.name == "rights" && !check.is_pass()) {
+        let lacks_rights = checks.iter().any(|check| check.name == "rights" && !check.is_pass());
+        if !lacks_rights {
             checks.extend(run_with_timeout("replicas", replicas::run_checks(connection)).await);
             checks
                 .extend(run_with_timeout("seal keys", seal_keys::run_checks(connection, &serve.seal_key_ids())).await);

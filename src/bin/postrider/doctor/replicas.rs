@@ -17,7 +17,9 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
     let mut checks: Vec<CheckResult> =
         replicas.faults().into_iter().map(|fault| CheckResult::fail(CHECK_NAME, fault, fix)).collect();
 
-    let status = read_status(&mut *connection, None, None).await?;
+    let only_channel = None;
+    let only_owner = None;
+    let status = read_status(&mut *connection, only_channel, only_owner).await?;
     for problem in status.problems() {
         let Some(step) = next_step(&problem) else { continue };
         let channel = &problem.channel;
@@ -30,7 +32,7 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
         });
     }
 
-    // Without a replica, the headline warns even before the first start.
+    // Skip the headline if no replica runs, because it would warn even before the first start.
     if !running.is_empty() {
         checks.extend(check_headline(status));
     }

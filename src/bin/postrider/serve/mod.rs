@@ -59,7 +59,8 @@ pub(super) async fn run(
         let post = match guarded {
             Some(command) => {
                 let mut guard = DatabaseGuard::acquire(&database, command).await?;
-                migrate(&database, false).await?;
+                let without_identity = false;
+                migrate(&database, without_identity).await?;
                 guard.start(starting).await?
             }
             None => starting.await?,

@@ -54,41 +54,43 @@ pub(super) struct AppliedSettingsFile {
     pub(super) warnings: Vec<String>,
 }
 
-/// Makes each setting of the file a default. Variables and flags come first.
+/// Makes each setting of the file a default. Environment variables and flags take precedence.
 pub(super) fn apply_as_defaults(
     command: Command,
     path: &Path,
     secrets: SecretLinePolicy,
 ) -> Result<(Command, AppliedSettingsFile), Failure> {
     let refused = || {
-        let what = format!("cannot use the settings file {}", text_file::shown(path).display());
-        Failure::new(Exit::Usage, what).advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
+        let message = format!("cannot use the settings file {}", text_file::shown(path).display());
+        Failure::new(Exit::Usage, message)
+            .advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
     let text = text_file::read(path, SMALL).map_err(|error| refused().because(&error.problem))?;
-    let known = warnings::known_variables(&command);
+    let known_variables = warnings::known_variables(&command);
     let ParsedSettingsFile { raw_values, mut warnings } =
-        parse(&text, &known, secrets).map_err(|problem| refused().because(&problem))?;
+        parse(&text, &known_variables, secrets).map_err(|problem| refused().because(&problem))?;
 
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let repeats = |name: &str| variable(name).is_some_and(|value| is_same_value(&value, &raw_values[name]));
-    if let Some(copies) = VARIABLES_COPIED_FROM_FILE.get() {
-        let hidden =
-            raw_values.keys().filter(|name| !copies.contains(*name) && variable(name).is_some() && !repeats(name));
-        warnings.extend(hidden.map(|name| format!("{name} has no effect, because the environment sets it too")));
+    let env_value = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let env_repeats_file = |name: &str| env_value(name).is_some_and(|value| is_same_value(&value, &raw_values[name]));
+    if let Some(copied_variables) = VARIABLES_COPIED_FROM_FILE.get() {
+        let overridden = raw_values
+            .keys()
+            .filter(|name| !copied_variables.contains(*name) && env_value(name).is_some() && !env_repeats_file(name));
+        warnings.extend(overridden.map(|name| format!("{name} has no effect, because the environment sets it too")));
     }
-    let copies =
-        VARIABLES_COPIED_FROM_FILE.get_or_init(|| raw_values.keys().filter(|name| repeats(name)).cloned().collect());
+    let copied_variables = VARIABLES_COPIED_FROM_FILE
+        .get_or_init(|| raw_values.keys().filter(|name| env_repeats_file(name)).cloned().collect());
 
     let command = map_arguments(command, &|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
-        let argument = if copies.contains(&name) { argument.env(Resettable::Reset) } else { argument };
+        let argument = if copied_variables.contains(&name) { argument.env(Resettable::Reset) } else { argument };
         match raw_values.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(strip_comment(text)))) {
             Some(value) => with_default(argument, [value]),
             None => argument,
         }
     });
 
-    let lines = raw_values.iter().filter(|(name, _)| copies.contains(*name) || variable(name).is_none());
+    let lines = raw_values.iter().filter(|(name, _)| copied_variables.contains(*name) || env_value(name).is_none());
     let lines = lines.map(|(name, text)| (name.clone(), strip_comment(text).to_owned())).collect();
     let warnings = warnings.iter().map(|warning| format!("{}: {warning}", path.display())).collect();
     Ok((command, AppliedSettingsFile { lines, warnings }))
@@ -109,6 +111,7 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
             continue;
         }
 
+        // A backslash at the end of a line continues the setting on the next line.
         let mut line = line.to_owned();
         while strip_comment(&line).ends_with('\\') {
             let next = lines.next().map_or("", |(_, next)| next);
@@ -132,7 +135,7 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
             }
         } else if name.starts_with(VARIABLE_PREFIX) {
             return Err(ParseLineError::Unknown(number, name));
-        } else if let Some(meant) = known.iter().find(|known| is_misspelling_of(&name, known)) {
+        } else if let Some(meant) = known.iter().find(|variable| is_misspelling_of(&name, variable)) {
             warn(&format!("which is ignored; did you mean {meant}?"));
         } else if is_library_variable(&name) && std::env::var_os(&name).is_none() {
             warn("which has no effect in this file; set it in the environment");

@@ -56,16 +56,16 @@ pub(crate) fn unreadable_default_file() -> Option<&'static str> {
 /// The inner error is one that clap explains by itself.
 fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments, clap::Error>, Failure> {
     let argv = clean_command_line(&command, argv);
-    let with_names = command.clone();
+    let original_command = command.clone();
 
-    let named = explicit_file_path(&argv);
-    let installed = || {
+    let explicit_file = explicit_file_path(&argv);
+    let default_file = || {
         Some(PathBuf::from(DEFAULT_FILE_PATH))
             .filter(|file| File::open(file).is_ok() && !is_demo_or_dev(&command, &argv))
     };
-    let (file, secrets) = match named {
+    let (file, secrets) = match explicit_file {
         Some(file) => (Some(file), SecretLinePolicy::Refused),
-        None => (installed(), SecretLinePolicy::Ignored),
+        None => (default_file(), SecretLinePolicy::Ignored),
     };
 
     let mut warnings = Vec::new();
@@ -77,16 +77,16 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
     warnings.extend(file_warnings);
 
     let command = key_variables::with_inline_keys(command, &lines);
-    let read = with_clean_variables(command).try_get_matches_from(&argv);
-    match read {
+    let parsed = with_clean_variables(command).try_get_matches_from(&argv);
+    match parsed {
         Ok(matches) => {
-            secret_arguments::register_for_redaction(&with_names, &matches);
+            secret_arguments::register_for_redaction(&original_command, &matches);
             if matches!(matches.subcommand_name(), Some("serve" | "doctor")) {
-                warnings.extend(warnings::check_environment(&with_names, |name| lines.contains_key(name)));
+                warnings.extend(warnings::check_environment(&original_command, |name| lines.contains_key(name)));
             }
             Ok(Ok(ParsedArguments { matches, admin_accounts: admin_accounts::read(&lines), warnings }))
         }
-        Err(error) => invalid_value::explain(&with_names, &argv, &error)
+        Err(error) => invalid_value::explain(&original_command, &argv, &error)
             .map_or_else(|| Ok(Err(secret_arguments::redact_error(error))), Err),
     }
 }

@@ -38,9 +38,9 @@ pub(super) fn draw(
 ) -> Vec<ScreenLine> {
     let mut lines = render_header(address, snapshot);
     let channels = &snapshot.tree.channels;
-    let shows = choose_actor_filter(snapshot, lines.len(), size.rows);
+    let is_shown = choose_actor_filter(snapshot, lines.len(), size.rows);
 
-    let (root, others): (Vec<&ActorJson>, Vec<&ActorJson>) = snapshot
+    let (root, global_actors): (Vec<&ActorJson>, Vec<&ActorJson>) = snapshot
         .tree
         .actors
         .iter()
@@ -48,13 +48,13 @@ pub(super) fn draw(
         .partition(|actor| actor.kind == "supervisor");
     lines.extend(root.into_iter().map(|actor| render_actor("", actor)));
     for (nth, channel) in channels.iter().enumerate() {
-        let is_last = nth + 1 == channels.len() && others.is_empty();
+        let is_last = nth + 1 == channels.len() && global_actors.is_empty();
         lines.push(render_channel(if is_last { "└── " } else { "├── " }, channel, snapshot, before));
         let children: Vec<&ActorJson> = snapshot
             .tree
             .actors
             .iter()
-            .filter(|actor| actor.channel.as_ref() == Some(&channel.name) && shows(actor))
+            .filter(|actor| actor.channel.as_ref() == Some(&channel.name) && is_shown(actor))
             .collect();
         for (nth, actor) in children.iter().enumerate() {
             let trunk = if is_last { "    " } else { "│   " };
@@ -62,14 +62,14 @@ pub(super) fn draw(
             lines.push(render_actor(&format!("{trunk}{branch}"), actor));
         }
     }
-    for (nth, actor) in others.iter().enumerate() {
-        lines.push(render_actor(if nth + 1 == others.len() { "└── " } else { "├── " }, actor));
+    for (nth, actor) in global_actors.iter().enumerate() {
+        lines.push(render_actor(if nth + 1 == global_actors.len() { "└── " } else { "├── " }, actor));
     }
 
     if lines.len() > size.rows {
-        let more = lines.len() + 1 - size.rows.max(1);
+        let hidden_lines = lines.len() + 1 - size.rows.max(1);
         lines.truncate(size.rows.saturating_sub(1));
-        lines.push(ScreenLine { text: format!("… {more} more"), is_problem: false });
+        lines.push(ScreenLine { text: format!("… {hidden_lines} more"), is_problem: false });
     }
     lines.iter_mut().for_each(|line| line.text = truncate(line.text.trim_end(), size.columns));
     lines

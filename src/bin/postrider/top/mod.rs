@@ -66,15 +66,15 @@ async fn run_live(
     ticker.reset();
 
     let address = client.address().to_string();
-    let mut before = None;
+    let mut previous = None;
     let mut snapshot = first;
-    let mut silent = false;
+    let mut is_unreachable = false;
     loop {
-        let mut lines = draw(&address, &snapshot, before.as_ref(), size());
-        if silent && let Some(first) = lines.first_mut() {
-            let since = snapshot.at.elapsed().as_secs();
-            *first = ScreenLine {
-                text: format!("NO ANSWER from {address} for {since}s; below is the last known state"),
+        let mut lines = draw(&address, &snapshot, previous.as_ref(), size());
+        if is_unreachable && let Some(first_line) = lines.first_mut() {
+            let seconds = snapshot.at.elapsed().as_secs();
+            *first_line = ScreenLine {
+                text: format!("NO ANSWER from {address} for {seconds}s; below is the last known state"),
                 is_problem: true,
             };
         }
@@ -82,8 +82,8 @@ async fn run_live(
 
         tokio::select! {
             next = next_snapshot(client, &mut ticker) => match next {
-                Ok(next) => (before, silent) = (Some(std::mem::replace(&mut snapshot, next)), false),
-                Err(_) => silent = true,
+                Ok(next) => (previous, is_unreachable) = (Some(std::mem::replace(&mut snapshot, next)), false),
+                Err(_) => is_unreachable = true,
             },
             _ = resized.recv() => {}
             key = terminal.next_key() => if matches!(key, None | Some(b'q' | b'Q')) { return Ok(()) },

@@ -129,9 +129,11 @@ fn build_message(
         (Some(_), Some(body), _) => context.unseal(&stored, body)?,
         (Some(sealed), None, _) => context.unseal(&stored, decode_base64(sealed)?)?,
         (None, Some(body), _) => body,
-        (None, None, Some(mime)) => return context.build_from_mime(decode_base64(mime)?, 0),
-        // An older release retries a delivery without asking whether it was erased. A template's name outlasts the
-        // seal.
+        (None, None, Some(mime)) => {
+            let mime_start = 0;
+            return context.build_from_mime(decode_base64(mime)?, mime_start);
+        }
+        // An older release can retry a delivery whose content was erased. Erasing leaves at most the template's name.
         (None, None, None) if stored.parts.keys().all(|name| name == "template") => return Err((&ERASED).into()),
         (None, None, None) => {
             return context.build_from_parts(
@@ -141,7 +143,10 @@ fn build_message(
     };
 
     match content.split_first() {
-        Some((&MIME_CONTENT_TAG, _)) => context.build_from_mime(content, 1),
+        Some((&MIME_CONTENT_TAG, _)) => {
+            let after_tag = 1;
+            context.build_from_mime(content, after_tag)
+        }
         Some((&JSON_CONTENT_TAG, json)) => {
             let parts = serde_json::from_slice(json).map_err(|_| &INVALID_CONTENT)?;
             drop(content);

@@ -135,32 +135,33 @@ impl DkimSigner {
         relaxed::canonicalize_body(body, |line| body_hash.update(line));
 
         // If a finished message repeats a header, verifiers begin with the last one (RFC 6376 5.4.2).
-        let signed = SIGNED_HEADERS
+        let signed_fields = SIGNED_HEADERS
             .iter()
             .filter(|name| !(self.leaves_out_replaced && RELAY_REPLACED_HEADERS.contains(name)))
             .flat_map(|name| fields.iter().rev().filter(|field| field.has_name(name)).map(|field| (*name, field)));
         // List `From` once more than the message has it, so that adding a second one breaks the signature (RFC 6376
         // 8.15).
-        let mut names = vec!["from"];
-        let mut input = Vec::new();
-        for (name, field) in signed {
-            names.push(name);
-            input.extend(relaxed::canonicalize_header(field));
+        let mut signed_names = vec!["from"];
+        let mut signing_input = Vec::new();
+        for (name, field) in signed_fields {
+            signed_names.push(name);
+            signing_input.extend(relaxed::canonicalize_header(field));
         }
 
-        // This is already in canonical form: it has single spaces, and is folded only at them.
-        let unsigned = format!(
+        // The value is already in canonical form: it has single spaces, and is folded only at them.
+        let unsigned_value = format!(
             "v=1; a={}-sha256; c=relaxed/relaxed; d={}; s={}; h={}; bh={}; b=",
             self.key_type(),
             self.domain,
             self.selector,
-            names.join(": "),
+            signed_names.join(": "),
             STANDARD.encode(body_hash.finish()),
         );
 
-        input.extend(format!("{}:{unsigned}", SIGNATURE_HEADER.to_ascii_lowercase()).into_bytes());
-        let signature = STANDARD.encode(self.compute_signature(&input)?);
-        let value = fold(&format!("{unsigned}{}", split_for_folding(&signature)), SIGNATURE_HEADER.len() + ": ".len());
+        signing_input.extend(format!("{}:{unsigned_value}", SIGNATURE_HEADER.to_ascii_lowercase()).into_bytes());
+        let signature = STANDARD.encode(self.compute_signature(&signing_input)?);
+        let value =
+            fold(&format!("{unsigned_value}{}", split_for_folding(&signature)), SIGNATURE_HEADER.len() + ": ".len());
         Ok(message.with_first_header(SIGNATURE_HEADER, &value))
     }
 

@@ -148,18 +148,18 @@ impl Pages {
     /// addresses.
     pub fn new(base: &str) -> Result<Self, PagesError> {
         let url = Url::parse(base).map_err(|_| PagesError::NotAbsolute)?;
-        let loopback = match url.host() {
+        let is_loopback = match url.host() {
             Some(Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
             Some(Host::Ipv4(address)) => address.is_loopback(),
             Some(Host::Ipv6(address)) => address.is_loopback(),
             None => return Err(PagesError::NotAbsolute),
         };
-        if url.scheme() != "https" && !(url.scheme() == "http" && loopback) {
+        if url.scheme() != "https" && !(url.scheme() == "http" && is_loopback) {
             return Err(PagesError::Scheme);
         }
 
-        let more = !url.username().is_empty() || url.password().is_some();
-        if more || url.query().is_some() || url.fragment().is_some() {
+        let has_credentials = !url.username().is_empty() || url.password().is_some();
+        if has_credentials || url.query().is_some() || url.fragment().is_some() {
             return Err(PagesError::MoreThanAPath);
         }
         let home = url.as_str();
@@ -167,14 +167,14 @@ impl Pages {
             return Err(PagesError::BaseCharacter);
         }
 
-        let below = |page, path| build_url_template(home, page, path);
+        let page_template = |page, path| build_url_template(home, page, path);
         Ok(Self {
-            verification: below(Page::Verification, "/email/verify/{token}")?,
-            recovery: below(Page::Recovery, "/recover/{token}")?,
-            notification: below(Page::Notification, "/notifications/{id}")?,
-            undo: below(Page::Undo, "/recoveries/{id}/undo")?,
+            verification: page_template(Page::Verification, "/email/verify/{token}")?,
+            recovery: page_template(Page::Recovery, "/recover/{token}")?,
+            notification: page_template(Page::Notification, "/notifications/{id}")?,
+            undo: page_template(Page::Undo, "/recoveries/{id}/undo")?,
             alerts: None,
-            unsubscribe: below(Page::Unsubscribe, "/unsubscribe/{token}")?,
+            unsubscribe: page_template(Page::Unsubscribe, "/unsubscribe/{token}")?,
             home: home.to_owned(),
         })
     }

@@ -105,15 +105,15 @@ impl<'a> RawMessage<'a> {
 
     /// Applies the rules of `postrider.send_mail` before a message is sealed.
     pub(in crate::channels::mail) fn checked_sender_headers(bytes: &'a [u8]) -> Result<SenderHeaders, &'static str> {
-        // The sender takes more, because earlier releases sealed it: a CR at the very end, and long lines that it can
-        // encode.
+        // This check is stricter than `parse`, which must accept what earlier releases sealed: a CR at the very end,
+        // and long lines that can be encoded.
         let has_bad_line =
             bytes.ends_with(b"\r") || split_lines(without_bom(bytes)).any(|line| line.len() > MAX_LINE_BYTES);
-        let read = match Self::parse(bytes) {
+        let parsed = match Self::parse(bytes) {
             Ok(_) | Err(ParseMimeError::InvalidHeader) if has_bad_line => Err(ParseMimeError::InvalidLine),
-            read => read,
+            parsed => parsed,
         };
-        let raw = read.map_err(|error| match error {
+        let raw = parsed.map_err(|error| match error {
             ParseMimeError::NoHeader => {
                 "the MIME message does not begin with a header: pass its bytes, not encoded again"
             }
@@ -125,16 +125,16 @@ impl<'a> RawMessage<'a> {
             }
         })?;
 
-        let mut origin = SenderHeaders::new();
+        let mut sender_headers = SenderHeaders::new();
         for (name, mistake) in [
             ("Sender", "the header Sender of the MIME message is not one e-mail address: pass one, without comments"),
             ("From", "the header From of the MIME message is not one e-mail address: pass one, without comments"),
         ] {
             let is_long = raw.fields.iter().any(|field| field.has_name(name) && field.value_len() > MAX_LINE_BYTES);
             let address = raw.header_address(name).ok().filter(|_| !is_long).ok_or(mistake)?;
-            origin.extend(address.map(|address| (name.to_owned(), format!("a@{}", address.domain()))));
+            sender_headers.extend(address.map(|address| (name.to_owned(), format!("a@{}", address.domain()))));
         }
-        Ok(origin)
+        Ok(sender_headers)
     }
 
     /// The address in the header `name`, if the message has that header.

@@ -77,12 +77,13 @@ impl RefusalTracker {
         }
 
         let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
-        // The retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
+        // A witness is a refused mail that counts as evidence against the relay. Retries and bulk mail can be weak:
+        // the retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
         // If the relay has accepted other mail since a retry was recorded, the retry itself may be at fault.
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
         let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && error.is_permanent());
 
-        let new = RefusalStreak {
+        let new_streak = RefusalStreak {
             since: now,
             refused_at: now,
             mails: 0,
@@ -91,15 +92,15 @@ impl RefusalTracker {
             local_domain: None,
         };
         let RefusalStreak { since, refused_at, mails, witnesses, refused_domain, .. } =
-            self.streaks.entry((error.step, error.is_permanent())).or_insert(new);
+            self.streaks.entry((error.step, error.is_permanent())).or_insert(new_streak);
         *refused_at = now;
         *refused_domain = seems_dead.then_some(mail.domain_hash);
 
         let is_other_person = witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
         let is_independent = is_other_person && witnesses.iter().all(|other| other.call_id != mail.call_id);
-        // Before the dot the relay has seen no content, so the recipients of one call raise a doubt too.
-        *mails +=
-            usize::from((is_other_person && error.step < SmtpStep::EndOfData) || is_independent || is_weak_witness);
+        // Before the end of data the relay has seen no content, so different recipients of one call count too.
+        let is_before_content = error.step < SmtpStep::EndOfData;
+        *mails += usize::from((is_other_person && is_before_content) || is_independent || is_weak_witness);
         if is_independent && !is_weak_witness && witnesses.len() < MIN_INDEPENDENT_REFUSALS {
             witnesses.push(*mail);
         }

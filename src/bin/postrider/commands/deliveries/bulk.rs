@@ -96,8 +96,8 @@ pub(super) async fn run(
     let filter = arguments.filter.filter();
     let has_filter = arguments.filter.is_given();
     if has_filter != arguments.ids.is_empty() {
-        let what = if has_filter { "both ids and filters" } else { "neither ids nor filters" };
-        return Err(Failure::new(Exit::Usage, format!("cannot {}: {what} were given", action.word()))
+        let given = if has_filter { "both ids and filters" } else { "neither ids nor filters" };
+        return Err(Failure::new(Exit::Usage, format!("cannot {}: {given} were given", action.word()))
             .advise("pass either ids, or filters such as --channel and --status; --dry-run prints the plan"));
     }
     if let Some((status, why)) = filter.status.zip(action.check(filter.status).err()) {
@@ -228,17 +228,19 @@ async fn execute_plan(
     by: &Operator,
     signals: &mut ShutdownSignals,
 ) -> Result<String, Failure> {
-    let done = plan.action.done();
+    let past_verb = plan.action.done();
     let total = plan.ids.len();
-    let mut progress = ProgressBar::new("", done, total as u64);
+    let mut progress = ProgressBar::new("", past_verb, total as u64);
     let mut result = PlanResult::default();
-    let mut stop = false;
-    let so_far = |result: PlanResult| format!("{done} {} of {}", result.done, format_delivery_count(total, false));
+    let mut is_stopping = false;
+    let has_more = false;
+    let progress_text =
+        |result: PlanResult| format!("{past_verb} {} of {}", result.done, format_delivery_count(total, has_more));
 
     while result.seen < total {
-        if stop {
+        if is_stopping {
             progress.finish();
-            return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(result)))
+            return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", progress_text(result)))
                 .advise("run the command again to continue"));
         }
 
@@ -249,10 +251,10 @@ async fn execute_plan(
                 biased;
                 advanced = &mut advancing => break advanced,
                 () = signals.next() => {
-                    if stop {
-                        return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", so_far(result))));
+                    if is_stopping {
+                        return Err(Failure::new(Exit::Interrupted, format!("interrupted: {}", progress_text(result))));
                     }
-                    stop = true;
+                    is_stopping = true;
                     print_stderr("stopping after this batch; press Ctrl-C again to stop at once");
                 }
             }
@@ -261,12 +263,12 @@ async fn execute_plan(
         result = advanced.map_err(|error| {
             progress.finish();
             query_failure("the next batch")(error)
-                .advise(format!("{}; run the command again to continue", so_far(result)))
+                .advise(format!("{}; run the command again to continue", progress_text(result)))
         })?;
         progress.draw(result.done as u64);
     }
 
     progress.finish();
     result.notes().into_iter().for_each(print_stderr);
-    Ok(format!("{done} {}\n", format_delivery_count(result.done, false)))
+    Ok(format!("{past_verb} {}\n", format_delivery_count(result.done, has_more)))
 }

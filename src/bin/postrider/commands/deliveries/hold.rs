@@ -101,7 +101,7 @@ async fn warn_if_ambiguous(connection: &mut PgConnection, channel: &ChannelName,
     Ok(())
 }
 
-/// Holds the `owners` of the mail of the person `name`, and says which of her mail still goes out.
+/// Holds the `owners` of the mail of the person `name`, and says which mail to that person is not held.
 async fn hold_person(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -128,11 +128,13 @@ async fn hold_person(
         );
     }
 
-    let (other, kinds) = match *channel == Email::channel_name() {
+    let (other_channel, other_mail) = match *channel == Email::channel_name() {
         true => (Announcement::channel_name(), "announcements and bulk mail"),
         false => (Email::channel_name(), "all other mail"),
     };
-    print_stderr(format!("to hold {kinds} too: `postrider deliveries hold --channel {other} --owner {person}`"));
+    print_stderr(format!(
+        "to hold {other_mail} too: `postrider deliveries hold --channel {other_channel} --owner {person}`"
+    ));
     print_stderr(format!("to start again: `postrider deliveries release --channel {channel} --owner {person}`"));
     Ok(())
 }
@@ -143,11 +145,11 @@ async fn hold_owner(
     owner: &str,
     by: &Operator,
 ) -> Result<(), Failure> {
-    // Afterwards, the hold itself would make a mistyped customer known.
+    // Check before holding, because the hold itself would make a mistyped customer count as known.
     let is_known = is_any_owner_known(connection, channel, &[owner.to_owned()]).await?;
     let is_new = queue::hold(connection, channel, owner, by).await.map_err(query_failure("holding the owner"))?;
     let name = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
-    let release = format!("`postrider deliveries release --channel {channel} --owner {name}`");
+    let release_command = format!("`postrider deliveries release --channel {channel} --owner {name}`");
 
     // Scripts hold an owner before its first delivery, so this is no error.
     if !is_known {
@@ -161,13 +163,15 @@ async fn hold_owner(
             false => escape_controls(&format!("did you mean {}?", similar.join(" or "))),
         });
         let noun = if *channel == Webhook::channel_name() { "a customer" } else { "an owner" };
-        print_stderr(format!("later deliveries to {noun} with exactly this name are held; {release} ends that"));
+        print_stderr(format!(
+            "later deliveries to {noun} with exactly this name are held; {release_command} ends that"
+        ));
     } else if is_new {
         print_stderr(format!(
             "held {name} in {channel}, by {}; deliveries that are being sent may still arrive",
             by.name()
         ));
-        print_stderr(format!("to start again: {release}"));
+        print_stderr(format!("to start again: {release_command}"));
     } else {
         print_stderr(format!("{name} is already held in {channel}; see `postrider deliveries held`"));
     }
@@ -332,7 +336,9 @@ pub(super) async fn list_held(
     json: bool,
 ) -> Result<String, Failure> {
     let now = database_now(connection).await?;
-    let owners = queue::holds(connection, channel, None, limit).await.map_err(query_failure("listing held owners"))?;
+    let only_owners = None;
+    let owners =
+        queue::holds(connection, channel, only_owners, limit).await.map_err(query_failure("listing held owners"))?;
     report_held_channels(connection, channel.map(ChannelName::as_str)).await?;
 
     if json {
@@ -350,12 +356,12 @@ pub(super) async fn list_held(
     for hold in owners {
         let description = hold.words();
         let held = hold.held;
-        let why = held
+        let reason = held
             .held_since
             .map_or(description.clone(), |since| format!("{description}, {}", messages::ago(since, now)));
-        let next = held.next_try_at.map(|at| messages::ago(at, now)).unwrap_or_default();
+        let next_try = held.next_try_at.map(|at| messages::ago(at, now)).unwrap_or_default();
         let (owner, name) = names.owner_and_name_cells(&held.channel, &held.owner);
-        table.push([held.channel, owner, why, held.failures.to_string(), next, name]);
+        table.push([held.channel, owner, reason, held.failures.to_string(), next_try, name]);
     }
     Ok(table.render_to_fit())
 }

@@ -170,13 +170,13 @@ async fn search(
 
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
         for owner in lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await? {
-            let mut theirs = criteria.clone();
-            theirs.filter.owner = Some(owner);
-            let search = theirs.build_search(connection).await?;
-            let theirs = search.first(connection, limit).await?;
+            let mut alias_criteria = criteria.clone();
+            alias_criteria.filter.owner = Some(owner);
+            let search = alias_criteria.build_search(connection).await?;
+            let alias_page = search.first(connection, limit).await?;
             searches.push(search);
-            page.rows.extend(theirs.rows);
-            page.back_to = page.back_to.max(theirs.back_to);
+            page.rows.extend(alias_page.rows);
+            page.back_to = page.back_to.max(alias_page.back_to);
         }
         page.rows.sort_by_key(|row| std::cmp::Reverse(row.id));
         page.rows.truncate(limit as usize);

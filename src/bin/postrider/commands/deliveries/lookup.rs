@@ -122,18 +122,21 @@ pub(super) async fn resolve_single_owner(
     }
 
     let count = owners.len();
-    let typed = shell_quote(name);
+    let quoted_name = shell_quote(name);
     if is_mail(channel) {
-        return Err(Failure::new(Exit::Usage, format!("--owner {typed}: {count} owners have mail of this person"))
-            .advise(format!("pass one of their ids: {}", owners.join(", "))));
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("--owner {quoted_name}: {count} owners have mail of this person"),
+        )
+        .advise(format!("pass one of their ids: {}", owners.join(", "))));
     }
 
-    let named = receivers_named(connection, Some(channel), name)
+    let receivers = receivers_named(connection, Some(channel), name)
         .await
         .map_err(super::query_failure("looking for the owner"))?;
-    let what = format!("--owner {typed}: {count} receivers have this name:\n{}", render_choices(&named));
+    let message = format!("--owner {quoted_name}: {count} receivers have this name:\n{}", render_choices(&receivers));
     let flag = if *channel == Webhook::channel_name() { "--customer" } else { "--receiver" };
-    Err(Failure::new(Exit::Usage, what)
+    Err(Failure::new(Exit::Usage, message)
         .advise("pass the id of one of them")
         .advise(format!("to retry or cancel for all of them, pass {flag} instead of --owner")))
 }

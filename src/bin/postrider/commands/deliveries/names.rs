@@ -26,7 +26,8 @@ pub(super) struct OwnerNames {
 impl OwnerNames {
     /// Reads the name of each owner's receiver or account, or else the address of one of its mails.
     pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Result<Self, sqlx::Error> {
-        let addresses = sqlx::query_as(
+        // $1 and $2 are parallel arrays: the channel and the id of each owner of mail.
+        let address_query = sqlx::query_as(
             "select o.channel, o.owner, m.address
                from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[])) as o (channel, owner)
               cross join lateral (select d.payload #>> '{message,address}' from postrider.deliveries d
@@ -34,10 +35,10 @@ impl OwnerNames {
                                    order by d.status limit 1) as m (address)
               where m.address is not null",
         );
-        let (channels, people): (Vec<&str>, Vec<&str>) =
+        let (channels, mail_owners): (Vec<&str>, Vec<&str>) =
             owners.iter().copied().filter(|(channel, _)| is_mail(channel)).unzip();
         let addresses: Vec<(String, String, String)> =
-            addresses.bind(channels).bind(people).persistent(false).fetch_all(&mut *connection).await?;
+            address_query.bind(channels).bind(mail_owners).persistent(false).fetch_all(&mut *connection).await?;
 
         // A role that may only use the queue cannot read the receivers.
         let registered = receiver_names(connection, owners).await.unwrap_or_default();
@@ -48,7 +49,7 @@ impl OwnerNames {
         for ((channel, _), name) in &names {
             *owner_counts.entry((channel.clone(), name.clone())).or_insert(0) += 1;
         }
-        // `acme` also means `acme (billing)`, which may not be among these owners.
+        // A name can be ambiguous through a receiver that is not listed here: `acme` also matches `acme (billing)`.
         for ((channel, owner), name) in
             names.iter().filter(|((channel, _), _)| !is_mail(channel) && terminal_width().is_some())
         {

@@ -53,8 +53,8 @@ pub(super) async fn list(
     let counts = queue::count_by_owner(connection, channel, &owners, MAX_COUNTED_DELIVERIES).await;
     let counts = counts.map_err(query_failure("counting deliveries"))?;
 
-    let full = owners.len() >= limit as usize;
-    if let Some(last) = owners.last().filter(|_| full && !json) {
+    let is_page_full = owners.len() >= limit as usize;
+    if let Some(last) = owners.last().filter(|_| is_page_full && !json) {
         print_stderr(format!("there may be more: pass --after {}", shell_quote(last)));
     }
     if json {

@@ -61,17 +61,17 @@ pub(super) async fn run(
         let selected = run_until_interrupted(signals, counting).await?;
         hold::report_held_channels(connection, Some(to.as_str())).await?;
 
-        let what = format!("move {} from {from} to {to}", format_delivery_count(selected.ids.len(), selected.more));
+        let action = format!("move {} from {from} to {to}", format_delivery_count(selected.ids.len(), selected.more));
         if *dry_run {
-            return Ok(format!("would {what}\n"));
+            return Ok(format!("would {action}\n"));
         }
         if selected.ids.is_empty() {
             print_stderr(format!("{from} has no pending or failed deliveries"));
             return Ok(String::new());
         }
 
-        run_until_interrupted(signals, confirm(&format!("M{}?", &what[1..]), *yes)).await?;
-        // A script has confirmed no number, and expects to empty the channel.
+        run_until_interrupted(signals, confirm(&format!("M{}?", &action[1..]), *yes)).await?;
+        // With --yes nobody has confirmed a count, so move all deliveries and not only the counted ones.
         let start = if *yes { Relocation::default() } else { Relocation::only(&selected.ids) };
         move_in_batches(connection, (from, to), start, &by, signals).await
     })
@@ -87,17 +87,17 @@ async fn move_in_batches(
 ) -> Result<String, Failure> {
     while !progress.done {
         let moved = progress.moved;
-        let stopped = |failure: Failure| {
+        let add_progress_advice = |failure: Failure| {
             failure.advise(format!("{moved} were moved before that; run the command again to continue"))
         };
         let step = async {
-            let step = connection
+            let relocated = connection
                 .run_with_retry(async |connection| queue::relocate(connection, (from, to), progress.clone(), by).await)
                 .await;
-            step.map_err(query_failure("moving deliveries"))
+            relocated.map_err(query_failure("moving deliveries"))
         };
         // Each step is one transaction, so an interrupted step changes nothing.
-        progress = run_until_interrupted(signals, step).await.map_err(stopped)?;
+        progress = run_until_interrupted(signals, step).await.map_err(add_progress_advice)?;
     }
 
     if progress.keys_left > 0 {
@@ -108,8 +108,7 @@ async fn move_in_batches(
             progress.keys_left
         ));
     }
-    Ok(format!(
-        "moved {} from {from} to {to}\n",
-        format_delivery_count(usize::try_from(progress.moved).unwrap_or(usize::MAX), false)
-    ))
+    let moved = usize::try_from(progress.moved).unwrap_or(usize::MAX);
+    let has_more = false;
+    Ok(format!("moved {} from {from} to {to}\n", format_delivery_count(moved, has_more)))
 }

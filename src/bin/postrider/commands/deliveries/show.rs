@@ -84,18 +84,18 @@ fn render_attempts(attempts: &[Attempt]) -> String {
 }
 
 fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
-    let when = listed.format_timing(now);
+    let timing = listed.format_timing(now);
     let DeliveryView { row, reason, event_type, address, handle, receiver, metadata, receipt } = listed;
-    let time =
+    let format_time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
     let how_to_read = reason.how_to_read_refusal();
 
-    let lines = [
+    let fields = [
         ("id", Some(row.id.to_string())),
         ("channel", Some(row.channel.clone())),
         ("event type", event_type),
-        ("status", Some(format!("{}, {when}", row.status))),
+        ("status", Some(format!("{}, {timing}", row.status))),
         ("reason", row.not_sent().is_none().then_some(reason.sentence)),
         ("next", reason.next_step),
         ("details", how_to_read),
@@ -111,17 +111,17 @@ fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
         ("ordering key", row.ordering_key.as_ref().map(|key| format!("{key}{ordinal}"))),
         ("dedup key", row.dedup_key.clone()),
         ("destination", Some(row.destination.clone())),
-        ("created", Some(time(row.created_at))),
-        ("status since", Some(time(row.status_since))),
-        ("due", row.due_at.map(time)),
-        ("leased until", row.leased_until.map(time)),
+        ("created", Some(format_time(row.created_at))),
+        ("status since", Some(format_time(row.status_since))),
+        ("due", row.due_at.map(format_time)),
+        ("leased until", row.leased_until.map(format_time)),
         ("metadata", metadata.map(|metadata| metadata.to_string())),
     ];
 
     // A pipe keeps each value on one line, at the place where scripts expect it.
     let (indent, value_width) = terminal_width().map_or((22, usize::MAX), |width| (14, width.saturating_sub(14)));
     let mut text = String::new();
-    for (mut name, value) in lines {
+    for (mut name, value) in fields {
         for line in value.iter().flat_map(|value| wrap(&escape_controls(value), value_width)) {
             // Writing to a String never fails.
             let _ = writeln!(text, "{:<indent$}{line}", std::mem::take(&mut name));

@@ -47,14 +47,17 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     // A fault shows among the problems only when deliveries are late and no other replica sends them.
     let faults = queue::replicas(connection).await.map_err(query_failure("reading the replicas"))?.faults();
     faults.iter().for_each(|fault| print_stderr(escape_controls(fault)));
-    // Each held channel is among the problems, but no command there releases all mail.
+    // The problems list each held channel, but not the command that releases all mail.
     hold::print_hold_notices(connection, |notice| notice.channel.is_none()).await?;
 
     if json {
         return render_json(connection).await;
     }
 
-    let status = read_status(connection, None, None).await.map_err(query_failure("looking for problems"))?;
+    let only_channel = None;
+    let only_owner = None;
+    let status =
+        read_status(connection, only_channel, only_owner).await.map_err(query_failure("looking for problems"))?;
     let announcements =
         announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
     if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && status.access.is_empty() {
@@ -72,14 +75,18 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     for incident in status.incidents.iter().chain(&status.old) {
         blocks.push(render_incident(connection, incident, &status).await);
     }
-    for (has_recovered, after) in [(true, Severity::Warning), (false, Severity::Critical)] {
-        let place = 1 + status.incidents.partition_point(|incident| incident.severity <= after);
+    // Insert the replicas among the incidents by severity. `1 +` skips the headline.
+    for (has_recovered, after_severity) in [(true, Severity::Warning), (false, Severity::Critical)] {
+        let position = 1 + status.incidents.partition_point(|incident| incident.severity <= after_severity);
         let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);
-        blocks.splice(place..place, replicas.map(|(short, replica)| render_replica(Some(short), replica)));
+        blocks.splice(
+            position..position,
+            replicas.map(|(short_name, replica)| render_replica(Some(short_name), replica)),
+        );
     }
     // Only an outage is more urgent than access that remains.
-    let place = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);
-    blocks.splice(place..place, status.access.iter().map(render_access_warning));
+    let position = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);
+    blocks.splice(position..position, status.access.iter().map(render_access_warning));
 
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
@@ -173,11 +180,11 @@ fn render_replica(sentence: Option<&str>, replica: &ReplicaTrouble) -> String {
 async fn render_incident(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
     let now = status.now;
     let recent = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
-    let has_old =
+    let has_old_reasons =
         status.incidents.iter().chain(&status.old).flat_map(|other| &other.reasons).any(IncidentReason::is_old);
 
-    let Incident { channel, owner, affected: whom, role, .. } = incident;
-    let whom = role.map_or_else(|| whom.to_lowercase(), |role| format!("{role} {}", escape_controls(whom)));
+    let Incident { channel, owner, affected, role, .. } = incident;
+    let affected = role.map_or_else(|| affected.to_lowercase(), |role| format!("{role} {}", escape_controls(affected)));
     let urgency = match incident.severity {
         Severity::Critical => " (DOWN)",
         _ if incident.reasons.iter().all(|reason| reason.is_old() && reason.problem.blocked == 0) => " (old)",
@@ -190,7 +197,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         None => None,
     };
 
-    let mut text = format!("{channel}: {whom}{urgency}\n");
+    let mut text = format!("{channel}: {affected}{urgency}\n");
     for reason in &incident.reasons {
         let diagnosis = &reason.diagnosis;
         let (event, when) = reason.labelled_time();
@@ -203,10 +210,10 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         if let Some(remedy) = diagnosis.advised_remedy() {
             let causes = reason.cause_filter.as_deref();
             let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref(), causes);
-            // A command must take no more than its row counts.
+            // The suggested command must select only the deliveries that this reason counts.
             let period = match remedy {
                 Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent}"),
-                Remedy::Retry | Remedy::Cancel if has_old => format!(" --since {recent}"),
+                Remedy::Retry | Remedy::Cancel if has_old_reasons => format!(" --since {recent}"),
                 _ => String::new(),
             };
             let end = reason.cancel_until(now).map(|end| format!(" --until {end}")).unwrap_or_default();

@@ -68,24 +68,24 @@ pub(crate) struct SyncArguments {
 
 pub(super) async fn run(global: &GlobalArguments, arguments: &SyncArguments) -> Result<CommandOutput, Failure> {
     let recorder = build_recorder(Scim::recording(Arc::new(ReferenceDirectory)))?;
-    let reads = arguments.read || arguments.dry_run || arguments.take_over;
-    let timeout = if reads { DESTINATION_READ_TIMEOUT } else { BULK_TIMEOUT };
+    let reads_destinations = arguments.read || arguments.dry_run || arguments.take_over;
+    let timeout = if reads_destinations { DESTINATION_READ_TIMEOUT } else { BULK_TIMEOUT };
     with_connection_within(
         timeout,
         global,
         "the changes recorded so far are sent; run the command again",
         async |connection| {
-            let found = select_destinations(connection, arguments.id.as_deref()).await?;
+            let destinations = select_destinations(connection, arguments.id.as_deref()).await?;
             if !arguments.dry_run {
                 reassign_free_addresses(connection).await?;
             }
 
-            let output = match reads {
-                true => read_and_repair_all(connection, &recorder, &found, arguments).await?,
-                false => record_differences(connection, &recorder, &found, arguments.resend).await?.into(),
+            let output = match reads_destinations {
+                true => read_and_repair_all(connection, &recorder, &destinations, arguments).await?,
+                false => record_differences(connection, &recorder, &destinations, arguments.resend).await?.into(),
             };
 
-            for held in found.iter().filter(|destination| destination.is_paused) {
+            for held in destinations.iter().filter(|destination| destination.is_paused) {
                 print_stderr(format!(
                     "{} is held, so nothing is sent until it is released",
                     escape_controls(&held.name)
@@ -121,25 +121,26 @@ async fn reassign_free_addresses(connection: &mut PgConnection) -> Result<(), Fa
     sqlx::query(pass_on).execute(connection).await.map(drop).map_err(query_failure("passing on free addresses"))
 }
 
-/// Sends no request itself. With `resends`, everything counts as different.
+/// Records a delivery for each difference from what was last sent, and sends no request itself. With `resends`, every
+/// account and group counts as different.
 async fn record_differences(
     connection: &mut PgConnection,
     recorder: &Recorder,
     destinations: &[ScimDestination],
     resends: bool,
 ) -> Result<String, Failure> {
-    let mut text = String::new();
+    let mut output = String::new();
     for ScimDestination { id, name, .. } in destinations {
         let name = escape_controls(name);
         let mut last_printed = Instant::now();
         let mut progress = |Synchronised { compared, recorded, .. }| {
             print_throttled(&mut last_printed, || format!("{name}: compared {compared}, found {recorded} differences"));
         };
-        let done = match resends {
+        let result = match resends {
             true => resend(connection, recorder, &ReferenceDirectory, *id, &mut progress).await,
             false => synchronise(connection, recorder, &ReferenceDirectory, *id, &mut progress).await,
         };
-        let Synchronised { compared, recorded, superseded } = done.map_err(|error| match &error {
+        let Synchronised { compared, recorded, superseded } = result.map_err(|error| match &error {
             SynchroniseError::Database(source) => {
                 Failure::new(exit_code_for(source), "cannot compare the destination with the accounts")
                     .because(source)
@@ -148,7 +149,7 @@ async fn record_differences(
             SynchroniseError::Record(_) => Failure::of(Exit::Failed, &error),
         })?;
 
-        text.push_str(&format!(
+        output.push_str(&format!(
             "{name}: compared {compared} accounts and groups; changes to send: {recorded}; older deliveries cancelled: {superseded}\n"
         ));
     }
@@ -156,7 +157,7 @@ async fn record_differences(
     if !resends && !destinations.is_empty() {
         print_stderr("compared with what was last sent; --read also finds what was changed at the destination");
     }
-    Ok(text)
+    Ok(output)
 }
 
 /// A destination that fails does not keep the others from being repaired.
@@ -206,16 +207,16 @@ async fn read_and_repair(
         return Ok(report);
     }
 
-    let count = report.comparison.count(Action::TakeOver);
-    if count > 0 {
-        let what = if count == 1 { "user or group" } else { "users and groups" };
+    let takeover_count = report.comparison.count(Action::TakeOver);
+    if takeover_count > 0 {
+        let noun = if takeover_count == 1 { "user or group" } else { "users and groups" };
         let warning = "This overwrites attributes and members, and cannot be undone.";
-        confirm(&format!("Take over {count} {what} at {name}? {warning}"), arguments.yes).await?;
+        confirm(&format!("Take over {takeover_count} {noun} at {name}? {warning}"), arguments.yes).await?;
     }
 
     let mut progress = |Repaired { recorded, taken_over, .. }| {
         print_throttled(&mut last_printed, || match recorded {
-            0 if taken_over > 0 => format!("{name}: took over {taken_over} of {count}"),
+            0 if taken_over > 0 => format!("{name}: took over {taken_over} of {takeover_count}"),
             _ => format!("{name}: recorded {recorded} changes"),
         });
     };

@@ -155,10 +155,11 @@ impl ReceiverFlags for EndpointFlags {
 pub(crate) async fn run(global: &GlobalArguments, command: &WebhooksCommand) -> Result<String, Failure> {
     match command {
         WebhooksCommand::Shared(verb) => receivers::run(global, verb).await,
-        WebhooksCommand::Secret(of) => {
-            let key = of.keys.read_required()?;
+        WebhooksCommand::Secret(arguments) => {
+            let key = arguments.keys.read_required()?;
+            let rotated_by = None;
             with_connection(global, TIMEOUT_HINT, async |connection| {
-                show_or_rotate_secret(connection, of, &key, None).await
+                show_or_rotate_secret(connection, arguments, &key, rotated_by).await
             })
             .await
         }

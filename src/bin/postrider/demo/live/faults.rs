@@ -114,14 +114,15 @@ impl FaultScript<'_> {
             let others = Peer::ALL.into_iter().filter(|other| *other != peer);
             others.map(|other| self.tally.count(other).arrived).sum::<usize>()
         };
-        let before = arrived_elsewhere();
+        let arrived_before = arrived_elsewhere();
         self.receivers.set_down(peer, true);
         self.screen.say(Label::Broke, &format!("the demo took {name} down: it {symptom}"), Page::Overview);
 
         sleep(OUTAGE / 2).await;
         let waiting = peer.messages(self.tally.count(peer).waiting);
-        let text = format!("PostgreSQL keeps {waiting}; other receivers got {}", arrived_elsewhere() - before);
-        self.screen.say(Label::Waits, &text, Page::Overview);
+        let message =
+            format!("PostgreSQL keeps {waiting}; other receivers got {}", arrived_elsewhere() - arrived_before);
+        self.screen.say(Label::Waits, &message, Page::Overview);
 
         sleep(OUTAGE / 2).await;
         let backlog = self.tally.waiting_ids(peer);
@@ -139,8 +140,8 @@ impl FaultScript<'_> {
             // If the viewer held the receiver throughout, nothing was retried.
             let remedy = if self.tally.has_failed_attempts(&backlog) { "retried" } else { "caught up" };
             let seconds = back_at.elapsed().as_secs_f64();
-            let text = format!("Postrider {remedy}: all {waiting} arrived in {seconds:.1}s");
-            self.screen.say(Label::Healed, &text, Page::Overview);
+            let message = format!("Postrider {remedy}: all {waiting} arrived in {seconds:.1}s");
+            self.screen.say(Label::Healed, &message, Page::Overview);
         } else {
             self.screen.say(Label::Note, &format!("of its {waiting}: {counts}"), Page::Overview);
         }

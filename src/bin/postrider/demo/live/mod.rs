@@ -64,7 +64,7 @@ impl LiveDemo {
         set_admin_notice(&mut settings, PAGE_NOTICE);
         // The viewer can type any URL into the page.
         settings.networks.is_confined = true;
-        // Another database may have another program's history.
+        // Change the retention only in the demo's own database: any other may hold another program's history.
         if guard.is_in_own_folder() {
             settings.keep_succeeded = KEEP_SUCCEEDED;
         }

@@ -132,7 +132,8 @@ async fn start(
     let listen = connectable_address(bound);
 
     let folder = DevFolder::open(&dev.folder)?;
-    let mailbox = Mailbox::start(None).await;
+    let tls = None;
+    let mailbox = Mailbox::start(tls).await;
     let mailbox = mailbox.or_fail("cannot start the mailbox")?;
     let settings = settings::build_serve_settings(dev, &folder, listen, mailbox.address());
     let issuer = settings.issuer.clone();
@@ -149,13 +150,15 @@ async fn start(
     let global = folder.apply_database_defaults(global);
     let database = CommandDatabase::open_or_create(&global).await?;
     let mut guard = DatabaseGuard::acquire(&database, GuardedCommand::Dev { take_over: dev.take_over }).await?;
-    migrate(&database, false).await?;
+    let without_identity = false;
+    migrate(&database, without_identity).await?;
 
     folder.write_settings(&global, database.private_url().as_deref(), listen)?;
     let url = database.private_url().or_else(|| global.database_url.clone()).unwrap_or_default();
     let seal_key = folder.write_env_file(&url)?;
 
-    pool.get_or_init(|| queue::pool(&database.primary, TOPIC_QUERY_TIMEOUT, 1));
+    let pool_size = 1;
+    pool.get_or_init(|| queue::pool(&database.primary, TOPIC_QUERY_TIMEOUT, pool_size));
     let post = guard.start(prepared.start_on(&database, || is_joining.set(true))).await?;
     let running = RunningService { post, database, public_address: None };
 

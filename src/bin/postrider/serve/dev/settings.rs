@@ -17,15 +17,15 @@ pub(super) fn build_serve_settings(
     listen: SocketAddr,
     mailbox: SocketAddr,
 ) -> Settings {
-    let own = |name| Key::file(folder.path(name));
-    let given = |name: &PathBuf| Key::from(name.clone().into_os_string());
+    let key_in_folder = |name| Key::file(folder.path(name));
+    let given_key = |name: &PathBuf| Key::from(name.clone().into_os_string());
     let mut settings = Settings::default().named_as_flags();
     settings.listen = Some(listen);
 
     settings.issuer = dev.issuer.clone().unwrap_or_else(|| format!("http://{listen}"));
     settings.signing_keys = match dev.issuer_keys.as_slice() {
-        [] => SIGNING_KEY_FILES.map(|(name, _)| own(name)).into(),
-        files => files.iter().map(given).collect(),
+        [] => SIGNING_KEY_FILES.map(|(name, _)| key_in_folder(name)).into(),
+        files => files.iter().map(given_key).collect(),
     };
 
     settings.smtp_urls = vec![format!("smtp+plain://{mailbox}")];
@@ -34,7 +34,7 @@ pub(super) fn build_serve_settings(
     settings.pages = dev.pages.clone();
     settings.mail_templates = dev.mail_templates.clone();
 
-    // The shell may have the variable of a service with channels of its own.
+    // POSTRIDER_MAX_AGE may be set for a service with other channels, so an invalid value only causes a warning.
     for given in &dev.max_age {
         match parse_max_age(given) {
             Ok(age) => settings.max_age.push(age),
@@ -43,9 +43,10 @@ pub(super) fn build_serve_settings(
     }
 
     settings.allows_any_domain = true;
-    settings.seal_keys = [own(SEAL_KEY_FILE)].into_iter().chain(dev.seal_keys.iter().map(given)).collect();
-    settings.link_keys = vec![own(LINK_KEY_FILE)];
-    settings.webhook_key = vec![own(WEBHOOK_KEY_FILE)];
+    settings.seal_keys =
+        [key_in_folder(SEAL_KEY_FILE)].into_iter().chain(dev.seal_keys.iter().map(given_key)).collect();
+    settings.link_keys = vec![key_in_folder(LINK_KEY_FILE)];
+    settings.webhook_key = vec![key_in_folder(WEBHOOK_KEY_FILE)];
     settings.secrets = Some(folder.path(SECRETS_FOLDER));
 
     settings.ssf = true;

@@ -58,7 +58,7 @@ pub(super) enum AvailableFields<'a> {
     Sample(&'a Map<String, Value>, &'a mut FieldSchema),
 }
 
-/// Checks one format of an e-mail in an operator's folder. It may leave out any field but a secret link.
+/// Checks one format of an e-mail in an operator's folder. The template may leave out any field but a secret link.
 ///
 /// Returns the sources of its translatable text: files, and variables that Postrider writes in English.
 pub(super) fn check_custom_template(

@@ -194,12 +194,12 @@ impl<'a> TemplateWalker<'a> {
         }
 
         let path = parameter_name(parameter, at)?;
-        let is_local = at.in_list && matches!(path, "@first" | "@last");
+        let is_loop_variable = at.in_list && matches!(path, "@first" | "@last");
         let template = helper.template.as_ref();
         let inverse = helper.inverse.as_ref();
 
         match name {
-            "if" | "unless" if is_local => self.walk_branches([(template, at), (inverse, at)], None),
+            "if" | "unless" if is_loop_variable => self.walk_branches([(template, at), (inverse, at)], None),
             "if" | "unless" => {
                 let field = at.resolve(path)?;
                 let (present, absent) = if name == "if" { (template, inverse) } else { (inverse, template) };
@@ -217,12 +217,12 @@ impl<'a> TemplateWalker<'a> {
                 };
 
                 // An `else` makes the list a condition.
-                let outside = self.conditions.len();
+                let outer_condition_count = self.conditions.len();
                 self.conditions.extend(inverse.map(|_| field.path.clone()));
                 self.note_field_use(field, Some(FieldKind::List));
                 let inside = WalkPosition { scope: item, in_list: true, ..at };
                 let walked = self.walk_branches([(template, inside), (inverse, at)], Some(&item.variable));
-                self.conditions.truncate(outside);
+                self.conditions.truncate(outer_condition_count);
                 walked
             }
             _ => Err(at.unsupported_error(name)),

@@ -150,15 +150,16 @@ impl TemplateFolder {
         mails: &BTreeMap<String, bool>,
         is_partial: impl Fn(&str) -> bool,
     ) -> Result<(TemplateRegistries, BTreeSet<String>), TemplateError> {
-        let parsed = |file: &Option<TemplateFile>| {
-            file.as_ref().map(|file| parse(file.path.clone(), &file.source, 0)).transpose()
+        let line_offset = 0;
+        let parse_optional = |file: &Option<TemplateFile>| {
+            file.as_ref().map(|file| parse(file.path.clone(), &file.source, line_offset)).transpose()
         };
         let mut text_partials = Partials::new();
         let mut html_partials = Partials::new();
         let mut registries = TemplateRegistries::new();
         for (name, pair) in templates.iter().filter(|(name, _)| is_partial(name)) {
-            text_partials.extend(parsed(&pair.text)?.map(|partial| (name.clone(), partial)));
-            html_partials.extend(parsed(&pair.html)?.map(|partial| (name.clone(), partial)));
+            text_partials.extend(parse_optional(&pair.text)?.map(|partial| (name.clone(), partial)));
+            html_partials.extend(parse_optional(&pair.html)?.map(|partial| (name.clone(), partial)));
         }
 
         let variables = check::variables_by_content();
@@ -168,7 +169,7 @@ impl TemplateFolder {
                 || TemplateError::Missing { template: folder.join(format!("{name}.txt.hbs")).display().to_string() };
             let Some(TemplatePair { text: Some(text), html }) = templates.get(name) else { return Err(missing()) };
             let text = parse_text(text.path.clone(), &text.source)?;
-            let html = parsed(html)?;
+            let html = parse_optional(html)?;
 
             let mut fields = match variables.get(name.as_str()) {
                 Some(variables) => AvailableFields::BuiltIn(variables),

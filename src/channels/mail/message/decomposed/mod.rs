@@ -48,7 +48,7 @@ pub(crate) struct DecomposedMessage<'a> {
 }
 
 impl<'a> DecomposedMessage<'a> {
-    /// Lines must end in CRLF.
+    /// Splits a message into the parts that the providers' APIs take. Its lines must end in CRLF.
     pub(crate) fn parse(message: &'a [u8]) -> Result<Self, UnsupportedError> {
         let ExtractedContent { mut text, html, mut files } = ExtractedContent::parse(message)?;
         if text.is_none() && html.is_none() {

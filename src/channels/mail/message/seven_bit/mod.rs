@@ -63,26 +63,26 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
         return output.extend_from_slice(entity);
     }
 
-    let named = |name: &str| fields.iter().find(|field| field.has_name(name));
-    let content_type = named("Content-Type").and_then(HeaderField::content_type);
-    let encoding = named(TRANSFER_ENCODING_HEADER).map(|field| field.first_token().to_ascii_lowercase());
+    let find_field = |name: &str| fields.iter().find(|field| field.has_name(name));
+    let content_type = find_field("Content-Type").and_then(HeaderField::content_type);
+    let old_encoding = find_field(TRANSFER_ENCODING_HEADER).map(|field| field.first_token().to_ascii_lowercase());
 
-    // The body comes first, because the header names the encoding that it got.
+    // Write the body first and insert the header before it, because the header names the body's new encoding.
     let start = output.len();
-    let encoding = write_body(body, content_type.as_ref(), encoding.as_deref(), context, output);
-    if encoding.is_none() {
+    let new_encoding = write_body(body, content_type.as_ref(), old_encoding.as_deref(), context, output);
+    if new_encoding.is_none() {
         output.extend_from_slice(body);
     }
 
     let mut header = Vec::new();
-    for field in fields.iter().filter(|field| encoding.is_none() || !field.has_name(TRANSFER_ENCODING_HEADER)) {
+    for field in fields.iter().filter(|field| new_encoding.is_none() || !field.has_name(TRANSFER_ENCODING_HEADER)) {
         header::write(field, &mut header);
     }
-    if let Some(encoding) = encoding {
-        if context.is_message && named("MIME-Version").is_none() {
+    if let Some(encoding) = new_encoding {
+        if context.is_message && find_field("MIME-Version").is_none() {
             header.extend_from_slice(b"MIME-Version: 1.0\r\n");
         }
-        if named("Content-Type").is_none() && !context.is_in_digest {
+        if find_field("Content-Type").is_none() && !context.is_in_digest {
             // The default would be ASCII. RFC 1428 has the name for an unknown character set.
             let charset = if str::from_utf8(body).is_ok() { "utf-8" } else { "unknown-8bit" };
             header.extend(format!("Content-Type: text/plain; charset={charset}\r\n").bytes());
@@ -106,13 +106,14 @@ fn write_body(
         return None;
     }
 
-    let default = if context.is_in_digest { ("message", "rfc822") } else { ("text", "plain") };
-    let kind = content_type.map_or(default, |given| (given.ctype(), given.subtype().unwrap_or_default()));
+    let default_media_type = if context.is_in_digest { ("message", "rfc822") } else { ("text", "plain") };
+    let media_type =
+        content_type.map_or(default_media_type, |given| (given.ctype(), given.subtype().unwrap_or_default()));
     let inner =
         EntityContext { delimiters: context.delimiters.clone(), depth: context.depth + 1, ..EntityContext::default() };
 
     let start = output.len();
-    match (kind, encoding) {
+    match (media_type, encoding) {
         (("multipart", "signed"), _) => return None,
         (("multipart", subtype), _) => {
             let boundary = content_type?.attribute("boundary").filter(|boundary| !boundary.is_empty())?;
@@ -142,19 +143,19 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
     };
 
     let mut part_start = None;
-    let mut end = 0;
+    let mut line_end = 0;
     for line in body.split_inclusive(|byte| *byte == b'\n') {
-        let start = end;
-        end += line.len();
+        let line_start = line_end;
+        line_end += line.len();
         let Some(rest @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end) else {
             continue;
         };
 
-        match part_start.replace(end) {
-            None => write_outside(&body[..start], output),
+        match part_start.replace(line_end) {
+            None => write_outside(&body[..line_start], output),
             // The line end before a delimiter belongs to the delimiter.
             Some(part_start) => {
-                if let Some(part) = body[part_start..start].strip_suffix(b"\r\n") {
+                if let Some(part) = body[part_start..line_start].strip_suffix(b"\r\n") {
                     write_entity(part, &context, output);
                     output.extend_from_slice(b"\r\n");
                 }
@@ -162,7 +163,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
         }
         output.extend_from_slice(line);
         if rest == b"--" {
-            write_outside(&body[end..], output);
+            write_outside(&body[line_end..], output);
             return Some(());
         }
     }

@@ -73,7 +73,8 @@ impl ApiConnection {
                 let open_by = deadline.step_deadline(deadline.base_timeout);
                 *self = Box::pin(Self::open(connector, &self.relay, &self.api, open_by)).await?;
             }
-            response = self.post_message(message, false, &account, deadline).await?;
+            let overrides_tracking = false;
+            response = self.post_message(message, overrides_tracking, &account, deadline).await?;
         }
 
         set_last_code(ReplyCode::new(response.status));
@@ -180,7 +181,7 @@ impl ApiConnection {
         let account = account.clone();
         let build = move || api.provider().build_send_request(&account, &mail);
 
-        // A large message would keep a thread from the host's requests.
+        // Encoding a large message here would block a thread that the host's requests need.
         let built = if message.bytes().len() < MIN_OFFLOAD_BYTES { build() } else { offload(build).await };
         built.map_err(|UnsupportedError(part)| {
             let delivery = delivery.map(tracing::field::display);

@@ -70,14 +70,14 @@ impl ProviderRefusal {
             Self::Request =>            (Mail,      550, Some(SenderRefused),      &kinds::API_REQUEST_REFUSED),
             Self::Down =>               (EndOfData, 451, Some(RelayFault),         &kinds::API_UNAVAILABLE),
             Self::Unavailable =>        (EndOfData, 451, None,                     &kinds::API_UNAVAILABLE),
-            // It is deferred.
+            // The mail is deferred.
             Self::Rate =>               (Mail,      454, Some(Limit(Rate)),        &kinds::RELAY_BUSY),
             Self::Quota =>              (Mail,      454, Some(Limit(Quota)),       &kinds::SENDING_LIMIT),
-            // It fails.
+            // The mail fails.
             Self::Recipient =>          (Rcpt,      550, Some(NoMailbox),          &kinds::API_RECIPIENT_REFUSED),
-            // It fails, but is kept from the third such refusal in a row on.
+            // The mail fails, but is kept from the third such refusal in a row on.
             Self::Message =>            (EndOfData, 554, None,                     &kinds::API_MESSAGE_REFUSED),
-            // It goes to the next relay, or else fails.
+            // The mail goes to the next relay, or else fails.
             Self::TooLarge =>           (Mail,      552, Some(UnsupportedMessage), &kinds::TOO_LARGE),
             Self::UnsupportedMessage => (Mail,      552, Some(UnsupportedMessage), &kinds::API_UNSUPPORTED_MESSAGE),
             Self::UnsupportedAddress => (Mail,      552, Some(UnsupportedMessage), &kinds::API_UNSUPPORTED_ADDRESS),

@@ -109,7 +109,7 @@ impl Provider for Ses {
             }
             _ if says("Message length is more than") => ProviderRefusal::TooLarge,
             "MessageRejected" | "BadRequestException" | "" => return None,
-            // AWS answers most errors with 400, and only those two are about the message.
+            // AWS answers most errors with 400, and only the two types above are about the message.
             _ if response.status == 400 => ProviderRefusal::Request,
             _ => return None,
         })

@@ -96,12 +96,12 @@ impl AdmissionControl {
             return AdmissionDecision::Wait;
         }
 
-        // At a relay that is slow to greet, urgent mail cannot wait for the connections to double.
-        let opens_its_own = is_stalled && !ticket.has_fallback && !self.logins.is_failing();
-        let gets_connection = idle > 0 || self.connections.can_open_another() || opens_its_own;
-        let fits = !mail.priority.is_large() || self.connections.has_room_for_large_mail(now);
+        // If the relay is slow to greet, urgent mail cannot wait until the number of connections has doubled.
+        let may_open_extra_connection = is_stalled && !ticket.has_fallback && !self.logins.is_failing();
+        let gets_connection = idle > 0 || self.connections.can_open_another() || may_open_extra_connection;
+        let has_room = !mail.priority.is_large() || self.connections.has_room_for_large_mail(now);
         let next = self.wait_queue.next_eligible(|other| !self.is_throttled(&other.mail, now));
-        if !gets_connection || !fits || next.is_none_or(|next| next.number != ticket.number) {
+        if !gets_connection || !has_room || next.is_none_or(|next| next.number != ticket.number) {
             return AdmissionDecision::Wait;
         }
 
