@@ -15,7 +15,7 @@ macro_rules! operator_rate_sql {
     };
 }
 
-/// Sets the rate that a customer wants. 0 returns to the operator's.
+/// Sets the rate that a customer wants. A rate of 0 restores the operator's rate.
 pub(super) async fn set(
     caller: &Caller,
     transaction: &mut PgConnection,
@@ -39,8 +39,9 @@ pub(super) async fn set(
 
     // Claims keep the channel's limit in any case. The refusal keeps the endpoint from showing a rate that it does not
     // get.
-    let of_channel = caller.config.owner_per_second.filter(|_| only_lowers).map(u32::from);
-    match ceiling.map(i32::unsigned_abs).into_iter().chain(of_channel).min() {
+    let channel_limit = caller.config.owner_per_second.filter(|_| only_lowers).map(u32::from);
+    let lowest_limit = ceiling.map(i32::unsigned_abs).into_iter().chain(channel_limit).min();
+    match lowest_limit {
         Some(max) if wanted > max => Err(ActionError::forbidden(format!(
             "an operator limits this endpoint to {max} messages in a second; choose a per_second up to that, or ask them"
         ))),

@@ -125,10 +125,10 @@ pub async fn send_announcement(
     announcement: AnnouncementId,
     progress: &mut (dyn FnMut(u64) + Send),
 ) -> Result<Acted<Reach>, ActError> {
-    let lock = "select an.essential, an.sent_at is not null from postrider_identity.announcements an
+    let lock_sql = "select an.essential, an.sent_at is not null from postrider_identity.announcements an
                  where an.id = $1 for update";
-    let essential =
-        essential_flag_if_unsent(statement::query_as(lock).bind(announcement).fetch_optional(&mut *connection).await?)?;
+    let locked_row = statement::query_as(lock_sql).bind(announcement).fetch_optional(&mut *connection).await?;
+    let essential = essential_flag_if_unsent(locked_row)?;
 
     write_to_inboxes(connection, announcement).await?;
     let (subject, author): (String, String) = statement::query_as(
@@ -139,8 +139,8 @@ pub async fn send_announcement(
     .fetch_one(&mut *connection)
     .await?;
 
-    let written = "select n.account_id from postrider_identity.notifications n where n.announcement_id = $1";
-    let reach = count_recipients(connection, written, announcement, essential).await?;
+    let recipients_sql = "select n.account_id from postrider_identity.notifications n where n.announcement_id = $1";
+    let reach = count_recipients(connection, recipients_sql, announcement, essential).await?;
     let action = json!({
         "announcement": announcement, "subject": subject, "recipients": reach.recipients, "by": author,
         "changes": { "e-mails": { "to": reach.mailed() }, "essential": { "to": essential } },

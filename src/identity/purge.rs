@@ -34,18 +34,18 @@ pub async fn delete_account(
         .await?
         .is_some();
 
-    let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::AccountDeleted).await?;
+    let sessions = Sessions::OfAccount(account);
+    let revoked = revoke_sessions(connection, recorder, sessions, RevokedBy::AccountDeleted).await?;
 
-    // The channel also sends large mail, such as a last export of the account's data. That stays.
-    let announcements = "select postrider.erase_deliveries(array(
+    // The announcement channel also sends large mail, such as a last export of the account's data. Such mail stays.
+    let erase_announcements = "select postrider.erase_deliveries(array(
          select d.id from postrider.deliveries d
           -- Planner hint: in a subquery, the function runs only once.
           where d.id = any ((select postrider.deliveries_of(channels => '{announcement}', owners => array[$1]))::uuid[])
             and d.ordering_key is null and not d.payload ? 'message'
           order by d.id
             for update))";
-    statement::query(announcements).bind(account.to_string()).execute(&mut *connection).await?;
+    statement::query(erase_announcements).bind(account.to_string()).execute(&mut *connection).await?;
     if !exists {
         return Ok(revoked);
     }

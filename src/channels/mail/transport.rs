@@ -217,7 +217,8 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
             let delay = date_header_delay(reads, lease);
             let message = mailer
                 .build_or_offload(lease.delivery.payload.len(), move |mailer| {
-                    Ok(mailer.build_message(delivery, delay, &letter, "")?)
+                    let no_language = "";
+                    Ok(mailer.build_message(delivery, delay, &letter, no_language)?)
                 })
                 .await;
             send_message(&attempt, message).await
@@ -227,7 +228,7 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
             count_unsent(channel, UnsentReason::Moot);
             return Effect::not_sent(why, None);
         }
-        Ok(PreparedMail::InOtherDirectory(own)) => defer_to_other_directory(reads, lease, own),
+        Ok(PreparedMail::InOtherDirectory(own_tables)) => defer_to_other_directory(reads, lease, own_tables),
         Ok(PreparedMail::Dropped) => {
             count_unsent(channel, UnsentReason::NoRelay);
             no_relay_outcome()

@@ -97,13 +97,14 @@ impl ScimSender {
 
         let mut report = AttemptReport::new(provisioner, subject, outcome, marks);
         limit_member_restores(&mut report, lease);
-        let refresh = match report.store(reads, lease, directory).await {
-            Ok(refresh) => refresh,
+        let group_refresh = match report.store(reads, lease, directory).await {
+            Ok(group_refresh) => group_refresh,
             Err(error) => return read_error_outcome(error).into(),
         };
 
-        let effect = Effect::chain(refresh, ordering_effect(lease, outcome, report.is_revocation, earlier_failures));
-        // An earlier attempt may have sent the change.
+        let effect =
+            Effect::chain(group_refresh, ordering_effect(lease, outcome, report.is_revocation, earlier_failures));
+        // Only a first attempt can know that nothing was sent, because an earlier one may have sent the change.
         let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !report.has_sent_request;
         if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
     }

@@ -26,6 +26,8 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
+    /// Reads the backlog of `delivery`. In the statement, `$1` is its id, `$2` its owner, `$3` its subject and `$4` its
+    /// ordering key. `$5` limits how many newer deliveries are read.
     pub(super) async fn read(connection: &mut PgConnection, delivery: &Delivery) -> Result<Self, sqlx::Error> {
         sqlx::query_as(
             "with own as (select d.ordinal, d.created_at from postrider.deliveries d where d.id = $1),

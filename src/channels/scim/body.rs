@@ -294,8 +294,8 @@ impl<'a> BodyReader<'a> {
                 self.names.push(String::new());
             }
             JsonEvent::ObjectKey(key) => {
-                if let Some(name) = self.path.last_mut() {
-                    *name = Attribute::from_key(&key);
+                if let Some(attribute) = self.path.last_mut() {
+                    *attribute = Attribute::from_key(&key);
                 }
                 if matches!(self.selection, BodySelection::Resources)
                     && let Some(name) = self.names.last_mut()
@@ -312,7 +312,8 @@ impl<'a> BodyReader<'a> {
                     [Attribute::Resources] => {
                         self.body.listed += 1;
                         let item = std::mem::take(&mut self.item);
-                        self.end_resource(item, true);
+                        let is_listed = true;
+                        self.end_resource(item, is_listed);
                     }
                     [Attribute::Emails] => self.body.resource.end_email(std::mem::take(&mut self.email)),
                     [Attribute::Resources, Attribute::Emails] => self.item.end_email(std::mem::take(&mut self.email)),
@@ -347,15 +348,15 @@ impl<'a> BodyReader<'a> {
         }
     }
 
-    /// Keeps a value if it matters.
+    /// Stores the JSON value `text` if the current path is one that Postrider reads.
     fn handle_value(&mut self, text: &str) {
         let (resource, path) = match self.path.as_slice() {
             [Attribute::Resources, path @ ..] => (&mut self.item, path),
             path => (&mut self.body.resource, path),
         };
 
-        let is_own = !matches!(path, [] | [Attribute::Members | Attribute::Groups | Attribute::Meta, ..]);
-        if is_own && matches!(self.selection, BodySelection::Resources) {
+        let is_plain_attribute = !matches!(path, [] | [Attribute::Members | Attribute::Groups | Attribute::Meta, ..]);
+        if is_plain_attribute && matches!(self.selection, BodySelection::Resources) {
             self.retained_bytes += resource.attributes.add(&self.names[self.names.len() - path.len()..], text);
         }
 

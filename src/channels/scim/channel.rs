@@ -100,13 +100,13 @@ impl Channel for Scim {
         policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(DeclaredBy::Scim.kinds())
     }
 
-    /// One for each destination and each account or group that the event is about.
+    /// Returns one delivery for each destination and each account or group that the event is about.
     async fn deliveries(
         &self,
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        let (only, subjects) = if let Some(AccountChanged { account }) = event.of().copied() {
+        let (only_destination, subjects) = if let Some(AccountChanged { account }) = event.of().copied() {
             (None, vec![Subject::User(account)])
         } else if let Some(AccountDisabled { account, .. }) = event.of() {
             (None, vec![Subject::User(*account)])
@@ -125,7 +125,7 @@ impl Channel for Scim {
         };
 
         let mut destinations = destinations(connection).await?;
-        destinations.retain(|destination| only.is_none_or(|only| only == destination.id));
+        destinations.retain(|destination| only_destination.is_none_or(|id| id == destination.id));
 
         let mut tables = tables_for_event(event, self.directory.tables());
         // `account_changed` reads no table, so a host can call it for an account of its own.

@@ -130,7 +130,7 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Finds out whose resource `found` is, which has a value that `content` needs.
+    /// Finds out who owns the resource `found`, which holds a unique value that `content` needs.
     async fn resolve_holder(
         &mut self,
         unique: UniqueAttribute,
@@ -138,30 +138,30 @@ impl Provisioner<'_> {
         found: FoundResource,
     ) -> StepResult<NameHolder> {
         let subject = content.subject;
-        let linked = self.reads.with_connection(async |connection| {
+        let reading = self.reads.with_connection(async |connection| {
             subjects_by_remote_id(connection, self.destination.id, subject.kind(), &[found.id.as_str()]).await
         });
-        let linked = linked.await.map_err(read_error_outcome)?.into_values().flatten().next();
+        let owner_by_link = reading.await.map_err(read_error_outcome)?.into_values().flatten().next();
 
         // The link of a resource that was created a moment ago may not be written yet.
-        let named = match found.external_id.as_deref() {
-            Some(external_id) if linked.is_none() => {
-                let named = self.reads.with_connection(async |connection| {
+        let owner_by_external_id = match found.external_id.as_deref() {
+            Some(external_id) if owner_by_link.is_none() => {
+                let reading = self.reads.with_connection(async |connection| {
                     subject_by_external_id(connection, self.directory, content, external_id).await
                 });
-                named.await.map_err(read_error_outcome)?
+                reading.await.map_err(read_error_outcome)?
             }
             _ => None,
         };
-        let named = named.filter(|named| *named != subject);
+        let owner_by_external_id = owner_by_external_id.filter(|owner| *owner != subject);
 
-        match linked.or(named) {
+        match owner_by_link.or(owner_by_external_id) {
             Some(owner) if owner == subject => Ok(NameHolder::Itself),
             Some(owner) if self.visited.contains(&owner) => {
                 self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
-            Some(owner) if linked.is_some() => match Box::pin(self.reconcile(owner)).await {
+            Some(owner) if owner_by_link.is_some() => match Box::pin(self.reconcile(owner)).await {
                 // The holder's own delivery has reported that access remains.
                 Ok(()) | Err(GIVEN_UP) => Ok(NameHolder::Vacated),
                 Err(outcome) => Err(outcome),

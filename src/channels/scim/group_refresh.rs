@@ -73,7 +73,8 @@ pub(super) async fn refresh_groups(
     }))
 }
 
-/// Records the event as a [`Recorder`](crate::host::recorder::Recorder) does.
+/// Records a [`SynchronisationRequested`] event for the `subjects` that have no waiting delivery, in the same way as a
+/// [`Recorder`](crate::host::recorder::Recorder).
 async fn record_sync_deliveries(
     connection: &mut PgConnection,
     id: DestinationId,
@@ -110,6 +111,6 @@ async fn record_sync_deliveries(
     let deliveries =
         new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(to_sqlx_error)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
-    let event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
-    insert(connection, Uuid::now_v7(), Some(&event), &deliveries).await.map(drop)
+    let new_event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
+    insert(connection, Uuid::now_v7(), Some(&new_event), &deliveries).await.map(drop)
 }

@@ -103,7 +103,8 @@ impl LinkJudge<'_> {
         Ok(candidates)
     }
 
-    /// `None` if the resource has the `externalId` of someone else.
+    /// Finds the proof that `resource` belongs to `subject`. Returns `None` if the resource has the `externalId` of
+    /// someone else.
     async fn find_proof(
         self,
         connection: &mut PgConnection,
@@ -115,20 +116,20 @@ impl LinkJudge<'_> {
         let has_unique_id = is_unique_id(&link.remote_id);
         let by_attributes = proof_by_attributes(subject, content, link, resource, self.links_by_name);
         let proof = if has_unique_id { by_attributes.max(LinkProof::UniqueId) } else { by_attributes };
-        let Some(theirs) = resource.external_id.as_deref() else { return Ok(Some(proof)) };
+        let Some(their_external_id) = resource.external_id.as_deref() else { return Ok(Some(proof)) };
 
-        if content.is_some_and(|content| content.external_id() == theirs)
-            || link.was_sent(EXTERNAL_ID_ATTRIBUTE, theirs)
+        if content.is_some_and(|content| content.external_id() == their_external_id)
+            || link.was_sent(EXTERNAL_ID_ATTRIBUTE, their_external_id)
         {
             return Ok(Some(LinkProof::ExternalId));
         }
 
-        for named in self.subjects_with_external_id(connection, subject, theirs).await? {
-            if named == subject {
+        for claimant in self.subjects_with_external_id(connection, subject, their_external_id).await? {
+            if claimant == subject {
                 return Ok(Some(LinkProof::ExternalId));
             }
             // It is the resource of another subject, even if a name or an address has passed to this one.
-            if read_subject_state(connection, self.directory, self.destination, named).await?.0.is_some() {
+            if read_subject_state(connection, self.directory, self.destination, claimant).await?.0.is_some() {
                 return Ok(None);
             }
         }
@@ -161,7 +162,8 @@ pub(super) fn is_unique_id(remote_id: &str) -> bool {
     Uuid::try_parse(remote_id).is_ok_and(|id| !matches!(id.get_version(), Some(Version::Md5 | Version::Sha1)))
 }
 
-/// Judges by name and addresses. Those that were last sent count too, because a change or a deletion may still wait.
+/// Judges by name and addresses. The values that were last sent count too, because a change or a deletion may still
+/// wait.
 fn proof_by_attributes(
     subject: Subject,
     content: Option<&DesiredResource>,

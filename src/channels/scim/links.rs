@@ -352,11 +352,12 @@ pub(super) enum RemoteObservation {
     SupportsPatch(bool),
 }
 
-/// Writes all observations, unless another claim has taken the delivery since. A newer attempt knows better.
+/// Writes all observations, unless another claim has taken the delivery since. The newer attempt has newer facts.
 ///
 /// This happens before the outcome is stored and not with it, because outcomes without an effect are stored many at
 /// once. If the process ends in between, another attempt finds that there is nothing left to do. No write waits for the
-/// disk: the outcome does, and follows in the log. `handled` counts the dirty marks that the observations resolve.
+/// disk: the outcome's commit does, and it comes later in the write-ahead log. `handled` counts the dirty marks that
+/// the observations resolve.
 ///
 /// Only the subjects in `newly_linked` get a new link. The link of another one may have been deleted during the
 /// attempt, because its id is someone else's now, and must not come back.
@@ -378,7 +379,8 @@ pub(super) async fn store_observations(
         match observation {
             RemoteObservation::Linked(subject, link) => {
                 let ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, .. } = link;
-                // The select adds no link if the destination has been removed in the meantime.
+                // The select adds no link if the destination `$3` has been removed in the meantime. `$13` and `$14`
+                // count the handled marks of members and of attributes. `$15` says that the link may be new.
                 let upsert = fenced(
                     "insert into postrider_identity.scim_links as l
                             (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,
@@ -418,14 +420,14 @@ pub(super) async fn store_observations(
 
                 // Each statement has a part of the members, because all would need much memory. If the process ends in
                 // between, the group differs and is sent again.
-                for part in members.chunks().skip(1) {
+                for chunk in members.chunks().skip(1) {
                     let append = fenced(
                         "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
                           where l.destination_id = $3 and l.subject = $4 and l.remote_id = $6
                             and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
                             and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
                     );
-                    append.bind(subject.id()).bind(part).bind(remote_id).execute(&mut *connection).await?;
+                    append.bind(subject.id()).bind(chunk).bind(remote_id).execute(&mut *connection).await?;
                 }
             }
             RemoteObservation::Gone(subject) => {

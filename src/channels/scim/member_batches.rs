@@ -194,15 +194,19 @@ impl Provisioner<'_> {
             400 | 415 | 422 => !self.method.is_patch(),
             _ => false,
         };
-        if !may_be_about_method || self.member_sync.iter_mut().any(|batches| replace(&mut batches.is_patch_known, true))
-        {
+        if !may_be_about_method {
+            return Ok(false);
+        }
+        let was_patch_known = self.member_sync.iter_mut().any(|batches| replace(&mut batches.is_patch_known, true));
+        if was_patch_known {
             return Ok(false);
         }
 
         let Update { content, link, .. } = &mut *update;
-        let name = replace_operation(content.subject.name_attribute(), content.name().into());
-        let request = build_patch(vec![name]).to_string();
-        let probe = self.send_change(Method::PATCH, content.subject, link, None, request).await?;
+        let set_name = replace_operation(content.subject.name_attribute(), content.name().into());
+        let request = build_patch(vec![set_name]).to_string();
+        let no_etag = None;
+        let probe = self.send_change(Method::PATCH, content.subject, link, no_etag, request).await?;
         match probe.outcome() {
             Outcome::Succeeded => link.etag = probe.etag(),
             outcome if !is_refusal(outcome) => return Err(outcome),

@@ -76,8 +76,8 @@ async fn begin_search(
         return Ok(None);
     }
 
-    let none = RemoteIds::default();
-    let found = match search_members_page(peer, group, paging, &none).await {
+    let no_known_ids = RemoteIds::default();
+    let found = match search_members_page(peer, group, paging, &no_known_ids).await {
         Err(ListError::Request(outcome)) if is_refusal(outcome) => {
             // A 404 may be about this group alone.
             let is_final = !matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == 404);
@@ -91,8 +91,8 @@ async fn begin_search(
     }
 
     // A destination that ignores the filter finds users for a group that does not exist too.
-    match search_members_page(peer, &Uuid::nil().to_string(), &mut PagingState::default(), &none).await {
-        Ok(others) if !others.is_empty() => {
+    match search_members_page(peer, &Uuid::nil().to_string(), &mut PagingState::default(), &no_known_ids).await {
+        Ok(users_of_no_group) if !users_of_no_group.is_empty() => {
             peer.update_quirks(|quirks| quirks.lacks_member_search = true);
             Ok(None)
         }

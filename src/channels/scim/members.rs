@@ -74,15 +74,17 @@ impl Provisioner<'_> {
     async fn read_members(&mut self, update: &mut Update) -> StepResult<bool> {
         let Update { content, link, .. } = update;
         let group = content.subject;
-        let before = link.members.clone();
+        let members_before = link.members.clone();
         // A read that lags may lack a leaver who joined a moment ago.
-        link.dirty.members = link.dirty.members.union(&before.without(&content.members));
+        link.dirty.members = link.dirty.members.union(&members_before.without(&content.members));
 
         while let Some(Json(mut paging)) = link.unread_members.clone() {
-            let anew = PagingState::with_failures(paging.failures + 1);
-            let failed = ResourceLink { unread_members: Some(Json(anew)), ..link.clone() };
-            // The attempt may run out of time before there is a response. The first may be too large for any attempt.
-            self.observe(RemoteObservation::Linked(group, if paging.is_at_start() { &failed } else { &*link }.clone()));
+            let restarted_paging = PagingState::with_failures(paging.failures + 1);
+            let link_after_failure = ResourceLink { unread_members: Some(Json(restarted_paging)), ..link.clone() };
+            // The attempt may run out of time before there is a response. The first page may be too large for any
+            // attempt, so it counts as failed until it has arrived.
+            let if_interrupted = if paging.is_at_start() { link_after_failure.clone() } else { link.clone() };
+            self.observe(RemoteObservation::Linked(group, if_interrupted));
 
             let read = match paging.failures >= MAX_READ_FAILURES {
                 true => Ok(MemberListStatus::Refused),
@@ -93,7 +95,7 @@ impl Provisioner<'_> {
                 Ok(MemberListStatus::Complete) if !link.members.is_empty() => None,
                 // A search is also empty if the destination does not know its filter.
                 Ok(_) => {
-                    link.members = link.members.union(&before);
+                    link.members = link.members.union(&members_before);
                     link.dirty.members = link.dirty.members.union(&link.members);
                     link.unread_members = None;
                     self.note_link(update);
@@ -105,7 +107,7 @@ impl Provisioner<'_> {
                 }
                 // A cursor may have expired, so begin again.
                 Err(_) => {
-                    self.observe(RemoteObservation::Linked(group, failed));
+                    self.observe(RemoteObservation::Linked(group, link_after_failure));
                     return Err(Outcome::retry(Reason::Protocol));
                 }
             };
@@ -141,15 +143,16 @@ impl Provisioner<'_> {
         };
 
         // The destination's administrator may have added users who have no link.
-        let others = shown.without(&content.members).without(&link.members);
+        let unexpected = shown.without(&content.members).without(&link.members);
         let mut added = shown.filter(|id| content.members.contains(id));
-        if !others.is_empty() {
-            let others: Vec<&str> = others.iter().collect();
+        if !unexpected.is_empty() {
+            let unexpected: Vec<&str> = unexpected.iter().collect();
             let destination = self.destination.id;
-            let linked = self.reads.with_connection(async |connection| {
-                subjects_by_remote_id(connection, destination, "user", &others).await
+            let reading = self.reads.with_connection(async |connection| {
+                subjects_by_remote_id(connection, destination, "user", &unexpected).await
             });
-            added = added.union(&linked.await.map_err(read_error_outcome)?.keys().map(String::as_str).collect());
+            let linked = reading.await.map_err(read_error_outcome)?;
+            added = added.union(&linked.keys().map(String::as_str).collect());
         }
 
         link.members = link.members.union(&added);
@@ -161,10 +164,10 @@ impl Provisioner<'_> {
     async fn add_members(&mut self, update: &mut Update) -> StepResult<()> {
         self.begin_batches(update, MemberChange::Add, update.joiners());
 
-        let mut shown = None;
+        let mut shown_members = None;
         let mut may_send_list = true;
-        let mut refusal = None;
-        while let Some((first, response)) = self.send_next_batch(update).await? {
+        let mut last_refusal = None;
+        while let Some((first_member, response)) = self.send_next_batch(update).await? {
             let lacks_patch = self.lacks_group_patch(update, &response).await?;
             if lacks_patch || response.status() == 501 {
                 self.end_batches(update);
@@ -173,14 +176,14 @@ impl Provisioner<'_> {
 
             // Some destinations that need PUT fail at a PATCH.
             if response.status() == 500 && self.is_retry && !self.method.is_patch() {
-                let is_added = self.add_refused_member(update, &first, response.outcome()).await?;
+                let is_added = self.add_refused_member(update, &first_member, response.outcome()).await?;
                 return if is_added { Ok(()) } else { Err(response.outcome()) };
             }
 
-            let refused = match self.judge_joining(update, &first, &response, &mut shown).await? {
+            let refused = match self.judge_joining(update, &first_member, &response, &mut shown_members).await? {
                 Joining::Done => None,
                 Joining::Refused(outcome) if take(&mut may_send_list) => {
-                    if self.add_refused_member(update, &first, outcome).await? {
+                    if self.add_refused_member(update, &first_member, outcome).await? {
                         return Ok(());
                     }
                     Some(outcome)
@@ -189,11 +192,11 @@ impl Provisioner<'_> {
             };
             self.finish_batch(update, refused.is_none());
             self.has_progressed |= refused.is_none();
-            refusal = refused.or(refusal);
+            last_refusal = refused.or(last_refusal);
         }
 
         self.end_batches(update);
-        refusal.map_or(Ok(()), Err)
+        last_refusal.map_or(Ok(()), Err)
     }
 
     /// Judges the `response` to an addition. The status of a refusal does not say whether it is about the request or
@@ -224,15 +227,15 @@ impl Provisioner<'_> {
             return Ok(Joining::Done);
         }
 
-        let user = self.peer.read(Subject::ANY_USER, id, BodySelection::Nothing).await?;
-        Ok(match user.outcome() {
-            // A failure would block later removals from the group. The user's own delivery restores her instead.
-            _ if is_gone(&user) && !self.should_await_dirty_members(&update.content) => {
+        let user_response = self.peer.read(Subject::ANY_USER, id, BodySelection::Nothing).await?;
+        Ok(match user_response.outcome() {
+            // A failure would block later removals from the group. The user's own delivery restores the user instead.
+            _ if is_gone(&user_response) && !self.should_await_dirty_members(&update.content) => {
                 self.left_out.push(id.to_owned());
                 Joining::Done
             }
-            _ if is_gone(&user) => Joining::InDoubt(response.outcome()),
-            retry if user.asks_for_pause() => return Err(retry),
+            _ if is_gone(&user_response) => Joining::InDoubt(response.outcome()),
+            retry if user_response.asks_for_pause() => return Err(retry),
             // Another error may be about this user alone.
             retry @ Outcome::Retry { .. } if !is_refusal(retry) => Joining::InDoubt(retry),
             _ if response.is_no_target() => Joining::Refused(NO_TARGET_RETRY),

@@ -71,16 +71,16 @@ fn ordering_key(owner: &str, subject: &str, shared: &HashSet<(String, String)>) 
 
 /// Finds the destinations and subjects whose next delivery must share the destination's key, as pairs of ids.
 ///
-/// Earlier releases recorded all deliveries of a destination under one key. While one about a subject is unfinished
-/// there, later ones about it must wait behind it. The key's row is locked first, so that no other transaction adds to
-/// the key or finds it empty meanwhile. Once the key is empty, nothing is locked.
+/// Earlier releases recorded all deliveries of a destination under one key. While a subject has an unfinished
+/// delivery under that key, its later deliveries must wait behind that one. The key's row is locked first, so that no
+/// other transaction adds to the key or finds it empty meanwhile. Once the key is empty, nothing is locked.
 async fn find_legacy_key_subjects(
     connection: &mut PgConnection,
     destinations: &[ScimDestination],
     subjects: &[Subject],
 ) -> Result<HashSet<(String, String)>, sqlx::Error> {
-    let ids: Vec<String> = destinations.iter().map(|destination| destination.id.to_string()).collect();
-    let keys: Vec<String> = statement::query_scalar(
+    let destination_ids: Vec<String> = destinations.iter().map(|destination| destination.id.to_string()).collect();
+    let legacy_keys: Vec<String> = statement::query_scalar(
         "select o.ordering_key
            from postrider.delivery_orderings o
           where o.channel = $1 and o.ordering_key = any ($2) and o.unfinished > 0
@@ -88,10 +88,10 @@ async fn find_legacy_key_subjects(
             for update",
     )
     .bind(names::SCIM)
-    .bind(ids)
+    .bind(destination_ids)
     .fetch_all(&mut *connection)
     .await?;
-    if keys.is_empty() {
+    if legacy_keys.is_empty() {
         return Ok(HashSet::new());
     }
 
@@ -102,7 +102,7 @@ async fn find_legacy_key_subjects(
           where d.channel = 'scim' and d.ordering_key = any ($1) and d.owner = any ($1) and d.subject = any ($2)
             and d.status in ('pending', 'failed')",
     )
-    .bind(keys)
+    .bind(legacy_keys)
     .bind(subjects)
     .persistent(false)
     .fetch_all(connection)

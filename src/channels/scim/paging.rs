@@ -116,12 +116,13 @@ impl PagingState {
             return Err(ListError::Malformed);
         }
 
-        let listed = resources.len() as u64;
+        let page_size = resources.len() as u64;
         let with_id = |mut resource: Resource| Some((resource.id.take()?, resource));
-        let mut new: Vec<_> = resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(ListError::Malformed)?;
-        new.retain(|(id, _)| !known(id));
-        new.sort_by(|(id, _), (other, _)| id.cmp(other));
-        new.dedup_by(|(id, _), (other, _)| id == other);
+        let mut new_resources: Vec<_> =
+            resources.into_iter().map(with_id).collect::<Option<_>>().ok_or(ListError::Malformed)?;
+        new_resources.retain(|(id, _)| !known(id));
+        new_resources.sort_by(|(id, _), (other, _)| id.cmp(other));
+        new_resources.dedup_by(|(id, _), (other, _)| id == other);
 
         // Some destinations say 0 on a page that they fail to fill.
         let total = total.filter(|total| self.is_at_start() || *total > 0).or(self.total);
@@ -130,27 +131,30 @@ impl PagingState {
 
         let by_cursor = next_cursor.is_some() || self.cursor.is_some() || (has_size && !has_start && total.is_none());
         let cursor = next_cursor.map(|cursor| utf8_percent_encode(&cursor, NON_ALPHANUMERIC).to_string());
-        self.idle_pages = if new.is_empty() { self.idle_pages + 1 } else { 0 };
-        self.listed += listed;
-        self.distinct += new.len() as u64;
+        self.idle_pages = if new_resources.is_empty() { self.idle_pages + 1 } else { 0 };
+        self.listed += page_size;
+        self.distinct += new_resources.len() as u64;
         self.total = total;
 
-        let repeats = (listed > 0 && new.is_empty() && !has_grown) || (cursor.is_some() && cursor == self.cursor);
-        if repeats || self.idle_pages > MAX_IDLE_PAGES || self.listed > MAX_RESOURCES {
+        let is_repeating =
+            (page_size > 0 && new_resources.is_empty() && !has_grown) || (cursor.is_some() && cursor == self.cursor);
+        if is_repeating || self.idle_pages > MAX_IDLE_PAGES || self.listed > MAX_RESOURCES {
             return Err(ListError::Repeats { read: self.distinct });
         }
 
-        let is_reached = total.is_some_and(|total| self.listed >= total);
-        self.is_complete = if by_cursor { cursor.is_none() } else { listed == 0 || is_reached };
+        let is_total_reached = total.is_some_and(|total| self.listed >= total);
+        self.is_complete = if by_cursor { cursor.is_none() } else { page_size == 0 || is_total_reached };
         self.cursor = cursor;
 
         match total {
             Some(total)
-                if self.is_complete && self.distinct < total && !(self.has_changed && (is_reached || by_cursor)) =>
+                if self.is_complete
+                    && self.distinct < total
+                    && !(self.has_changed && (is_total_reached || by_cursor)) =>
             {
                 Err(ListError::Short { read: self.distinct, total })
             }
-            _ => Ok(new),
+            _ => Ok(new_resources),
         }
     }
 }

@@ -244,7 +244,7 @@ impl ScimPeer<'_> {
                     is_one_of_several,
                 }))
             }
-            // It is there, so it is neither created again nor taken for deleted.
+            // The resource exists but has no id, so it must neither be created again nor count as deleted.
             Some(_) => Err(Outcome::retry(Reason::Protocol).into()),
             None => Ok(SearchResult::NotFound { listed, comparable, total: total.unwrap_or(listed) }),
         }
@@ -420,8 +420,8 @@ impl ScimPeer<'_> {
         }
     }
 
-    /// Gets the header for each request, because a comparison can outlast a token. If the destination refuses a token
-    /// from before this call, the request is repeated with a new one.
+    /// Sends a request. It gets the `Authorization` header anew each time, because a comparison can outlast a token. If
+    /// the destination refuses a token from before this call, the request is repeated with a new token.
     async fn send_authorized(
         &self,
         method: &Method,
@@ -447,9 +447,9 @@ impl ScimPeer<'_> {
             if reply.status.get() == 403 && reply.retry_after.is_none() {
                 self.authorization.note_forbidden();
             }
-            let Some(refused) = token.filter(|_| reply.status.get() == 401) else { return Ok(reply) };
-            self.authorization.forget(&refused);
-            if refused.received_at >= began {
+            let Some(refused_token) = token.filter(|_| reply.status.get() == 401) else { return Ok(reply) };
+            self.authorization.forget(&refused_token);
+            if refused_token.received_at >= began {
                 return Ok(reply);
             }
         }

@@ -157,8 +157,8 @@ impl<'a> Provisioner<'a> {
         }
 
         let (content, mut link) = state;
-        if let Some(dirty) = link.take_if(|link| !link.dirty.attributes.is_empty()) {
-            let invalidated = link.insert(dirty.invalidate_dirty_attributes());
+        if let Some(dirty_link) = link.take_if(|link| !link.dirty.attributes.is_empty()) {
+            let invalidated = link.insert(dirty_link.invalidate_dirty_attributes());
             self.observe(RemoteObservation::Linked(subject, invalidated.clone()));
         }
         if self.is_retry {
@@ -172,7 +172,7 @@ impl<'a> Provisioner<'a> {
             return Err(self.defer(&WAITING_FOR_MEMBERS));
         }
 
-        // An account that arrives finds its groups by this list, so it must be right even if no request follows.
+        // An account that arrives finds its groups by `missing`, so that list must be right even if no request follows.
         if let Some(link) = link.as_mut().filter(|link| link.missing != content.missing) {
             link.missing.clone_from(&content.missing);
             self.observe(RemoteObservation::Linked(subject, link.clone()));
@@ -215,7 +215,8 @@ impl<'a> Provisioner<'a> {
                 400 if content.has_secondary_emails() => content = content.with_primary_email_only(),
                 409 if !had_conflict => {
                     had_conflict = true;
-                    if let Some(found) = self.resolve_conflict(&content, None, &response).await? {
+                    let no_link = None;
+                    if let Some(found) = self.resolve_conflict(&content, no_link, &response).await? {
                         return self.adopt(content, found).await;
                     }
                 }
@@ -229,10 +230,11 @@ impl<'a> Provisioner<'a> {
             Some(id) => Some(id),
             None => self.find_to_adopt(&content).await?.map(|found| found.id),
         };
-        // Without an id it could be neither changed nor deleted. Another attempt could create it twice.
+        // Without an id, the resource could be neither changed nor deleted, and a retry could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
 
-        let mut link = content.link_after_update(ResourceLink::with_unknown_content(id, None), response.etag());
+        let no_etag = None;
+        let mut link = content.link_after_update(ResourceLink::with_unknown_content(id, no_etag), response.etag());
         // Some destinations enable each new user.
         if content.is_disabled() && response.body.is_ok_and(|body| body.is_active == Some(true)) {
             link.content.remove(ACTIVE_ATTRIBUTE);

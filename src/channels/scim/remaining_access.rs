@@ -100,11 +100,11 @@ pub(crate) async fn find_access_holders(
     doubts.truncate(MAX_HOLDERS);
 
     // Both statements can find the same access, and a subject can have two failures.
-    let failures: HashMap<Uuid, &Failure> = failures.iter().map(|failure| (failure.id, failure)).collect();
+    let failures_by_id: HashMap<Uuid, &Failure> = failures.iter().map(|failure| (failure.id, failure)).collect();
     let mut seen = HashSet::new();
     let doubts: Vec<(&Failure, Doubt)> = doubts
         .into_iter()
-        .filter_map(|doubt| Some((*failures.get(&doubt.delivery)?, doubt)))
+        .filter_map(|doubt| Some((*failures_by_id.get(&doubt.delivery)?, doubt)))
         .filter(|(failure, doubt)| seen.insert((failure.destination, failure.subject, doubt.remote_id.clone())))
         .collect();
 
@@ -214,6 +214,9 @@ async fn read_noted_doubts(connection: &mut PgConnection, failures: &[Failure]) 
 }
 
 /// The access that Postrider's own tables no longer give, for the failures that block their keys.
+///
+/// In the statement, `$1` to `$3` are the failures' ids, destinations and subjects. `content ->> $4 = $5` means that
+/// the user was last sent as inactive. `$6` limits the members that are compared, and `$7` the holders.
 async fn read_unsent_revocations(
     connection: &mut PgConnection,
     failures: &[Failure],

@@ -52,7 +52,7 @@ pub(super) async fn decide_send(
         return Ok(SendDecision::OtherDirectory);
     }
 
-    // A first sync creates many users, so a creation saves this statement. The user's next delivery reads the backlog.
+    // A first sync creates many users, so a creation skips the read of the backlog. The user's next delivery reads it.
     let is_first_attempt = lease.attempt == 1;
     let creates_user = matches!(subject, Subject::User(_)) && wanted.is_some() && link.is_none() && is_first_attempt;
     let backlog = if creates_user { Backlog::default() } else { Backlog::read(connection, &lease.delivery).await? };

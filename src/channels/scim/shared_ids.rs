@@ -52,7 +52,7 @@ pub(super) async fn mark_in_doubt(
 }
 
 /// Deletes the links of this kind to `remote_id`, except those of `kept`. Returns whether there were any.
-/// A `lease` fences this, for an attempt whose own link is fenced too.
+/// With a `lease`, links are deleted only while its claim token is valid, just as the attempt's own link is written.
 pub(super) async fn unlink_others(
     connection: &mut PgConnection,
     destination: DestinationId,
@@ -125,13 +125,13 @@ fn find_unrevoked(content: Option<&DesiredResource>, link: &ResourceLink, resour
 }
 
 impl Provisioner<'_> {
-    /// Settles whose each id is that a request about `subject` would name, and fails if the subject's own link stays in
-    /// doubt. Returns whether `state` is out of date now.
+    /// Finds the owner of each remote id that a request about `subject` would name. Fails if the subject's own link
+    /// stays in doubt. Returns whether `state` is out of date now.
     pub(super) async fn resolve_shared_ids(&mut self, subject: Subject, state: &DesiredAndLink) -> StepResult<bool> {
         let (content, link) = state;
         let destination = self.destination.id;
-        let own = link.as_ref().filter(|link| link.is_shared || has_mark(link, ID_ATTRIBUTE));
-        if let Some(link) = own {
+        let doubted_link = link.as_ref().filter(|link| link.is_shared || has_mark(link, ID_ATTRIBUTE));
+        if let Some(link) = doubted_link {
             match self.read_linked_resource(subject, &link.remote_id).await? {
                 // The next request finds the resource gone too. With its link, a deletion needs no search.
                 None if !link.is_shared => {}
@@ -146,7 +146,7 @@ impl Provisioner<'_> {
         }
 
         // Check a group that seems up to date too. The ids stay the same if one of two members with one id leaves.
-        let members = match content {
+        let shared_member_ids = match content {
             Some(content) if !content.members.is_empty() => self
                 .reads
                 .with_connection(async |connection| {
@@ -156,11 +156,11 @@ impl Provisioner<'_> {
                 .map_err(read_error_outcome)?,
             _ => Vec::new(),
         };
-        for remote_id in &members {
+        for remote_id in &shared_member_ids {
             let remote = self.read_linked_resource(Subject::ANY_USER, remote_id).await?;
             self.settle_links(Subject::ANY_USER, remote_id, remote.as_ref()).await?;
         }
-        Ok(own.is_some() || !members.is_empty())
+        Ok(doubted_link.is_some() || !shared_member_ids.is_empty())
     }
 
     /// `None` if the resource is gone. A refusal ends the attempt, because it does not tell whose the resource is.
@@ -176,8 +176,8 @@ impl Provisioner<'_> {
         Ok(Some(resource))
     }
 
-    /// Deletes the links to `remote` that are lost, and marks those that are in doubt. Returns the subjects of the
-    /// latter.
+    /// Deletes the links to `remote` that are lost, and marks those that are in doubt. Returns the subjects whose links
+    /// are in doubt.
     async fn settle_links(
         &mut self,
         kind: Subject,
@@ -187,8 +187,8 @@ impl Provisioner<'_> {
         let destination = self.destination.id;
         let judge = LinkJudge { directory: self.directory, destination, links_by_name: self.links_by_name };
         let settle = self.reads.with_connection(async |connection| {
-            let mut linked = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
-            let linked = linked.remove(remote_id).unwrap_or_default();
+            let mut subjects_by_id = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
+            let linked = subjects_by_id.remove(remote_id).unwrap_or_default();
             let candidates = match remote {
                 Some(remote) => judge.find_candidates(connection, &linked, remote_id, remote).await?,
                 None => Vec::new(),
@@ -209,7 +209,9 @@ impl Provisioner<'_> {
                 }
                 kept.push(candidate.subject);
             }
-            Ok((unlink_others(connection, destination, kind, remote_id, &kept, None).await?, in_doubt))
+            let no_lease = None;
+            let has_unlinked = unlink_others(connection, destination, kind, remote_id, &kept, no_lease).await?;
+            Ok((has_unlinked, in_doubt))
         });
         let (has_unlinked, in_doubt) =
             self.reads.with_visibility_checks(super::REQUIRED_TABLES, settle).await.map_err(read_error_outcome)?;

@@ -114,15 +114,15 @@ pub(super) async fn synchronise_except(
 ) -> Result<Synchronised, SynchroniseError> {
     super::check_row_security(connection).await?;
     let channel = names::parse_channel_name(names::SCIM);
-    let mut before = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
+    let mut older_deliveries = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
     if !equal.is_empty() {
-        // These may have changed since, and their deliveries will be cancelled.
-        for subject in read_delivery_subjects(connection, &before).await? {
+        // A subject with an unfinished delivery may have changed since, and that delivery will be cancelled.
+        for subject in read_delivery_subjects(connection, &older_deliveries).await? {
             equal.remove(&subject);
         }
     }
 
-    let mut done = Synchronised::default();
+    let mut counts = Synchronised::default();
     for source in SubjectSource::ALL {
         let mut after = Uuid::nil();
         loop {
@@ -135,41 +135,43 @@ pub(super) async fn synchronise_except(
                 let differs = !equal.contains(&subject.id())
                     && needs_sync(connection, directory, destination, subject, source).await?;
                 subjects.extend(differs.then_some(subject));
-                done.compared += u64::from(differs || source != SubjectSource::Gone);
+                counts.compared += u64::from(differs || source != SubjectSource::Gone);
             }
 
-            // Hosts lock groups in the order of their own ids, so a transaction with two of them could deadlock with a
+            // Hosts lock groups in the order of their own ids, so a transaction with two groups could deadlock with a
             // login.
-            for subjects in subjects.chunks(if source == SubjectSource::Groups { 1 } else { usize::MAX }) {
-                done.recorded += subjects.len() as u64;
-                replaced.extend(subjects.iter().map(|subject| subject.id()));
+            let batch_size = if source == SubjectSource::Groups { 1 } else { usize::MAX };
+            for batch in subjects.chunks(batch_size) {
+                counts.recorded += batch.len() as u64;
+                replaced.extend(batch.iter().map(|subject| subject.id()));
                 let mut transaction = Connection::begin(&mut *connection).await?;
-                let event = SynchronisationRequested { destination, subjects: subjects.to_vec() };
+                let event = SynchronisationRequested { destination, subjects: batch.to_vec() };
                 let recorded = recorder.record(&mut transaction, &event).await?;
                 transaction.commit().await?;
                 recorded.committed();
             }
-            progress(done);
+            progress(counts);
         }
     }
 
     // A failed revocation is the only sign that access remains, so only the result of a newer delivery ends it.
     let mut undecided = HashSet::new();
-    for detached in filter_detached(connection, destination, &before).await? {
+    for detached in filter_detached(connection, destination, &older_deliveries).await? {
         if detached.keeps_access || (!detached.has_link && !replaced.contains(&detached.subject)) {
             undecided.insert(detached.id);
         }
     }
-    before.retain(|id| !undecided.contains(id));
+    older_deliveries.retain(|id| !undecided.contains(id));
 
     // Nothing replaces the deletion of a resource whose id was never noted.
-    let unlinked = last_deliveries_without_link(connection, destination, &before).await?;
+    let unlinked = last_deliveries_without_link(connection, destination, &older_deliveries).await?;
     let kept: HashSet<Uuid> =
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
-    let foreign = filter_unknown_subjects(connection, directory, &before).await?;
-    before.retain(|id| !kept.contains(id) && !foreign.contains(id));
-    done.superseded = cancel_by_ids(connection, &channel, &before, InFlightPolicy::Leave, Reason::Superseded).await?;
-    Ok(done)
+    let foreign = filter_unknown_subjects(connection, directory, &older_deliveries).await?;
+    older_deliveries.retain(|id| !kept.contains(id) && !foreign.contains(id));
+    counts.superseded =
+        cancel_by_ids(connection, &channel, &older_deliveries, InFlightPolicy::Leave, Reason::Superseded).await?;
+    Ok(counts)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -140,7 +140,7 @@ pub(crate) async fn build_stream_messages(
         return Ok(messages);
     }
 
-    let (stream, content) = if let Some(request) = event.of::<StreamVerificationRequested>() {
+    let (stream_id, content) = if let Some(request) = event.of::<StreamVerificationRequested>() {
         (request.stream, SecurityEvent::Verification { state: request.state.clone() })
     } else if let Some(updated) = event.of::<StreamUpdated>() {
         (updated.stream, SecurityEvent::StreamUpdated { status: updated.status, reason: updated.reason.clone() })
@@ -148,9 +148,9 @@ pub(crate) async fn build_stream_messages(
         return Ok(Vec::new());
     };
 
-    let found = directory.stream(connection, stream).await?;
+    let stream = directory.stream(connection, stream_id).await?;
     let message =
-        found.and_then(|found| build_message(&found, Subject::Stream(stream), StoredEvent::WithClaims(content)));
+        stream.and_then(|stream| build_message(&stream, Subject::Stream(stream_id), StoredEvent::WithClaims(content)));
     Ok(message.into_iter().collect())
 }
 

@@ -69,27 +69,28 @@ pub(crate) async fn defer_or_cancel_if_blocked(
 
     let owner = &lease.delivery.owner;
     let id = lease.delivery.id;
-    let is_early = if set.is_about_stream() {
-        let waits_for = if is_status_event { STATUS_EVENT_BLOCKING_WINDOW } else { OTHER_EVENT_BLOCKING_WINDOW } / 2;
-        let earlier = match status {
-            StreamStatus::Enabled if lease.age < waits_for => PredecessorFilter::Sendable,
-            // A pause holds all others back, so the news of it would come too late if it waited for them.
+    let must_wait = if set.is_about_stream() {
+        let blocking_window = if is_status_event { STATUS_EVENT_BLOCKING_WINDOW } else { OTHER_EVENT_BLOCKING_WINDOW };
+        let max_wait = blocking_window / 2;
+        let predecessors = match status {
+            StreamStatus::Enabled if lease.age < max_wait => PredecessorFilter::Sendable,
+            // A pause holds all other events back, so its status event would come too late if it waited for them.
             StreamStatus::Paused | StreamStatus::Disabled if lease.age < MAX_ATTEMPT_DURATION => {
                 PredecessorFilter::InFlight
             }
             _ => PredecessorFilter::StatusOnly,
         };
-        has_pending_predecessor(connection, owner, id, earlier).await?
+        has_pending_predecessor(connection, owner, id, predecessors).await?
     } else {
         has_earlier_stream_event(connection, owner, id).await?
     };
-    if !is_early {
+    if !must_wait {
         return Ok(None);
     }
 
     let wait = recheck_delay(lease, Duration::from_millis(250), Duration::from_secs(30));
     let outcome = Outcome::Deferred { reason: Reason::declared(&EARLIER_EVENT), wait };
-    // After a pause, the deliveries that it held back go before the news of its end.
+    // After a pause, the deliveries that it held back go before the status event that reports its end.
     let effect = set.is_about_stream().then(|| wake_effect(owner, PAUSED_REASONS));
     Ok(Some(Attempted { outcome, effect }))
 }

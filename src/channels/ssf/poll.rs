@@ -248,7 +248,8 @@ impl PollState {
             }
         }
 
-        // A wrong secret takes this way too, so that it gets the same response as a stream that does not exist.
+        // A wrong secret is checked as an access token too, so that it gets the same response as a stream that does not
+        // exist.
         authorize_poll(tokens.ok_or(PollError::Unauthorized)?, &self.pool, id, headers)
             .await
             .map_err(PollError::Token)?;
@@ -299,8 +300,8 @@ impl PollState {
 
     /// The oldest pending tokens. A stream that is not enabled gets only those that tell of its status.
     async fn fetch_tokens(&self, stream: &EventStream, max_events: u32) -> Result<PollResponse, PollError> {
-        let enabled = stream.status == StreamStatus::Enabled;
-        let which = if enabled { Which::All } else { Which::AboutOwner };
+        let is_enabled = stream.status == StreamStatus::Enabled;
+        let which = if is_enabled { Which::All } else { Which::AboutOwner };
         let owner = stream.id.to_string();
         let reading = async {
             let mut connection = self.pool.acquire().await?;
@@ -321,7 +322,7 @@ impl PollState {
                 );
                 continue;
             };
-            if !enabled && !payload.event.is_status_event() {
+            if !is_enabled && !payload.event.is_status_event() {
                 continue;
             }
 

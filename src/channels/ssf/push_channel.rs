@@ -213,19 +213,19 @@ impl PushTransport {
     /// Reads the stream and the delivery's position in it, and releases the connection before anything is sent. An
     /// owner that is not an id has no stream.
     async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, QueueError> {
-        let removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
-        let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(removed()) };
+        let skip_as_removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
+        let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(skip_as_removed()) };
 
         let decision = self.reads.with_connection(async |connection| {
             let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
-                let own = self.directory.tables();
-                let needs_other_tables = needs_other_directory(connection, lease, own, move |connection| {
+                let own_tables = self.directory.tables();
+                let needs_other_tables = needs_other_directory(connection, lease, own_tables, move |connection| {
                     ReferenceDirectory.stream(connection, StreamId(id))
                 });
                 if needs_other_tables.await? {
-                    return Ok(PushDecision::Skip(defer_to_other_directory(&self.reads, lease, own).into()));
+                    return Ok(PushDecision::Skip(defer_to_other_directory(&self.reads, lease, own_tables).into()));
                 }
-                return Ok(removed());
+                return Ok(skip_as_removed());
             };
 
             if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await?

@@ -177,7 +177,8 @@ impl ReceiverKind for Streams {
         settings: &StreamSettings,
     ) -> Result<(), ReceiverError> {
         settings.validate()?;
-        if if receiver.url.is_some() { settings.poll } else { url.is_some() } {
+        let changes_method = if receiver.url.is_some() { settings.poll } else { url.is_some() };
+        if changes_method {
             return Err(ReceiverError::refused_with_hint(
                 "a stream cannot change between push and poll",
                 "add another stream",

@@ -59,6 +59,9 @@ pub(crate) async fn has_earlier_stream_event(
 }
 
 /// Whether a delivery of the stream `owner` that is earlier than the stream event `delivery` must go first.
+///
+/// An earlier status event always counts. With `$3`, each earlier delivery that can be sent counts too, and with `$4`
+/// each one in flight.
 pub(crate) async fn has_pending_predecessor(
     connection: &mut PgConnection,
     owner: &str,

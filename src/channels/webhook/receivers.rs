@@ -159,7 +159,8 @@ impl ReceiverKind for Endpoints {
     ) -> Result<(), ReceiverError> {
         validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())
             .map_err(ReceiverError::refused)?;
-        update_credentials(connection, EndpointId(receiver.id.parse().unwrap_or_default()), url, settings).await?;
+        let endpoint = EndpointId(receiver.id.parse().unwrap_or_default());
+        update_credentials(connection, endpoint, url, settings).await?;
 
         // Failures at the old URL say nothing about the new one.
         sqlx::query(

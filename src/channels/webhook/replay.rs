@@ -190,9 +190,11 @@ async fn retry(
 ) -> Result<usize, sqlx::Error> {
     let by = &by.with_action(audit_action(period));
     let mut after = Uuid::nil();
-    let mut sent = 0;
+    let mut retried = 0;
     loop {
-        let found: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
+        // `$2` is the last id of the previous batch, `$3` and `$4` bound the period, `$6` is the status and `$7` the
+        // customer.
+        let batch: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
             "select d.id, pg_catalog.statement_timestamp()
                from postrider.deliveries d
               where d.channel = 'webhook' and d.owner = $1 and d.id > $2 and (d.subject <> $7) is not true
@@ -210,10 +212,10 @@ async fn retry(
         .bind(customer)
         .fetch_all(&mut *connection)
         .await?;
-        let Some((last, selected_at)) = found.last().copied() else { return Ok(sent) };
+        let Some((last, selected_at)) = batch.last().copied() else { return Ok(retried) };
 
-        let ids: Vec<DeliveryId> = found.into_iter().map(|(id, _)| DeliveryId::from_uuid(id)).collect();
-        sent += retry_all(&mut *connection, &ids, selected_at, by).await?.done.len();
+        let ids: Vec<DeliveryId> = batch.into_iter().map(|(id, _)| DeliveryId::from_uuid(id)).collect();
+        retried += retry_all(&mut *connection, &ids, selected_at, by).await?.done.len();
         after = last;
     }
 }
@@ -240,6 +242,7 @@ pub async fn replay_accepted(
         .execute(&mut *transaction)
         .await?;
 
+    // `$1` is the endpoint, and `$2` and `$3` bound the period. Each row is `(id, is_replaced, is_recorded)`.
     let messages: Vec<(Uuid, bool, bool)> = sqlx::query_as(
         "with endpoint as materialized (select e.owner, e.url from postrider.webhook_endpoints e where e.id = $1::uuid),
          originals as materialized (

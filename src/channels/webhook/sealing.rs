@@ -149,7 +149,7 @@ pub(super) async fn update_credentials(
     Ok(write_credentials(connection, &credentials).await?)
 }
 
-/// Registers the changed headers with the origin of `url`. An origin that the endpoint leaves keeps those that it had,
+/// Registers the changed headers with the origin of `url`. If the endpoint moves, its former origin keeps its headers,
 /// for the deliveries that still go there.
 async fn change_headers(
     connection: &mut PgConnection,
@@ -160,15 +160,16 @@ async fn change_headers(
     let changes = &settings.headers;
     let key = settings.key.as_ref();
     let label = headers_label(url);
-    let moves = label != headers_label(&credentials.url);
-    if changes.is_empty() && !moves {
+    let changes_origin = label != headers_label(&credentials.url);
+    if changes.is_empty() && !changes_origin {
         return Ok(());
     }
 
-    // Headers that are all replaced need no opening, so they can outlive a lost key.
-    let kept = match credentials.header_names.iter().all(|name| changes.names(name)) {
+    // If all headers are replaced, the stored ones need not be unsealed, so this works even if their key is lost.
+    let replaces_all = credentials.header_names.iter().all(|name| changes.names(name));
+    let kept = match replaces_all {
         true => Headers::new(),
-        false if moves && settings.pins_headers => {
+        false if changes_origin && settings.pins_headers => {
             let why = "the endpoint's stored headers do not follow it to another server";
             return Err(ReceiverError::refused_with_hint(
                 why,

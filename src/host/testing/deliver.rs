@@ -105,10 +105,10 @@ async fn drain_queue(
     receiver: &mut impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
     let mut attempts = Vec::new();
-    let mut moves = 0;
+    let mut clock_advances = 0;
     let policies = channels.policies_with_timing();
     loop {
-        let before = attempts.len();
+        let attempts_before = attempts.len();
         for (policy, timing) in &policies {
             let backoff = timing.backoff.unwrap_or_default();
             let mut leases = queue.claim(&policy.name, CLAIM_BATCH_SIZE, LEASE_DURATION, Search::All).await?;
@@ -123,14 +123,14 @@ async fn drain_queue(
                 queue.record(policy, &ended).await?;
             }
         }
-        if attempts.len() > before {
-            moves = 0;
+        if attempts.len() > attempts_before {
+            clock_advances = 0;
             continue;
         }
 
         // If nothing is claimed although the clock was moved, an operator holds the rest.
-        let names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
-        match time_until_next_due(pool, &names).await?.filter(|_| moves < MAX_CLOCK_ADVANCES) {
+        let channel_names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
+        match time_until_next_due(pool, &channel_names).await?.filter(|_| clock_advances < MAX_CLOCK_ADVANCES) {
             Some(due_in) => {
                 // A delivery that is due already may wait for a probe, which comes each second.
                 let wait = if due_in.is_zero() { Duration::from_secs(1) } else { due_in };
@@ -139,7 +139,7 @@ async fn drain_queue(
             }
             None => return Ok(attempts),
         }
-        moves += 1;
+        clock_advances += 1;
     }
 }
 

@@ -230,7 +230,7 @@ impl RelayAttempt<'_> {
                 AdmissionDecision::Admit => {}
                 AdmissionDecision::Wait => break,
                 AdmissionDecision::Failed(error) => return RelayOutcome::Refused(error, RefusalVerdict::TryNextRelay),
-                AdmissionDecision::LoginPaused(error, rest) => return RelayOutcome::LoginPaused(error, rest),
+                AdmissionDecision::LoginPaused(error, pause) => return RelayOutcome::LoginPaused(error, pause),
             }
 
             let offered = self.offer_message(&mut guard, offer, followed.take()).await;
@@ -275,7 +275,8 @@ impl RelayAttempt<'_> {
         RelayOutcome::Deferred(admission.reason_to_wait(&self.mail, now), None, wait)
     }
 
-    /// Offers the message over the connection that it has `followed` on, or over a pooled one, or else over a new one.
+    /// Offers the message over a connection. It prefers `followed`, which the previous message has handed over, then a
+    /// pooled connection, then a new one.
     async fn offer_message(
         &self,
         guard: &mut TicketGuard<'_>,
@@ -317,7 +318,7 @@ impl RelayAttempt<'_> {
             Err(error) => self.handle_send_error(guard, offer, &mut pooled, error, is_leader, is_follower),
         };
 
-        // A follower that gets no connection is dropped here, so that it does not wait while this one closes.
+        // A follower that gets no connection is dropped here, so that it does not wait while the connection closes.
         let is_accepted = matches!(offered, OfferOutcome::Done(RelayOutcome::Accepted));
         let follower = follower.filter(|_| is_accepted);
         if let Some(leader) = leader

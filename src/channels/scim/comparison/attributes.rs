@@ -85,8 +85,8 @@ impl AttributeComparer {
         })
     }
 
-    /// One entry for each wrong value, and one with its path for each absent value. Values that other clients have
-    /// added beside the managed ones do not count, such as `name.middleName`.
+    /// Returns the mismatches: `None` for each wrong value, and the path for each absent value. Values that other
+    /// clients have added beside the managed ones do not count, such as `name.middleName`.
     fn compare_attribute(
         &mut self,
         subject: Subject,
@@ -99,7 +99,8 @@ impl AttributeComparer {
             let name = attribute.to_lowercase();
             let is_below =
                 |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-            return remote.attributes.iter().any(|(path, _)| is_below(path)).then_some(None).into_iter().collect();
+            let has_remote_value = remote.attributes.iter().any(|(path, _)| is_below(path));
+            return if has_remote_value { vec![None] } else { Vec::new() };
         }
         if attribute == "emails"
             && let Some(emails) = value.as_array()

@@ -130,7 +130,8 @@ impl<'a> Comparer<'a> {
         let mut weak_links = Vec::new();
         while !paging.is_complete {
             let names = &self.lists[list_index(kind)].names;
-            let page = match paging.next_page(&self.peer, kind, None, |id| names.contains_key(id)).await {
+            let no_filter = None;
+            let page = match paging.next_page(&self.peer, kind, no_filter, |id| names.contains_key(id)).await {
                 Ok(page) => page,
                 Err(error) if paging.is_at_start() && self.can_skip_list(kind, error).await? => {
                     self.comparison.gaps.push(Gap::Groups);
@@ -140,9 +141,9 @@ impl<'a> Comparer<'a> {
             };
 
             let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
-            let mut linked = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
+            let mut subjects_by_id = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
             for (id, resource) in page {
-                let linked = linked.remove(&id).unwrap_or_default();
+                let linked = subjects_by_id.remove(&id).unwrap_or_default();
                 match self.check_resource(kind, &id, &resource, &linked).await? {
                     Some(weak) if weak.proofs.is_empty() => self.lists[list_index(kind)].add_unlinked(weak.resource),
                     weak => weak_links.extend(weak),
@@ -304,7 +305,7 @@ impl<'a> Comparer<'a> {
         Ok(None)
     }
 
-    /// The difference of a subject that the host has. The caller must append it to the differences next.
+    /// Compares a subject that the host has. The caller must append the result to the differences before any other.
     async fn compare_subject(
         &mut self,
         content: &DesiredResource,
@@ -380,8 +381,8 @@ impl<'a> Comparer<'a> {
             == Ownership::Own
     }
 
-    /// Reports each link of this kind that is still in doubt as a conflict. It is lost if another subject gets the
-    /// resource.
+    /// Reports each link of this kind that is still in doubt as a conflict. If another subject gets the resource, the
+    /// link counts as lost instead.
     async fn report_doubted_links(&mut self, kind: Subject) -> Result<(), CompareError> {
         let Comparison { doubted_links, differences, .. } = &self.comparison;
         let mut doubted: Vec<(Subject, String)> = doubted_links
@@ -394,17 +395,19 @@ impl<'a> Comparer<'a> {
         }
 
         doubted.sort_unstable_by_key(|(subject, _)| subject.id());
-        let claimed: HashSet<String> = differences
+        let claimed_ids: HashSet<String> = differences
             .iter()
-            .filter(|one| one.kind == kind.kind() && matches!(one.action, Action::Link | Action::TakeOver))
-            .filter_map(|one| one.remote_id.clone())
+            .filter(|difference| {
+                difference.kind == kind.kind() && matches!(difference.action, Action::Link | Action::TakeOver)
+            })
+            .filter_map(|difference| difference.remote_id.clone())
             .collect();
 
         for (subject, remote_id) in doubted {
             let (content, _) = self.read_state(subject).await?;
-            if !claimed.contains(&remote_id) {
-                let name_there = self.lists[list_index(kind)].name_of(&remote_id);
-                let name = content.map_or(name_there, |content| content.name().to_owned());
+            if !claimed_ids.contains(&remote_id) {
+                let remote_name = self.lists[list_index(kind)].name_of(&remote_id);
+                let name = content.map_or(remote_name, |content| content.name().to_owned());
                 let mut difference = Difference::new(Action::Conflict, subject, name, Some(remote_id));
                 difference.attributes.push(ID_ATTRIBUTE.to_owned());
                 self.comparison.differences.push(difference);
@@ -444,8 +447,8 @@ impl<'a> Comparer<'a> {
     async fn match_unlinked(&mut self, content: &DesiredResource) -> Result<Option<Difference>, sqlx::Error> {
         let Some(slot) = self.lists[list_index(content.subject)].unlinked.find(content) else { return Ok(None) };
         let Some(unlinked) = slot else { return Ok(None) };
-        let theirs = unlinked.external_id.as_deref();
-        if let Some(external_id) = theirs.filter(|theirs| *theirs != content.external_id())
+        let their_external_id = unlinked.external_id.as_deref();
+        if let Some(external_id) = their_external_id.filter(|id| *id != content.external_id())
             && let Some(other) = subject_by_external_id(self.connection, self.directory, content, external_id).await?
             && read_subject_state(self.connection, self.directory, self.peer.id, other).await?.0.is_some()
         {
@@ -453,19 +456,20 @@ impl<'a> Comparer<'a> {
             return Ok(None);
         }
 
-        let action = match content.ownership(theirs, &unlinked.emails, unlinked.shares_name, self.links_by_name) {
-            Ownership::Own => Action::Link,
-            Ownership::Foreign if self.comparison.takeover_by.is_some() => Action::TakeOver,
-            Ownership::Foreign => Action::Foreign,
-            Ownership::Unproven => Action::Conflict,
-        };
+        let action =
+            match content.ownership(their_external_id, &unlinked.emails, unlinked.shares_name, self.links_by_name) {
+                Ownership::Own => Action::Link,
+                Ownership::Foreign if self.comparison.takeover_by.is_some() => Action::TakeOver,
+                Ownership::Foreign => Action::Foreign,
+                Ownership::Unproven => Action::Conflict,
+            };
 
         let mut difference = Difference::from_desired(action, content, Some(unlinked.id.to_string()));
         if let Action::Link | Action::TakeOver = action {
             difference.is_enabled = unlinked.is_enabled;
-            difference
-                .attributes
-                .extend((unlinked.is_enabled && content.is_disabled()).then(|| ACTIVE_ATTRIBUTE.to_owned()));
+            if unlinked.is_enabled && content.is_disabled() {
+                difference.attributes.push(ACTIVE_ATTRIBUTE.to_owned());
+            }
             *slot = None;
         } else {
             unlinked.is_conflicting = true;

@@ -99,10 +99,10 @@ impl Comparer<'_> {
         difference: &mut Difference,
     ) -> Result<(), CompareError> {
         let read = read_all_members(&self.peer, remote_id).await;
-        let (list, remote, has_changed) =
+        let (list_status, remote_members, has_changed) =
             read.map_err(|error| CompareError::from_list_error("members of a group", error))?;
-        self.memberships.has_seen_members |= !remote.is_empty();
-        if has_changed && !remote.is_empty() {
+        self.memberships.has_seen_members |= !remote_members.is_empty();
+        if has_changed && !remote_members.is_empty() {
             self.comparison.gaps.push(Gap::ChangingMembers { group: difference.name.clone() });
         }
 
@@ -111,16 +111,18 @@ impl Comparer<'_> {
         let (wanted, created) = self.memberships.members_after_repair(&members, &self.comparison.differences);
         drop(members);
 
-        let is_lacking = |id: &&str| !remote.contains(id) && self.memberships.is_disabled.get(*id) != Some(&true);
+        let is_lacking =
+            |id: &&str| !remote_members.contains(id) && self.memberships.is_disabled.get(*id) != Some(&true);
         let joining: Vec<&str> = wanted.iter().filter(is_lacking).collect();
-        // Some destinations keep the id of a deleted user in her groups, so the ids of lost resources leave too.
-        let leaving: Vec<&str> = remote.iter().filter(|id| !wanted.contains(id) && !doubted.contains(id)).collect();
+        // Some destinations keep the id of a deleted user in its groups, so the ids of lost resources leave too.
+        let leaving: Vec<&str> =
+            remote_members.iter().filter(|id| !wanted.contains(id) && !doubted.contains(id)).collect();
         // A user whom the repair creates may get an id that the link still counts as a member.
         let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
         let lost: Vec<&str> = sent.iter().filter(is_lacking).collect();
 
         // A search may also be empty because the destination does not know the filter.
-        let is_refused = list == MemberListStatus::Refused;
+        let is_refused = list_status == MemberListStatus::Refused;
         if is_refused || !self.memberships.has_seen_members {
             self.memberships.unseen.push(UnseenGroup {
                 difference: Difference::new(Action::Update, group, difference.name.clone(), Some(remote_id.to_owned())),
@@ -155,23 +157,24 @@ impl Comparer<'_> {
         Ok(Some((members, doubted)))
     }
 
-    /// Plans the repair of the groups whose members could not be read. If no group has shown a member, that may be all
-    /// of them.
+    /// Plans the repair of the groups whose members could not be read. If no group has shown a member, the destination
+    /// may hide the members of every group.
     pub(super) fn report_hidden_members(&mut self) {
         let mut unseen = std::mem::take(&mut self.memberships.unseen);
         unseen.retain(|group| group.is_refused || !self.memberships.has_seen_members);
-        unseen.sort_unstable_by(|one, other| one.difference.name.cmp(&other.difference.name));
+        unseen.sort_unstable_by(|left, right| left.difference.name.cmp(&right.difference.name));
         // If no group should have members, nothing suggests that the destination hides any, and no sync would end the
         // requests.
         let seems_to_hide = unseen.iter().any(|group| group.may_lack_members);
 
         let Comparison { differences, gaps, .. } = &mut self.comparison;
-        let groups = differences.iter().enumerate().filter(|(_, one)| one.kind == Subject::ANY_GROUP.kind());
-        let indices: HashMap<Option<Uuid>, usize> = groups.map(|(index, one)| (one.id, index)).collect();
+        let groups =
+            differences.iter().enumerate().filter(|(_, difference)| difference.kind == Subject::ANY_GROUP.kind());
+        let indices: HashMap<Option<Uuid>, usize> = groups.map(|(index, difference)| (difference.id, index)).collect();
         let mut unchecked = Vec::new();
         for UnseenGroup { difference, may_lack_members, non_members, .. } in unseen {
             gaps.push(Gap::Members { group: difference.name.clone() });
-            let removed = non_members.filter(|others| seems_to_hide || others.is_empty());
+            let removed = non_members.filter(|ids| seems_to_hide || ids.is_empty());
             if removed.is_none() {
                 unchecked.push(difference.name.clone());
             }

@@ -80,34 +80,36 @@ async fn withdraw_links(connection: &mut PgConnection, comparison: &Comparison) 
     Ok(())
 }
 
-/// Returns the number of resources taken over. It locks no ordering key, so no login waits for it.
+/// Corrects the links by `differences`, and returns the number of resources taken over. The transaction locks no
+/// ordering key, so no login waits for it.
 async fn correct_links(
     connection: &mut PgConnection,
     comparison: &Comparison,
     differences: &[Difference],
 ) -> Result<u64, CompareError> {
-    let id = comparison.destination;
+    let destination = comparison.destination;
     let mut taken_over = Vec::<Uuid>::new();
     let mut transaction = connection.begin().await?;
-    let name = lock_destination(&mut transaction, id).await?;
+    let name = lock_destination(&mut transaction, destination).await?;
 
     for difference in differences {
-        let Some(subject) = difference.id.map(|id| Subject::from_kind(difference.kind, id)) else { continue };
+        let Some(subject) = difference.id.map(|uuid| Subject::from_kind(difference.kind, uuid)) else { continue };
         match (difference.action, &difference.remote_id) {
             (Action::Link | Action::TakeOver, Some(remote_id)) => {
-                let is_new = link_found_resource(&mut transaction, id, subject, remote_id, difference).await?;
+                let is_new = link_found_resource(&mut transaction, destination, subject, remote_id, difference).await?;
                 if is_new && difference.action == Action::TakeOver {
                     taken_over.push(subject.id());
                 }
             }
             // The resource has another id by now.
             (Action::Delete, Some(remote_id)) if comparison.lost_links.contains_key(&subject) => {
-                let link = ResourceLink::with_unknown_content(remote_id.clone(), None);
-                insert_if_absent(&mut transaction, id, subject, &link).await?;
+                let no_etag = None;
+                let link = ResourceLink::with_unknown_content(remote_id.clone(), no_etag);
+                insert_if_absent(&mut transaction, destination, subject, &link).await?;
             }
             (Action::Update | Action::Delete, _) if difference.action == Action::Delete || difference.has_details() => {
                 let members = difference.members.clone().unwrap_or_default();
-                mark_dirty(&mut transaction, id, subject, &difference.attributes, &members).await?;
+                mark_dirty(&mut transaction, destination, subject, &difference.attributes, &members).await?;
             }
             _ => {}
         }
@@ -118,7 +120,7 @@ async fn correct_links(
     {
         // No names and no former ids, so that `erase` has nothing to find here.
         let action = json!({
-            "receiver": Destinations::NOUN, "owner": id, "name": name, "by": by.name(),
+            "receiver": Destinations::NOUN, "owner": destination, "name": name, "by": by.name(),
             "count": taken_over.len(), "subjects": taken_over,
         });
         log_action(&mut transaction, "receiver_taken_over", &action).await?;

@@ -156,12 +156,12 @@ pub(super) fn decide(forms: &[Form], progress: &Progress, evidence: Option<Evide
     let Some((form, answer)) = progress.last else {
         return forms.first().copied().map_or(Step::Fail, Step::Send);
     };
-    let mut later = forms.iter().copied().skip_while(|earlier| *earlier != form).skip(1);
-    let next = later.find(|next| match answer {
+    let mut later_forms = forms.iter().copied().skip_while(|earlier| *earlier != form).skip(1);
+    let next_form = later_forms.find(|next_form| match answer {
         // A destination that refuses every other path may still remove members by value.
-        Answer::NoPatch => matches!(next, Form::MemberValue | Form::Put),
+        Answer::NoPatch => matches!(next_form, Form::MemberValue | Form::Put),
         // A 500 does not say that the filter is unknown, so it is no reason to risk an emptied group.
-        Answer::ServerError => *next != Form::MemberValue,
+        Answer::ServerError => *next_form != Form::MemberValue,
         _ => true,
     });
 
@@ -172,19 +172,19 @@ pub(super) fn decide(forms: &[Form], progress: &Progress, evidence: Option<Evide
         Answer::Accepted => progress.may_lag,
         // The backoff since the first 500 was the wait. If this is an outage, the next form fails without harm now.
         Answer::ServerError => false,
-        _ => progress.may_lag && next.is_none_or(Form::erases),
+        _ => progress.may_lag && next_form.is_none_or(Form::erases),
     };
 
-    match (answer, evidence, next) {
+    match (answer, evidence, next_form) {
         (Answer::Pending, ..) => Step::Send(form),
         (_, Some(Evidence::Gone | Evidence::Revoked), _) => Step::Succeed,
-        (Answer::Unsupported | Answer::NoPatch, _, Some(next)) => Step::Send(next),
+        (Answer::Unsupported | Answer::NoPatch, _, Some(next_form)) => Step::Send(next_form),
         (_, None, _) => Step::Read,
         _ if progress.is_unproven && !progress.was_repeated => Step::Repeat(form),
         (_, Some(Evidence::Hidden), _) if is_credible => Step::Succeed,
         _ if is_hopeless => Step::Fail,
         (_, Some(Evidence::Remains), _) if is_worth_waiting => Step::Wait,
-        (.., next) => next.map_or(Step::Fail, Step::Send),
+        (.., next_form) => next_form.map_or(Step::Fail, Step::Send),
     }
 }
 

@@ -164,7 +164,8 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Corrects the link by the members that the destination has `shown`, and leaves the leavers among them in doubt.
+    /// Corrects the link by the members that the destination has `shown`, and keeps the leavers that it still shows in
+    /// `keeps_access`.
     async fn judge_members(&mut self, update: &mut Update, shown: Option<RemoteIds>) -> StepResult<Evidence> {
         let Update { content, link, .. } = update;
         let Some((form, answer)) = link.revocation.last else { return Ok(Evidence::Hidden) };

@@ -40,8 +40,8 @@ struct Revocation {
 }
 
 impl Provisioner<'_> {
-    /// Ends the access of `target`, if any is to end. It returns the attempt's outcome if that is unfinished or has
-    /// failed, and other changes may still be sent. An error ends the attempt at once.
+    /// Ends the access of `target`, if any is to end. Returns the attempt's outcome if the revocation is unfinished or
+    /// has failed; other changes may still be sent then. An error ends the attempt at once.
     pub(super) async fn revoke(&mut self, update: &mut Update, target: Target) -> StepResult<Option<Outcome>> {
         let forms = target.forms(self.method.setting());
         if !self.begin_revocation(update, target, &forms) {
@@ -125,20 +125,20 @@ impl Provisioner<'_> {
         Ok(())
     }
 
-    /// The outcome after the last form. If a refusal may pass, the next attempt begins with the first form again.
+    /// The outcome after the last form. If a refusal may be temporary, the next attempt begins with the first form.
     fn give_up(&mut self, update: &mut Update, revocation: &Revocation) -> Outcome {
         let link = &mut update.link;
-        let passing = link.revocation.passing_error.take().and_then(|error| error.parse().ok());
+        let temporary_error = link.revocation.passing_error.take().and_then(|error| error.parse().ok());
         link.revocation.last = None;
         link.revocation.was_refused = false;
-        if passing.is_none() {
+        if temporary_error.is_none() {
             link.revocation.given_up = link.keeps_access.iter().map(str::to_owned).collect();
         }
         self.note_link(update);
 
         // An attempt that has progressed is repeated without a wait, and would send the same requests.
         self.has_progressed = false;
-        if let Some(reason) = passing {
+        if let Some(reason) = temporary_error {
             // This adds the Retry-After of a status that the operator has named.
             return match self.peer.retry_if_configured(Outcome::failed(reason)) {
                 retry @ Outcome::Retry { .. } => retry,

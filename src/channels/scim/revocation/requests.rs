@@ -39,7 +39,7 @@ impl Provisioner<'_> {
         revocation: &mut Revocation,
         form: Form,
     ) -> StepResult<()> {
-        let before = update.link.revocation.last.replace((form, Answer::Pending));
+        let previous_request = update.link.revocation.last.replace((form, Answer::Pending));
         self.note_link(update);
 
         revocation.has_sent = true;
@@ -66,7 +66,7 @@ impl Provisioner<'_> {
         }
         self.note_link(update);
 
-        let lacked_patch = matches!(before, Some((Form::MemberValue, Answer::NoPatch)));
+        let lacked_patch = matches!(previous_request, Some((Form::MemberValue, Answer::NoPatch)));
         if lacked_patch && answer == Answer::Accepted && revocation.evidence != Some(Evidence::Remains) {
             self.peer.update_quirks(DestinationQuirks::prefer_put_for_groups);
         }
@@ -144,18 +144,18 @@ impl Provisioner<'_> {
 
         let mut answers = Vec::new();
         let mut success = None;
-        while let Some((first, response)) = self.send_next_batch(update).await? {
+        while let Some((first_leaver, response)) = self.send_next_batch(update).await? {
             let has_worked = answers.iter().any(|answer| matches!(answer, Answer::Accepted | Answer::NotFound));
             // A repair also removes users who may never have been members, and some destinations refuse that. If
             // members are hidden, a plain 400 to the filter itself looks the same, and the manual says so.
-            let is_guess = !update.link.members.contains(&first);
+            let may_be_non_member = !update.link.members.contains(&first_leaver);
             let sent = match response.outcome() {
                 Outcome::Succeeded => accept(update, revocation, response),
                 outcome if self.lacks_group_patch(update, &response).await? => {
                     self.sort_refusal(update, revocation, outcome)?;
                     Answer::NoPatch.into()
                 }
-                outcome if response.is_no_target() || (is_guess && is_about_value(outcome)) => {
+                outcome if response.is_no_target() || (may_be_non_member && is_about_value(outcome)) => {
                     revocation.evidence = None;
                     Answer::NotFound.into()
                 }
@@ -168,8 +168,8 @@ impl Provisioner<'_> {
             answers.push(if has_worked && sent.answer == Answer::Unsupported { Answer::Refused } else { sent.answer });
             success = sent.success;
 
-            let is_unknown = matches!(sent.answer, Answer::Unsupported | Answer::NoPatch);
-            if !has_worked && !is_done && (is_unknown || answers.len() >= MAX_REFUSED_LEAVERS) {
+            let is_form_unsupported = matches!(sent.answer, Answer::Unsupported | Answer::NoPatch);
+            if !has_worked && !is_done && (is_form_unsupported || answers.len() >= MAX_REFUSED_LEAVERS) {
                 break;
             }
         }

@@ -62,32 +62,32 @@ impl StreamEditor<'_> {
         self.store_receiver_settings(&id, requested, description, header).await
     }
 
-    /// If `replaces`, a missing member is removed. Otherwise it stays.
+    /// Changes a stream. If `replaces` (PUT), a setting that `body` lacks is removed. Otherwise (PATCH) it stays.
     pub(super) async fn update(&mut self, body: &RequestFields, replaces: bool) -> Result<Value, StreamRequestError> {
         let stream = self.read_own_stream(&body.required_text("stream_id")?).await?;
         body.check_read_only_fields(&self.management.configuration_json(&stream))?;
 
-        let changes = |name| replaces || body.has(name);
+        let should_change = |name| replaces || body.has(name);
         let description =
-            if changes("description") { body.optional_text("description")? } else { stream.description.clone() };
+            if should_change("description") { body.optional_text("description")? } else { stream.description.clone() };
 
         let mut change = Change::<StreamSettings>::default();
         let mut requested = stream.events_requested.clone();
-        if changes("events_requested") {
+        if should_change("events_requested") {
             requested = body.events_requested()?;
             change.settings.events = Some(event_names_from_uris(requested.as_deref()));
         }
 
         let mut header = AuthorizationChange::Omitted;
-        match changes("delivery").then(|| body.delivery()).transpose()? {
-            Some(DeliveryMethod::Push { url, header: named }) => {
+        match should_change("delivery").then(|| body.delivery()).transpose()? {
+            Some(DeliveryMethod::Push { url, header: requested_header }) => {
                 // A receiver that moves wants its waiting events at the new URL.
                 change.redirect_waiting = stream.endpoint.as_ref().is_some_and(|current| *current != url);
                 change.url = Some(url);
-                header = if replaces && matches!(named, AuthorizationChange::Omitted) {
+                header = if replaces && matches!(requested_header, AuthorizationChange::Omitted) {
                     AuthorizationChange::Removed
                 } else {
-                    named
+                    requested_header
                 };
             }
             Some(DeliveryMethod::Poll) => change.settings.poll = true,
@@ -120,17 +120,14 @@ impl StreamEditor<'_> {
         .await?;
 
         let stream = self.read_own_stream(id).await?;
-        let sealed =
-            match (&stream.endpoint, header) {
-                (Some(url), AuthorizationChange::New(header)) => {
-                    let sealed = self.management.key.seal(stream.id, url, &header);
-                    Some(sealed.ok_or_else(|| {
-                        StreamRequestError::log_internal(&"the operating system provides no randomness")
-                    })?)
-                }
-                (Some(_), AuthorizationChange::Removed) => None,
-                _ => return Ok(self.management.configuration_json(&stream)),
-            };
+        let sealed = match (&stream.endpoint, header) {
+            (Some(url), AuthorizationChange::New(header)) => {
+                let no_randomness = || StreamRequestError::log_internal(&"the operating system provides no randomness");
+                Some(self.management.key.seal(stream.id, url, &header).ok_or_else(no_randomness)?)
+            }
+            (Some(_), AuthorizationChange::Removed) => None,
+            _ => return Ok(self.management.configuration_json(&stream)),
+        };
 
         sqlx::query("update postrider_identity.event_streams set secret = $2, sealed_authorization = $3 where id = $1")
             .bind(stream.id)

@@ -85,20 +85,20 @@ impl IssuerTokens {
             return Ok(cached);
         }
 
-        let usable =
+        let stale_keys =
             self.cached_keys(MAX_STALE_JWKS_AGE).filter(|cached| cached.keys.iter().any(|key| key.matches(header)));
-        let mut last_fetch = match (self.last_fetch.try_lock(), usable) {
+        let mut last_fetch = match (self.last_fetch.try_lock(), stale_keys) {
             (Ok(last_fetch), _) => last_fetch,
             // Another request is fetching, perhaps from an issuer that hangs.
-            (Err(_), Some(usable)) => return Ok(usable),
+            (Err(_), Some(stale_keys)) => return Ok(stale_keys),
             (Err(_), None) => self.last_fetch.lock().await,
         };
 
         if last_fetch.is_none_or(|at| at.elapsed() >= MIN_FETCH_INTERVAL) {
             // The request may be dropped during the fetch, which must count all the same.
             *last_fetch = Some(Instant::now());
-            match timeout(FETCH_TIMEOUT, self.fetch_keys()).await.unwrap_or_else(|_| Err("it took too long".to_owned()))
-            {
+            let fetched = timeout(FETCH_TIMEOUT, self.fetch_keys()).await;
+            match fetched.unwrap_or_else(|_| Err("it took too long".to_owned())) {
                 Ok(keys) => {
                     let jwks = Arc::new(CachedJwks { fetched_at: Instant::now(), keys });
                     *self.cache.locked() = Some(jwks);

@@ -91,7 +91,8 @@ impl IntoResponse for StreamRequestError {
         };
 
         let mut response = (status, Json(json!({ "error": error, "error_description": why }))).into_response();
-        response.headers_mut().extend(header.and_then(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
+        let header = header.and_then(|(name, value)| Some((name, HeaderValue::try_from(value).ok()?)));
+        response.headers_mut().extend(header);
         response
     }
 }

@@ -147,10 +147,10 @@ async fn try_change(
 ) -> Result<Response, StreamRequestError> {
     let parse_body = || RequestFields::parse(body);
     let mut connection = management.poll.0.pool.acquire().await?;
-    let mut before = StreamEditor { management, connection: &mut connection, client };
+    let mut preparer = StreamEditor { management, connection: &mut connection, client };
     match (uri.path(), method.as_str()) {
-        (STATUS_PATH, _) => before.prepare_status_change(&parse_body()?).await?,
-        (_, "DELETE") => before.prepare_delete(&stream_id(uri)?).await?,
+        (STATUS_PATH, _) => preparer.prepare_status_change(&parse_body()?).await?,
+        (_, "DELETE") => preparer.prepare_delete(&stream_id(uri)?).await?,
         _ => {}
     }
 

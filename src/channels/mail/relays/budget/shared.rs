@@ -105,6 +105,9 @@ impl SharedBudget {
     }
 
     /// Returns the time until the booked turn. `None` if there is no free turn before `until`.
+    ///
+    /// In the statement, `$2` is the interval and `$3` is how far ahead a turn may be booked, both in seconds. `$4`
+    /// says that this mail gives way to urgent mail.
     async fn reserve_turn(
         &self,
         reads: &Reads,
@@ -113,7 +116,7 @@ impl SharedBudget {
         until: Instant,
     ) -> Result<Option<Duration>, Reason> {
         let gives_way = interval > SLOW_RATE_INTERVAL && !priority.is_urgent();
-        let ahead = Duration::from_millis(match priority {
+        let max_ahead = Duration::from_millis(match priority {
             Priority::Fresh => 1500,
             Priority::Recent => 1000,
             Priority::Backlog => 500,
@@ -144,7 +147,7 @@ impl SharedBudget {
                            from postrider.relay_budgets b
                           where b.relay = $1) as free_in",
             );
-            let ahead = ahead.min(until - Instant::now());
+            let ahead = max_ahead.min(until - Instant::now());
             let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
             let booking = fetch_with_timeout(reads, book).await.map(Option::unwrap_or_default);
 

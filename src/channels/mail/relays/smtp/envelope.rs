@@ -79,7 +79,8 @@ pub(crate) struct EnvelopeTimeouts {
 }
 
 impl SmtpConnection {
-    /// Gets the relay to ask for the message. `mail` and `rcpt` are whole lines. The first refusal counts.
+    /// Sends the commands up to DATA, so that the relay asks for the content. `mail` and `rcpt` are whole lines. If the
+    /// relay refuses several commands, the error is that of the first.
     pub(crate) async fn send_envelope(
         &mut self,
         mail: &str,
@@ -102,8 +103,9 @@ impl SmtpConnection {
 
         for (index, (verb, line)) in commands.iter().enumerate() {
             let unsent = if is_pipelined { unsent_group.filter(|_| index == 0) } else { Some(*line) };
-            let reply = if index == 0 { timeouts.first_reply } else { timeouts.reply };
-            let reason = match self.send_and_read_reply(unsent, EnvelopeTimeouts { reply, ..timeouts }).await {
+            let reply_timeout = if index == 0 { timeouts.first_reply } else { timeouts.reply };
+            let command_timeouts = EnvelopeTimeouts { reply: reply_timeout, ..timeouts };
+            let reason = match self.send_and_read_reply(unsent, command_timeouts).await {
                 Ok(code) if verb.is_accepted_by(code) => continue,
                 Ok(code) => classify_unexpected_reply(code),
                 Err(reason) => reason,

@@ -60,14 +60,10 @@ impl Session {
             return Outcome::retry(reason);
         }
 
-        let reply = self.0.stage_timeouts.reply;
+        let reply_timeout = self.0.stage_timeouts.reply;
+        let timeouts = EnvelopeTimeouts { first_reply: reply_timeout, reply: reply_timeout, deadline };
         let attempt_deadline = AttemptDeadline::start(&FixedDeadlineContext, Duration::from_secs(10));
-        match connection
-            .send_message(message, EnvelopeTimeouts { first_reply: reply, reply, deadline }, &attempt_deadline, |_| {
-                None
-            })
-            .await
-        {
+        match connection.send_message(message, timeouts, &attempt_deadline, |_| None).await {
             Ok(_) => Outcome::Succeeded,
             Err(error) => match error.verdict(Blame::Mail) {
                 RefusalVerdict::Bounce | RefusalVerdict::UnsupportedMessage => Outcome::failed(error.reason),

@@ -53,10 +53,10 @@ pub async fn check_matching(choices: &[u8]) {
     let expected_outcome = Cell::new(ExpectedOutcome::default());
     while current.get() < MESSAGES_PER_RUN {
         let is_pipelined = choices.next().is_none_or(|choice| choice % 4 > 0);
-        let (ours, theirs) = duplex(8192);
+        let (client_stream, relay_stream) = duplex(8192);
 
         let client = async {
-            let mut connection = connection_from_stream(ours, if is_pipelined { EXT_PIPELINING } else { 0 });
+            let mut connection = connection_from_stream(client_stream, if is_pipelined { EXT_PIPELINING } else { 0 });
             loop {
                 expected_outcome.take();
                 let reply = Duration::from_secs(4);
@@ -69,9 +69,12 @@ pub async fn check_matching(choices: &[u8]) {
 
                 let expected = expected_outcome.get();
                 assert_eq!(Some(result.map_err(|refused| refused.reason)), expected.result);
-                let is_open =
-                    expected.has_the_message && result.is_err_and(|result| !matches!(result.reason, Reason::Code(_)));
-                assert_eq!(result.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)), is_open);
+                let is_unanswered =
+                    expected.has_the_message && result.is_err_and(|refused| !matches!(refused.reason, Reason::Code(_)));
+                assert_eq!(
+                    result.is_err_and(|refused| refused.cause == Some(ErrorCause::NoReplyAfterData)),
+                    is_unanswered
+                );
 
                 if !connection.is_reusable() || current.get() + 1 == MESSAGES_PER_RUN {
                     break;
@@ -81,7 +84,7 @@ pub async fn check_matching(choices: &[u8]) {
         };
 
         let relay = ScriptedRelay {
-            stream: BufReader::new(theirs),
+            stream: BufReader::new(relay_stream),
             choices: &mut choices,
             is_pipelined,
             current: &current,

@@ -78,7 +78,7 @@ impl ReplyReader {
             return Err(MalformedReplyError);
         }
 
-        // Stalwart refuses to relay with the status of a domain that does not exist.
+        // Stalwart's refusal to relay has the status for a domain that does not exist, so ignore that status.
         if !line.text.starts_with(b"5.1.2 Relay not allowed") {
             self.status = self.status.or_else(|| EnhancedStatus::parse(code, &line.text));
         }
@@ -98,11 +98,9 @@ impl ReplyReader {
         let code = ReplyCode::new(code).ok_or(MalformedReplyError)?;
         let wire = std::mem::take(&mut self.wire);
         let by_status = self.status.and_then(EnhancedStatus::hint);
-        let hint = self
-            .text_hint
-            .filter(|_| by_status != Some(RefusalHint::NoMailbox))
-            .or(by_status)
-            .or(self.weak_hints.hint());
+        // The text outranks the enhanced status, unless the status says that the mailbox does not exist.
+        let by_text = self.text_hint.filter(|_| by_status != Some(RefusalHint::NoMailbox));
+        let hint = by_text.or(by_status).or(self.weak_hints.hint());
         let reply = SmtpReply { code, hint, is_from_exim: self.is_from_exim, wire };
         *self = Self::default();
         Ok(Some(reply))

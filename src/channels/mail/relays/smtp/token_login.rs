@@ -61,7 +61,7 @@ impl TokenLogin {
             let credentials = Credentials::XOauth2 { username: self.user.clone(), secret: token.text.to_string() };
             let refusal = match connector.open_with(&self.relay, Some(credentials), deadline).await {
                 Err(error) if error.cause == Some(ErrorCause::LoginRefused) => error,
-                // After a refusal, its delay has used up the time, at whichever step that ends.
+                // A delayed refusal may have used up the time, so a later timeout at any step counts as a slow login.
                 Err(error) if error.reason == Reason::Timeout && (error.step == SmtpStep::Login || was_refused) => {
                     self.tokens.forget(&token);
                     return Err(RelaySendError::new(SmtpStep::Login, Reason::Timeout, None));

@@ -17,11 +17,12 @@ use crate::model::error_kinds::{NO_8BITMIME, TOO_LARGE};
 use crate::model::receipt::ProviderMessageId;
 
 impl SmtpConnection {
-    /// Sends a message once, and not at all if the relay does not ask for it in time. After that the relay has the rest
-    /// of the attempt's time, and then what can be added to it, because a message whose reply comes too late is sent
-    /// again.
+    /// Sends a message once, and not at all if the relay does not ask for it in time. For its final reply, the relay
+    /// gets the rest of the attempt's time and any extension of that time, because a message whose reply comes too late
+    /// is sent again.
     ///
-    /// The commands from `next_commands` travel behind the content. It is called just before that is written.
+    /// The commands from `next_commands` are sent behind the content. The closure runs just before the content is
+    /// written.
     pub(crate) async fn send_message(
         &mut self,
         message: &Message,
@@ -29,8 +30,8 @@ impl SmtpConnection {
         deadline: &AttemptDeadline<'_>,
         next_commands: impl FnOnce(&Self) -> Option<String>,
     ) -> Result<Option<ProviderMessageId>, RelaySendError> {
-        let encoded = self.missing_extension(&Envelope::of(message)).and_then(|_| message.to_seven_bit());
-        let message = encoded.as_ref().unwrap_or(message);
+        let seven_bit = self.missing_extension(&Envelope::of(message)).and_then(|_| message.to_seven_bit());
+        let message = seven_bit.as_ref().unwrap_or(message);
         let unsupported = |reason| RelaySendError {
             hint: Some(RefusalHint::UnsupportedMessage),
             ..RelaySendError::new(SmtpStep::Mail, reason, None)
@@ -44,9 +45,11 @@ impl SmtpConnection {
 
         let unwritten = |reason| RelaySendError::new(SmtpStep::Data, reason, None);
         deadline.ensure_time_to_send().await.map_err(unwritten)?;
-        let next = next_commands(self);
+        let following_commands = next_commands(self);
         let content_began = Instant::now();
-        self.write_data(message.bytes(), next.as_deref().unwrap_or_default(), deadline).await.map_err(unwritten)?;
+        self.write_data(message.bytes(), following_commands.as_deref().unwrap_or_default(), deadline)
+            .await
+            .map_err(unwritten)?;
 
         deadline.context.set_retry_pace(RetryPace::Unanswered);
         let result = self.read_final_reply(deadline).await;
@@ -55,10 +58,10 @@ impl SmtpConnection {
         // A relay may keep a leader's reply back until it has checked the follower's envelope, so both times count.
         self.was_quick = result.is_ok() && envelope_took.max(content_began.elapsed()) <= MAX_QUICK_REPLY;
         self.state = match result {
-            Ok(_) if next.is_some() => TransactionState::EnvelopeSent,
+            Ok(_) if following_commands.is_some() => TransactionState::EnvelopeSent,
             Ok(_) => TransactionState::Ready,
             // After a refusal, the relay may have read the next commands in the old transaction.
-            Err(reason) if next.is_some() || is_session_failure(reason) => TransactionState::Busy,
+            Err(reason) if following_commands.is_some() || is_session_failure(reason) => TransactionState::Busy,
             Err(_) => TransactionState::Refused,
         };
         result.map_err(|reason| self.client.stream.report_failure(SmtpStep::EndOfData, reason))
