@@ -73,10 +73,10 @@ pub async fn use_recovery(
     token: &str,
     undoable_for: Option<Duration>,
 ) -> Result<Acted<Recovered>, ActError> {
-    let find = "select r.id, r.account_id from postrider_identity.recoveries r where r.token_digest = $1";
+    let find_sql = "select r.id, r.account_id from postrider_identity.recoveries r where r.token_digest = $1";
     let digest = TokenDigest::of_text(token);
     let found: Option<(RecoveryId, AccountId)> =
-        statement::query_as(find).bind(digest.0).fetch_optional(&mut *connection).await?;
+        statement::query_as(find_sql).bind(digest.0).fetch_optional(&mut *connection).await?;
     let (recovery, account) = found.ok_or(ActError::NoSuch(Missing::Link))?;
     lock_active_account(connection, account).await?;
 
@@ -95,8 +95,8 @@ pub async fn use_recovery(
     }
 
     cancel_open_recoveries(connection, account).await?;
-    let which = Sessions::OfAccount(account);
-    let revoked = revoke_sessions(connection, recorder, which, RevokedBy::Security).await?;
+    let all_sessions = Sessions::OfAccount(account);
+    let revoked = revoke_sessions(connection, recorder, all_sessions, RevokedBy::Security).await?;
     let sessions = revoked.sessions();
     let mut recorded = revoked.into_recorded();
 

@@ -121,10 +121,13 @@ impl Directory for ReferenceDirectory {
             addressees.into_iter().map(|(address_id, address)| Addressee { address_id, address }).collect();
 
         let notice = decode_notice(&found.kind, &found.facts, found.undoable)?;
-        let account = found.account_id;
-        let handle = found.handle;
-        let at = found.created_at;
-        Ok(Some(NotificationMail { account, handle, at, notice, addressees }))
+        Ok(Some(NotificationMail {
+            account: found.account_id,
+            handle: found.handle,
+            at: found.created_at,
+            notice,
+            addressees,
+        }))
     }
 
     async fn announcement_recipients(

@@ -94,17 +94,16 @@ impl AnnouncementProgress {
 type StatusCountsRow = (String, i64, i64, i64);
 
 /// Counts an announcement's e-mails. The counts are exact for up to [`MAX_COUNTED_MAILS`] e-mails. Of a larger
-/// announcement, it reads that many deliveries in each status, so the few that have gone out or still wait are exact
-/// too.
+/// announcement, it reads that many deliveries in each status, so the count of a status with few e-mails is exact too.
 pub(crate) async fn read_progress(
     connection: &mut PgConnection,
     id: Uuid,
     sent_at: Option<DateTime<Utc>>,
 ) -> Result<AnnouncementProgress, sqlx::Error> {
     let id = id.to_string();
-    let read = MAX_COUNTED_MAILS + 1;
+    let row_limit = MAX_COUNTED_MAILS + 1;
 
-    // The action is stored right after `sent_at`.
+    // The operator's action has the number of recipients, and is stored right after `sent_at`.
     let total = sqlx::query_scalar(
         "select (e.payload #>> '{changes,e-mails,to}')::bigint
            from (select a.kind, a.payload from postrider.events a where a.is_act and a.recorded_at >= $2 order by a.recorded_at limit $3) e
@@ -114,8 +113,8 @@ pub(crate) async fn read_progress(
     let total = total.bind(&id).bind(sent_at).bind(MAX_SCANNED_ROWS).persistent(false);
     let total: Option<i64> = total.fetch_optional(&mut *connection).await?.flatten();
 
-    // The conditions and the order are those of deliveries_period_subject.
-    let all = sqlx::query_as(
+    // The conditions and the order are those of the index deliveries_period_subject.
+    let of_announcement = sqlx::query_as(
         "select d.status, pg_catalog.count(*),
                 pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement'),
                 pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement' and d.last_error is not null)
@@ -133,9 +132,11 @@ pub(crate) async fn read_progress(
                   limit $2) d
           group by d.status",
     );
-    let mut rows: Vec<StatusCountsRow> = all.bind(&id).bind(read).persistent(false).fetch_all(&mut *connection).await?;
+    let mut rows: Vec<StatusCountsRow> =
+        of_announcement.bind(&id).bind(row_limit).persistent(false).fetch_all(&mut *connection).await?;
 
-    if rows.iter().map(|(_, seen, ..)| seen).sum::<i64>() == read {
+    let is_truncated = rows.iter().map(|(_, rows_read, ..)| rows_read).sum::<i64>() == row_limit;
+    if is_truncated {
         let of_each_status = sqlx::query_as(
             "select d.status, pg_catalog.count(*),
                     pg_catalog.count(*) filter (where d.subject = $1 and d.payload ? 'announcement'),
@@ -150,12 +151,13 @@ pub(crate) async fn read_progress(
                              limit $2) n) d
               group by d.status",
         );
-        rows = of_each_status.bind(&id).bind(read).bind(sent_at).persistent(false).fetch_all(connection).await?;
+        rows = of_each_status.bind(&id).bind(row_limit).bind(sent_at).persistent(false).fetch_all(connection).await?;
     }
 
     let mut progress = AnnouncementProgress { total: total.map(i64::unsigned_abs), ..AnnouncementProgress::default() };
-    for (status, seen, matching, with_error) in rows {
-        let counted = |count: i64| Counted { least: count.min(MAX_COUNTED_MAILS).unsigned_abs(), more: seen == read };
+    for (status, rows_read, matching, with_error) in rows {
+        let counted =
+            |count: i64| Counted { least: count.min(MAX_COUNTED_MAILS).unsigned_abs(), more: rows_read == row_limit };
         match status.as_str() {
             "pending" => progress.waiting = counted(matching),
             "failed" => progress.failed = counted(matching),

@@ -111,9 +111,9 @@ pub async fn add_stream_with(
     options: &StreamOptions,
     policy: &AddressPolicy,
 ) -> Result<StreamId, StreamError> {
-    for (what, text) in [("the receiver", stream.receiver), ("the audience", stream.audience)] {
-        if text.is_empty() {
-            return Err(StreamError::Empty(what));
+    for (field_name, value) in [("the receiver", stream.receiver), ("the audience", stream.audience)] {
+        if value.is_empty() {
+            return Err(StreamError::Empty(field_name));
         }
     }
 

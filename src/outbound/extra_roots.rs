@@ -35,24 +35,24 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
         });
     }
 
-    let refused = |error: io::Error| TlsSetupError::ExtraRoots { path: shown(path), source: pem::Error::Io(error) };
+    let file_error = |error: io::Error| TlsSetupError::ExtraRoots { path: shown(path), source: pem::Error::Io(error) };
     let bytes = read_bytes(path, MAX_FILE_BYTES).map_err(|problem| {
         let kind = if let TextProblem::Unreadable(kind) = problem { kind } else { io::ErrorKind::InvalidData };
-        refused(io::Error::new(kind, TextFileError { path: shown(path), problem }))
+        file_error(io::Error::new(kind, TextFileError { path: shown(path), problem }))
     })?;
     if bytes.starts_with(&DER_PREFIX) {
         return Ok(vec![bytes.into()]);
     }
 
-    let unusable = |problem| refused(io::Error::new(io::ErrorKind::InvalidData, problem));
-    let found = parse_sections(&decode_lossy(&bytes))
-        .map_err(|MalformedSectionError { line }| unusable(PemSectionError::Damaged(line)))?;
+    let section_error = |problem| file_error(io::Error::new(io::ErrorKind::InvalidData, problem));
+    let sections = parse_sections(&decode_lossy(&bytes))
+        .map_err(|MalformedSectionError { line }| section_error(PemSectionError::Damaged(line)))?;
 
     let mut roots = Vec::new();
-    for (line, section) in found {
+    for (line, section) in sections {
         match section.tag() {
             "CERTIFICATE" | "X509 CERTIFICATE" => roots.push(section.into_contents().into()),
-            "TRUSTED CERTIFICATE" => return Err(unusable(PemSectionError::OpensslForm(line))),
+            "TRUSTED CERTIFICATE" => return Err(section_error(PemSectionError::OpensslForm(line))),
             other => {
                 tracing::warn!(
                     file = %path.display(),

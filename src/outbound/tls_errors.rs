@@ -115,24 +115,24 @@ mod tests {
 
     #[tokio::test]
     async fn a_demand_for_a_client_certificate_is_named_with_each_version_of_tls() {
-        let own = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]).unwrap();
+        let self_signed = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]).unwrap();
         let pinned = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&pinned, own.cert.pem()).unwrap();
+        std::fs::write(&pinned, self_signed.cert.pem()).unwrap();
         let connector = TlsConnector::from(Arc::new(tls::client_config(Some(pinned.path())).unwrap()));
 
         let provider = Arc::new(aws_lc_rs::default_provider());
         let mut roots = RootCertStore::empty();
-        roots.add(own.cert.der().clone()).unwrap();
+        roots.add(self_signed.cert.der().clone()).unwrap();
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
         let verifier = verifier.build().unwrap();
 
         for version in [&TLS12, &TLS13] {
-            let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+            let key = PrivatePkcs8KeyDer::from(self_signed.signing_key.serialize_der());
             let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_protocol_versions(&[version])
                 .unwrap()
                 .with_client_cert_verifier(Arc::clone(&verifier))
-                .with_single_cert(vec![own.cert.der().clone()], key.into())
+                .with_single_cert(vec![self_signed.cert.der().clone()], key.into())
                 .unwrap();
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap();
@@ -151,11 +151,11 @@ mod tests {
                     _ => Ok(()),
                 }
             });
-            let both = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(server, client) });
-            let (_socket, (result, last)) = both.await.unwrap();
+            let exchange = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(server, client) });
+            let (_socket, (result, last_request)) = exchange.await.unwrap();
 
             assert_eq!(result, Err(Reason::Tls), "{version:?}");
-            assert_eq!(last.cause, Some(ErrorCause::ClientCertificateRequired), "{version:?}");
+            assert_eq!(last_request.cause, Some(ErrorCause::ClientCertificateRequired), "{version:?}");
         }
     }
 

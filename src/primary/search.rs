@@ -79,10 +79,11 @@ impl fmt::Display for NoPrimary {
 
 impl std::error::Error for NoPrimary {}
 
-/// Probes all hosts at once and again, until one is a primary, and returns its index. `report` gets each other result.
+/// Probes all hosts concurrently and repeatedly until one is a primary, and returns its index. Calls `report` after
+/// each probe that finds no primary.
 ///
-/// The `current` server comes before all others, because an earlier primary may have restarted without a fence. A
-/// failed connection does not end its head start.
+/// The `current` server is preferred to all others, because an earlier primary may have restarted without a fence. A
+/// failed connection does not end the current server's head start.
 pub(super) async fn find_primary(
     url: &DatabaseUrl,
     current: Option<usize>,
@@ -95,21 +96,19 @@ pub(super) async fn find_primary(
         let needs_writable = url.needs_writable();
         probes.spawn(async move {
             sleep(pause).await;
-            (
-                index,
-                timeout(PROBE_TIMEOUT, probe(options, needs_writable)).await.unwrap_or(Err(NotPrimaryError::TimedOut)),
-            )
+            let probed = timeout(PROBE_TIMEOUT, probe(options, needs_writable)).await;
+            (index, probed.unwrap_or(Err(NotPrimaryError::TimedOut)))
         });
     };
     (0..url.hosts().len()).for_each(|index| spawn_probe(&mut probes, index, Duration::ZERO));
 
-    let head_start = Instant::now() + PREFERRED_HOST_TIMEOUT;
-    let mut best = None::<usize>;
+    let head_start_ends = Instant::now() + PREFERRED_HOST_TIMEOUT;
+    let mut first_primary = None::<usize>;
     loop {
-        let result = match best {
+        let result = match first_primary {
             None => probes.join_next().await,
             Some(index) if no_primary.rules_out_preferred_hosts(index, current) => return index,
-            Some(index) => match timeout_at(head_start, probes.join_next()).await {
+            Some(index) => match timeout_at(head_start_ends, probes.join_next()).await {
                 Ok(result) => result,
                 Err(_) => return index,
             },
@@ -117,7 +116,7 @@ pub(super) async fn find_primary(
 
         match result {
             Some(Ok((index, Ok(())))) if Some(index) == current => return index,
-            Some(Ok((index, Ok(())))) => best = Some(best.map_or(index, |best| best.min(index))),
+            Some(Ok((index, Ok(())))) => first_primary = Some(first_primary.map_or(index, |first| first.min(index))),
             Some(Ok((index, Err(error)))) => {
                 no_primary.hosts[index].1 = Some(error);
                 report(&no_primary);

@@ -78,7 +78,7 @@ pub async fn settle(
     settle_and_list_failed(connection, channel, owner, results).await.map(drop)
 }
 
-/// Like [`settle`], and returns the deliveries that have failed by it.
+/// Like [`settle`], and returns the deliveries that this call has marked as failed.
 pub(crate) async fn settle_and_list_failed(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -92,7 +92,7 @@ pub(crate) async fn settle_and_list_failed(
     let ids: Vec<Uuid> = results.iter().map(|(id, _)| id.as_uuid()).collect();
     let reasons: Vec<Option<String>> =
         results.iter().map(|(_, reason)| reason.map(|reason| reason.to_string())).collect();
-    let settled: Vec<i64> = sqlx::query_scalar(
+    let settled_indexes: Vec<i64> = sqlx::query_scalar(
         "with settled as materialized (
              select d.id, said.reason, said.nth
                from unnest($3::uuid[], $4::text[]) with ordinality as said (id, reason, nth)
@@ -114,9 +114,9 @@ pub(crate) async fn settle_and_list_failed(
     .fetch_all(connection)
     .await?;
 
-    let ended = settled.iter().filter_map(|nth| results.get(usize::try_from(*nth).ok()?));
-    let failed: Vec<_> = ended.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
-    crate::telemetry::metrics::count_fetched(channel, settled.len() - failed.len(), failed.len());
+    let settled_results = settled_indexes.iter().filter_map(|index| results.get(usize::try_from(*index).ok()?));
+    let failed: Vec<_> = settled_results.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
+    crate::telemetry::metrics::count_fetched(channel, settled_indexes.len() - failed.len(), failed.len());
     Ok(failed)
 }
 

@@ -331,16 +331,16 @@ impl Queue for PgQueue {
 
     async fn count_pending(&self, channels: &[ChannelName]) -> Result<Vec<PendingCount>, QueueError> {
         // If the count fails or is dropped at its deadline, the gauges lose their numbers instead of showing old ones.
-        let no_numbers = crate::telemetry::metrics::PendingGaugesGuard::new(channels);
-        let no_problems = crate::telemetry::metrics::ProblemGaugesGuard;
+        let pending_gauges = crate::telemetry::metrics::PendingGaugesGuard::new(channels);
+        let problem_gauges = crate::telemetry::metrics::ProblemGaugesGuard;
 
         let counting = async {
             let mut guard = self.acquire_for_upkeep("counting").await?;
             let connection = guard.get()?;
-            let result = async {
-                // The snapshot is bounded and the count is not, so a huge backlog must not cost the critical alert its
-                // gauge.
-                match self.watch.refresh(connection, channels, no_problems).await {
+            let queries = async {
+                // The snapshot comes first, because it is bounded and the count is not. A huge backlog must not leave
+                // the critical alert without its gauge.
+                match self.watch.refresh(connection, channels, problem_gauges).await {
                     Err(error @ sqlx::Error::Database(_)) => {
                         tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")
                     }
@@ -362,12 +362,12 @@ impl Queue for PgQueue {
                 self.flush_activity(&mut *connection).await;
                 Ok(counts)
             };
-            let result = result.await;
+            let result = queries.await;
             guard.finish(result)
         };
 
         let counts = self.meters.time_call(DatabaseCall::Count, counting).await?;
-        no_numbers.publish(&counts);
+        pending_gauges.publish(&counts);
         Ok(counts)
     }
 

@@ -47,49 +47,50 @@ impl ProblemWatch {
         channels: &[ChannelName],
         otherwise: ProblemGaugesGuard,
     ) -> Result<(), sqlx::Error> {
-        let snapshot = QueueSnapshot::take(connection, None, None).await?;
-        let found = snapshot.problems();
+        let only_channel = None;
+        let only_owner = None;
+        let snapshot = QueueSnapshot::take(connection, only_channel, only_owner).await?;
+        let problems = snapshot.problems();
         let now = snapshot.context.now;
 
         let mut gauges = ProblemGauges::default();
         for channel in channels.iter().map(ChannelName::as_str).chain(snapshot.verdicts.keys().map(String::as_str)) {
             let verdict = snapshot.verdicts.get(channel);
             let health = verdict.map(|verdict| verdict.health);
-            let misses_many =
-                verdict.is_some_and(|one| one.outcomes.has_many_undelivered() || one.outcomes.has_many_bounces());
-            gauges.set_channel_state(
-                channel,
-                health == Some(DeliveryHealth::Down),
-                health == Some(DeliveryHealth::Held),
-                health == Some(DeliveryHealth::Degraded) && misses_many,
-            );
+            let misses_many = verdict
+                .is_some_and(|verdict| verdict.outcomes.has_many_undelivered() || verdict.outcomes.has_many_bounces());
+            let is_down = health == Some(DeliveryHealth::Down);
+            let is_held = health == Some(DeliveryHealth::Held);
+            let is_degraded = health == Some(DeliveryHealth::Degraded) && misses_many;
+            gauges.set_channel_state(channel, is_down, is_held, is_degraded);
         }
 
-        for Problem { channel, state, error, deliveries, blocked, since, .. } in &found {
+        for Problem { channel, state, error, deliveries, blocked, since, .. } in &problems {
             // A disagreement has no deliveries, and counts once.
             let deliveries = u64::from(*state == ProblemState::Disagreeing).max(*deliveries);
             let labels = [channel, state.as_str(), error.as_deref().unwrap_or_default()];
             gauges.add(labels, deliveries, *blocked, (now - *since).to_std().unwrap_or_default());
         }
-        for problem in found.iter().filter(|problem| problem.obsolete > 0) {
+        for problem in problems.iter().filter(|problem| problem.obsolete > 0) {
             gauges.add_obsolete(&problem.channel, problem.error.as_deref().unwrap_or_default(), problem.obsolete);
         }
 
         gauges.publish();
+        // Dropping the guard would set the published gauges to NaN.
         std::mem::forget(otherwise);
-        self.log_changes(&found, now);
+        self.log_changes(&problems, now);
 
-        let for_logins = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| snapshot.verdicts.get(*channel));
-        let worst = for_logins.map(|verdict| verdict.health.severity_for_logins()).min();
+        let login_verdicts = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| snapshot.verdicts.get(*channel));
+        let worst_severity = login_verdicts.map(|verdict| verdict.health.severity_for_logins()).min();
         // This process is a replica. So an empty list means that the database has refused even its first heartbeat.
         let is_stopped = snapshot.context.why_stopped().is_some() || !snapshot.context.has_replicas();
-        let severity = if is_stopped { Severity::Critical } else { worst.unwrap_or(Severity::Notice) };
+        let severity = if is_stopped { Severity::Critical } else { worst_severity.unwrap_or(Severity::Notice) };
         self.verdict.send_replace(Some(severity));
         Ok(())
     }
 
     fn log_changes(&self, found: &[Problem], now: DateTime<Utc>) {
-        let bad: BTreeMap<ReceiverKey, &Problem> = found
+        let failing: BTreeMap<ReceiverKey, &Problem> = found
             .iter()
             .filter(|problem| problem.state == ProblemState::Retrying && now - problem.since >= LOG_DELAY)
             .map(|problem| ((problem.channel.clone(), problem.owner.clone()), problem))
@@ -101,15 +102,15 @@ impl ProblemWatch {
         logged.retain(|receiver, cause| {
             let (channel, owner) = receiver;
             // Many receivers with the same error are one problem, so this one may be among them.
-            let may_be_bad = bad.contains_key(receiver) || bad.contains_key(&(channel.clone(), None));
-            if !may_be_bad {
+            let may_be_failing = failing.contains_key(receiver) || failing.contains_key(&(channel.clone(), None));
+            if !may_be_failing {
                 tracing::info!(%channel, owner, %cause, "the receiver accepts deliveries again, or none wait for it");
                 recovered_at.insert(receiver.clone(), now);
             }
-            may_be_bad
+            may_be_failing
         });
 
-        for (receiver, Problem { channel, owner, cause, deliveries, since, .. }) in bad {
+        for (receiver, Problem { channel, owner, cause, deliveries, since, .. }) in failing {
             let is_flaky = recovered_at.contains_key(&receiver) && now - *since < FLAKY_LOG_DELAY;
             if !is_flaky && !logged.contains_key(&receiver) {
                 tracing::warn!(

@@ -209,8 +209,8 @@ async fn run_smtp_session(
         let reply = match command.as_str() {
             "EHLO" => EHLO_REPLY,
             "AUTH" => {
-                let required = state.login.locked().clone();
-                logged_in = required.is_empty() || line.split(' ').nth(2) == Some(&required);
+                let required_login = state.login.locked().clone();
+                logged_in = required_login.is_empty() || line.split(' ').nth(2) == Some(&required_login);
                 if logged_in { "235 2.7.0 ok" } else { "535 5.7.8 who is this?" }
             }
             "MAIL" if !logged_in && !state.login.locked().is_empty() => "530 5.7.0 log in first",
@@ -240,8 +240,8 @@ async fn run_smtp_session(
                 if state.should_drop_reply() {
                     return Ok(());
                 }
-                let wait = *state.reply_delay.locked();
-                tokio::time::sleep(wait).await;
+                let reply_delay = *state.reply_delay.locked();
+                tokio::time::sleep(reply_delay).await;
                 "250 2.0.0 kept"
             }
             "RSET" | "NOOP" => {

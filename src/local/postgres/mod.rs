@@ -87,13 +87,13 @@ impl PrivatePostgres {
     pub fn start_blocking(options: Options) -> Result<Self, Error> {
         let folder = LockedDataFolder::open(&options.data)?;
         let cluster = folder.cluster_path();
-        let complete = folder::has_complete_cluster(&cluster)?;
-        if complete {
+        let is_initialized = folder::has_complete_cluster(&cluster)?;
+        if is_initialized {
             check_major_version(&cluster, &options.binaries)?;
         }
 
         let account = SystemAccount::choose(&options.binaries, folder.root())?;
-        if complete {
+        if is_initialized {
             leftover::stop_orphaned_server(&cluster)?;
             account.chown_recursively(&cluster)?;
         } else {

@@ -201,23 +201,24 @@ impl AttemptError {
         let is_mail = peer == Party::Relay;
 
         // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
-        let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(match code.filter(|_| is_mail) {
+        let cause_of_smtp_code = match code.filter(|_| is_mail) {
             Some(530 | 534 | 535) => Some(ErrorCause::LoginRefused),
             Some(421) => Some(ErrorCause::SessionRefused),
             _ => None,
-        });
+        };
+        let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(cause_of_smtp_code);
 
-        let for_mail = cause.filter(|_| is_mail).map(ErrorCause::message_for_mail);
-        let row = KindRow::find(&self.error);
-        let party_of_kind = match row.map(|row| row.at_fault) {
+        let cause_message_for_mail = cause.filter(|_| is_mail).map(ErrorCause::message_for_mail);
+        let kind_row = KindRow::find(&self.error);
+        let party_of_kind = match kind_row.map(|kind_row| kind_row.at_fault) {
             None | Some(AtFault::Peer) => peer,
             Some(AtFault::Person) => Party::Person,
             Some(AtFault::Service) => Party::Service,
             Some(AtFault::Operator) => Party::Operator,
         };
-        let (text, party) = match (cause, self.error.parse::<Reason>(), code) {
+        let (message, party) = match (cause, self.error.parse::<Reason>(), code) {
             (Some(cause @ ErrorCause::NoIpv6Route), ..) => (cause.message(), Party::Service),
-            (Some(cause), ..) => (for_mail.as_deref().unwrap_or(cause.message()), peer),
+            (Some(cause), ..) => (cause_message_for_mail.as_deref().unwrap_or(cause.message()), peer),
             (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
             (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
             (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT_MESSAGE, peer),
@@ -225,8 +226,8 @@ impl AttemptError {
                 (CUSTOM_CHANNEL_BOUNCE_MESSAGE, Party::Person)
             }
             (None, Ok(reason), _) => {
-                let text = row.and_then(|row| row.for_mail).filter(|_| is_mail);
-                (text.unwrap_or(reason_meaning(reason)), party_of_kind)
+                let kind_message_for_mail = kind_row.and_then(|kind_row| kind_row.for_mail).filter(|_| is_mail);
+                (kind_message_for_mail.unwrap_or(reason_meaning(reason)), party_of_kind)
             }
             (None, Err(_), _) => {
                 // A replica of an earlier release does not declare these kinds.
@@ -236,14 +237,14 @@ impl AttemptError {
             }
         };
 
-        let text = text.replace("the relay", "the mail relay").replace("the receiver", peer_noun(channel));
-        let (clause, advice) = split_advice(&text);
+        let message = message.replace("the relay", "the mail relay").replace("the receiver", peer_noun(channel));
+        let (clause, advice) = split_advice(&message);
         let clause = match code {
             Some(code) if is_mail || cause.is_some() => format!("{clause} ({code})"),
             Some(code) => format!("{clause} {code}"),
             None => clause.to_owned(),
         };
-        ErrorExplanation { clause, advice: advice.or_else(|| row?.advice).map(str::to_owned), party }
+        ErrorExplanation { clause, advice: advice.or_else(|| kind_row?.advice).map(str::to_owned), party }
     }
 }
 

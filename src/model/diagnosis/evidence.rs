@@ -52,8 +52,9 @@ const MIN_LONE_WITNESS_LIFE: TimeDelta = TimeDelta::seconds(270);
 /// A relay that works and has a limit by the minute accepts the next mail within this time.
 const MAX_RATE_LIMIT_WAIT: TimeDelta = TimeDelta::seconds(90);
 
-/// Adds a channel's `findings` to its `outcomes`, and judges it. The findings on which the verdict rests get its
-/// severity. The [`replaced`](super::replaced) deliveries are only witnesses, and do not count as missing.
+/// Adds a channel's `findings` to its `outcomes`, and judges the channel's health. The findings that explain the
+/// verdict get its severity. The [`replaced`](super::replaced) deliveries are only evidence of an outage, and do not
+/// count as missing.
 pub(crate) fn assess_channel_health(
     outcomes: &mut ChannelOutcomes,
     findings: &mut [Finding],
@@ -65,7 +66,7 @@ pub(crate) fn assess_channel_health(
         finding.add_to_outcomes(outcomes, now);
     }
 
-    // 2. Ask the witnesses whether the problem concerns the whole channel.
+    // 2. Find the evidence of an outage, and decide whether the problem concerns the whole channel.
     let witnesses = find_outage_witnesses(findings.iter().chain(replaced), &outcomes.delivered, now);
     outcomes.has_common_fault = has_common_fault(&witnesses, &outcomes.delivered);
     outcomes.stalled_since = stalled_since(&witnesses, &outcomes.delivered);
@@ -77,12 +78,13 @@ pub(crate) fn assess_channel_health(
     // 4. Raise the severity of the findings that explain the verdict.
     let is_outage = health == DeliveryHealth::Down && !outcomes.is_stopped;
     let errors: HashSet<_> = witnesses.iter().filter_map(|witness| witness.finding.diagnosis.error.clone()).collect();
-    let affects_many_owners = count_owners(&witnesses) > 1;
+    let outage_affects_many_owners = count_owners(&witnesses) > 1;
     for finding in findings.iter_mut().filter(|finding| finding.should_have_been_delivered()) {
         if is_outage && finding.explains_outage(&errors) {
-            finding.raise_severity(Severity::Critical, affects_many_owners);
+            finding.raise_severity(Severity::Critical, outage_affects_many_owners);
         } else if finding.is_widespread_recipient_problem(outcomes) {
-            finding.raise_severity(Severity::Warning, false);
+            let affects_many_owners = false;
+            finding.raise_severity(Severity::Warning, affects_many_owners);
         }
     }
     health
@@ -375,13 +377,13 @@ impl Finding {
             outcomes.bounced_people += counts.lately.min(1);
             outcomes.has_declared_bounces |= self.group.account.is_some();
         } else if is_deferred && self.is_old_with_later_success(&outcomes.delivered, now) {
-            // A mistyped domain is deferred for a day, but successes count only for an hour. So only many of these are
-            // a problem.
+            // A mistyped domain is deferred for a day, but successes count only for an hour. So this counts as a
+            // bounce, which is a problem only if there are many.
             outcomes.bounced += 1;
         } else if is_deferred && now - counts.since < MIN_PERSISTENT_FAULT_AGE {
             outcomes.deferred += counts.deliveries;
         } else if severity == Severity::Notice {
-            // A person who gets no mail asks for it again.
+            // A person who gets no mail asks for it again, so all of these deliveries count as one.
             outcomes.missing += self.current_delivery_count().min(1);
         } else {
             outcomes.missing += self.current_delivery_count();

@@ -292,26 +292,27 @@ pub(crate) fn to_sentence(clause: &str) -> String {
 
 impl DeliverySituation {
     pub(crate) fn diagnose(&self, channel: &str) -> Diagnosis {
-        let ordinary = |label, fault: &AttemptError| Diagnosis::new(label, fault.explain(channel).clause);
+        let without_advice = |label, fault: &AttemptError| Diagnosis::new(label, fault.explain(channel).clause);
         match self {
             Self::Delivered if Party::peer_of(channel) == Party::Relay => {
-                let step = "Postrider does not learn whether it arrived. If it is missing, check the provider's log and \
-                            suppression list";
+                let advice = "Postrider does not learn whether it arrived. If it is missing, check the provider's log \
+                              and suppression list";
                 Diagnosis::new(StateLabel::Succeeded, "the mail relay has accepted it").with_advice(
                     Party::Nobody,
                     Severity::Notice,
-                    step,
+                    advice,
                 )
             }
             Self::Delivered => Diagnosis::new(StateLabel::Succeeded, "it was delivered"),
-            Self::NotNeeded(fault) => ordinary(StateLabel::NotSent, fault),
-            Self::Cancelled(Some(fault)) => ordinary(StateLabel::Cancelled, fault),
+            Self::NotNeeded(fault) => without_advice(StateLabel::NotSent, fault),
+            Self::Cancelled(Some(fault)) => without_advice(StateLabel::Cancelled, fault),
             Self::Cancelled(None) => Diagnosis::new(StateLabel::Cancelled, "an operator or your service cancelled it"),
             Self::TestFailed(fault) => diagnose_failed_test(channel, fault),
             Self::CancelledAfter(fault) => {
                 let error = fault.explain(channel).clause;
                 let clause = format!("an operator, a test or your service cancelled it after this error: {error}");
-                let next_step = fault.advice_for_status(channel, true).as_deref().map(to_sentence);
+                let is_final = true;
+                let next_step = fault.advice_for_status(channel, is_final).as_deref().map(to_sentence);
                 Diagnosis { next_step, ..Diagnosis::new(StateLabel::Cancelled, clause).with_error(channel, fault) }
             }
             Self::InFlight => Diagnosis::new(StateLabel::BeingSent, "an attempt is under way"),
@@ -323,9 +324,11 @@ impl DeliverySituation {
             Self::Deferred(fault) if fault.is_connection_wait(channel) => {
                 Diagnosis::new(StateLabel::Deferred, "it waits for a free connection to the mail relay")
             }
-            Self::Deferred(fault) => ordinary(StateLabel::Deferred, fault),
-            Self::Failed(fault) => diagnose_error(channel, fault, true),
-            Self::Retrying(fault) => diagnose_error(channel, fault, false),
+            Self::Deferred(fault) => without_advice(StateLabel::Deferred, fault),
+            Self::Failed(fault) | Self::Retrying(fault) => {
+                let has_failed = matches!(self, Self::Failed(_));
+                diagnose_error(channel, fault, has_failed)
+            }
             Self::Blocked { fault, has_failed } => {
                 Diagnosis { label: StateLabel::Blocked, remedy: None, ..diagnose_error(channel, fault, *has_failed) }
             }
@@ -353,9 +356,10 @@ fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diag
         is_paused || matches!(party, Party::Person | Party::Operator) || fault.is_throttled_bulk_mail(channel);
 
     let afterwards = if has_failed { "Retry afterwards" } else { "Postrider keeps trying meanwhile" };
-    let to_pass_on = fault.advice_to_pass_on(channel).map(|advice| format!("{advice}. {afterwards}"));
-    let for_status = fault.advice_to_check(channel, has_failed).or(to_pass_on.as_deref());
-    let step = match (for_status.or(explanation.advice.as_deref()), party, has_failed) {
+    let advice_to_pass_on = fault.advice_to_pass_on(channel).map(|advice| format!("{advice}. {afterwards}"));
+    let advice_for_status = fault.advice_to_check(channel, has_failed).or(advice_to_pass_on.as_deref());
+    let specific_advice = advice_for_status.or(explanation.advice.as_deref());
+    let next_step = match (specific_advice, party, has_failed) {
         (Some(advice), ..) => advice,
         (None, Party::Person, true) if !is_bounce => "check the address, and retry if it is right",
         (None, Party::Person, true) => {
@@ -380,7 +384,7 @@ fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diag
         (false, false) => (StateLabel::Retrying, Some(Remedy::Send)),
     };
     let severity = if is_ordinary { Severity::Notice } else { Severity::Warning };
-    let diagnosis = Diagnosis::new(label, &explanation.clause).with_advice(party, severity, step);
+    let diagnosis = Diagnosis::new(label, &explanation.clause).with_advice(party, severity, next_step);
     Diagnosis { remedy, cause: explanation.full_message(), ..diagnosis.with_error(channel, fault) }
 }
 
@@ -407,41 +411,41 @@ fn diagnose_hold(
     is_whole_channel: bool,
     last_error: Option<&AttemptError>,
 ) -> Diagnosis {
-    let who = kind.words(by);
+    let held_by_whom = kind.words(by);
     let diagnosis = match kind {
         HoldKind::Automatic => {
-            let why = last_error.map_or_else(
+            let reason = last_error.map_or_else(
                 || "the receiver is gone or keeps failing".to_owned(),
                 |last_error| last_error.explain(channel).clause,
             );
-            let (party, step) = advise_on_automatic_hold(channel, last_error);
-            let diagnosis = Diagnosis::new(StateLabel::Held, format!("{why}, so it is {who}"));
-            let diagnosis = diagnosis.with_advice(party, Severity::Warning, &step);
-            let diagnosis = Diagnosis { cause: format!("{who}: {why}"), ..diagnosis };
+            let (party, next_step) = advise_on_automatic_hold(channel, last_error);
+            let diagnosis = Diagnosis::new(StateLabel::Held, format!("{reason}, so it is {held_by_whom}"));
+            let diagnosis = diagnosis.with_advice(party, Severity::Warning, &next_step);
+            let diagnosis = Diagnosis { cause: format!("{held_by_whom}: {reason}"), ..diagnosis };
             return match last_error {
                 Some(last_error) => diagnosis.with_error(channel, last_error),
                 None => diagnosis,
             };
         }
-        HoldKind::Customer => Diagnosis::new(StateLabel::Held, format!("the endpoint is {who}")).with_advice(
+        HoldKind::Customer => Diagnosis::new(StateLabel::Held, format!("the endpoint is {held_by_whom}")).with_advice(
             Party::Customer,
             Severity::Notice,
             "no action is needed, because the customer can release it",
         ),
         HoldKind::Operator => {
-            let (what, severity) = if is_whole_channel {
+            let (subject, severity) = if is_whole_channel {
                 ("the whole channel is", Severity::Warning)
             } else {
                 ("deliveries are", Severity::Notice)
             };
-            Diagnosis::new(StateLabel::Held, format!("{what} {who}")).with_advice(
+            Diagnosis::new(StateLabel::Held, format!("{subject} {held_by_whom}")).with_advice(
                 Party::Operator,
                 severity,
                 "release the hold when its reason is gone",
             )
         }
     };
-    Diagnosis { cause: who, ..diagnosis }
+    Diagnosis { cause: held_by_whom, ..diagnosis }
 }
 
 /// The party that must act before a release, and the next step.
@@ -462,7 +466,7 @@ fn advise_on_automatic_hold(channel: &str, last_error: Option<&AttemptError>) ->
 fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {
     let peer = Party::peer_of(channel);
     let noun = attempt_error::peer_noun(channel);
-    let waits = |clause: &str| Diagnosis::new(StateLabel::Waiting, clause);
+    let waiting_because = |clause: &str| Diagnosis::new(StateLabel::Waiting, clause);
     match cause {
         DelayCause::Unserved(unserved) => {
             let (party, severity) = match unserved.cause {
@@ -475,35 +479,37 @@ fn diagnose_delay(channel: &str, cause: &DelayCause) -> Diagnosis {
                 &unserved.next_step(channel),
             )
         }
-        DelayCause::ActorsDown => waits("the actors of this channel keep dying").with_advice(
+        DelayCause::ActorsDown => waiting_because("the actors of this channel keep dying").with_advice(
             Party::Service,
             Severity::Critical,
             "read the replica's log for the cause; the actors restart by themselves",
         ),
         DelayCause::ReceiverFailing(Some(fault)) => {
-            Diagnosis { label: StateLabel::Waiting, remedy: None, ..diagnose_error(channel, fault, false) }
+            let has_failed = false;
+            Diagnosis { label: StateLabel::Waiting, remedy: None, ..diagnose_error(channel, fault, has_failed) }
         }
-        DelayCause::ReceiverFailing(None) => waits(&format!("{noun} fails every attempt")).with_advice(
+        DelayCause::ReceiverFailing(None) => waiting_because(&format!("{noun} fails every attempt")).with_advice(
             peer,
             Severity::Warning,
             "tell the receiver's operator; Postrider keeps trying meanwhile",
         ),
-        DelayCause::RetryAfter => waits(&format!("{noun} has asked for a wait (Retry-After)")).with_advice(
+        DelayCause::RetryAfter => waiting_because(&format!("{noun} has asked for a wait (Retry-After)")).with_advice(
             peer,
             Severity::Warning,
             "no action is needed, because sending starts again when the wait ends",
         ),
-        DelayCause::RateLimit => waits(&format!("{noun} has a rate limit, and has reached it")).with_advice(
+        DelayCause::RateLimit => waiting_because(&format!("{noun} has a rate limit, and has reached it")).with_advice(
             Party::Operator,
             Severity::Notice,
             "raise the rate if the deliveries should go out faster",
         ),
-        DelayCause::Backlog if channel == BULK_CHANNEL => waits("bulk mail goes out at the pace of the mail relay")
-            .with_advice(
+        DelayCause::Backlog if channel == BULK_CHANNEL => {
+            waiting_because("bulk mail goes out at the pace of the mail relay").with_advice(
                 Party::Service,
                 Severity::Notice,
                 "no action is needed, because password resets and codes are sent first",
-            ),
+            )
+        }
         // The facts do not show which side is slow, and more replicas or slots would add to the load of a slow
         // receiver.
         DelayCause::Backlog => Diagnosis::new(

@@ -241,11 +241,12 @@ fn classify_pending(
     } else if group.has_fault {
         DeliverySituation::Retrying(fault)
     } else if group.is_late {
-        DeliverySituation::Late(stoppage.or(restrictions.throttle_cause()).unwrap_or(DelayCause::Backlog))
+        let known_cause = stoppage.or(restrictions.throttle_cause());
+        DeliverySituation::Late(known_cause.unwrap_or(DelayCause::Backlog))
     } else if !group.is_head {
         DeliverySituation::Behind
     } else if group.is_due {
-        // A lane is a reason at once, although a delivery counts as late only after a while.
+        // A throttled owner explains the wait at once, even before the delivery counts as late.
         restrictions.throttle_cause().map_or(DeliverySituation::Due, DeliverySituation::Late)
     } else if group.is_claimed {
         DeliverySituation::InFlight

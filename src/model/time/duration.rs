@@ -55,13 +55,14 @@ struct NumberWithUnit<'a> {
     unit_millis: u64,
 }
 
-/// There is at least one part.
+/// Splits a duration such as `1h 30m` into its numbers with their units. The result is never empty.
 fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError> {
     let mut parts = Vec::new();
     let mut rest = text.trim();
     while !rest.is_empty() || parts.is_empty() {
-        let (digits, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
-        let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
+        let (digits, after_digits) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
+        let (unit, after_unit) =
+            after_digits.split_at(after_digits.find(|c: char| c.is_ascii_digit()).unwrap_or(after_digits.len()));
         if digits.is_empty() {
             return Err(ParseDurationError::Malformed);
         }
@@ -83,12 +84,12 @@ fn parse_parts(text: &str) -> Result<Vec<NumberWithUnit<'_>>, ParseDurationError
                 return Err(ParseDurationError::CalendarUnit(number.saturating_mul(365)));
             }
             // In `1 000 s`, the advice to write `1s` would be wrong.
-            "" if after.is_empty() => return Err(ParseDurationError::NoUnit(digits.to_owned())),
+            "" if after_unit.is_empty() => return Err(ParseDurationError::NoUnit(digits.to_owned())),
             _ => return Err(ParseDurationError::Malformed),
         };
 
         parts.push(NumberWithUnit { number, unit, unit_millis });
-        rest = after;
+        rest = after_unit;
     }
     Ok(parts)
 }

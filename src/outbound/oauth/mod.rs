@@ -47,11 +47,12 @@ impl TokenSource {
         deadline: Instant,
         fetch: impl Fn(ClientAuthentication) -> F,
     ) -> Result<AccessToken, TokenError> {
+        // The lock admits one fetch at a time, and guards the method of authentication.
         let mut authentication = match self.decide() {
             CacheDecision::Ready(result) => return result,
-            CacheDecision::Renew(old) => match self.fetch_lock.try_lock() {
+            CacheDecision::Renew(old_token) => match self.fetch_lock.try_lock() {
                 Ok(guard) => guard,
-                Err(_) => return Ok(old),
+                Err(_) => return Ok(old_token),
             },
             CacheDecision::Fetch => {
                 timeout_at(deadline, self.fetch_lock.lock()).await.map_err(|_| TokenError::Unavailable)?

@@ -98,9 +98,9 @@ pub(super) fn format_address(options: &PgConnectOptions) -> String {
 
 fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<DatabaseUrl, UrlError> {
     let mut parameters = syntax::parse_parameters(text)?;
-    let target = last_value(&parameters, "target_session_attrs").map(str::to_owned);
-    let target = target.or_else(|| variable("PGTARGETSESSIONATTRS"));
-    let needs_writable = target.is_some_and(|target| target.eq_ignore_ascii_case("read-write"));
+    let session_attrs = last_value(&parameters, "target_session_attrs").map(str::to_owned);
+    let session_attrs = session_attrs.or_else(|| variable("PGTARGETSESSIONATTRS"));
+    let needs_writable = session_attrs.is_some_and(|value| value.eq_ignore_ascii_case("read-write"));
     let security = TlsSettings::take_from(&mut parameters, &variable)?;
     if security.verifies_only_ca() {
         tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
@@ -109,8 +109,8 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         tracing::warn!("ignoring PGSERVICE; write the service's host, user and database into the database URL");
     }
 
-    let given = |name: &str| last_value(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
-    let (names, addresses) = match (given("host"), given("hostaddr")) {
+    let from_url = |name: &str| last_value(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
+    let (names, addresses) = match (from_url("host"), from_url("hostaddr")) {
         (None, None) => (variable("PGHOST"), variable("PGHOSTADDR")),
         (Some(_), Some(_)) if security.verifies_hostname() => {
             return Err(url_error("has hostaddr and a host, so the host's name cannot be checked")
@@ -118,7 +118,8 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         }
         both => both,
     };
-    let lists = [names, addresses, given("port").or_else(|| variable("PGPORT"))].map(Option::unwrap_or_default);
+    let ports = from_url("port").or_else(|| variable("PGPORT"));
+    let lists = [names, addresses, ports].map(Option::unwrap_or_default);
 
     parameters.retain(|(key, _)| {
         let is_passed_on = PASSTHROUGH_PARAMETERS.contains(&key.as_str()) || key.starts_with("options[");
@@ -130,23 +131,24 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     defaults::add_user_and_database(&mut parameters);
 
     let [names, addresses, ports] = lists.each_ref().map(|list| list.split(',').collect::<Vec<_>>());
-    let count = names.len().max(addresses.len()).max(ports.len());
+    let host_count = names.len().max(addresses.len()).max(ports.len());
     let host_options = |index: usize| {
         let [Some(&name), Some(&address), Some(&port)] =
-            [&names, &addresses, &ports].map(|list| entry_for_host(list, index, count))
+            [&names, &addresses, &ports].map(|list| entry_for_host(list, index, host_count))
         else {
             return Err(malformed_url_error("has lists of hosts and ports that differ in length"));
         };
         let has_no_host = name.is_empty() && address.is_empty();
         let name = if has_no_host { defaults::LOCALHOST } else { name };
-        let own = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
+        let host_and_port = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
 
         // sqlx reads the password file only when it parses a URL.
         let mut query = Serializer::new(String::new());
-        query.extend_pairs(&parameters).extend_pairs(own.into_iter().filter(|(_, value)| !value.is_empty()));
+        query.extend_pairs(&parameters).extend_pairs(host_and_port.into_iter().filter(|(_, value)| !value.is_empty()));
         let options = format!("postgresql:///?{}", query.finish()).parse::<PgConnectOptions>();
         let mut options = options.map_err(|error| malformed_url_error("cannot be used").with_source(error))?;
-        options = password_file::add_password(options, if name.is_empty() { address } else { name }, &parameters);
+        let name_or_address = if name.is_empty() { address } else { name };
+        options = password_file::add_password(options, name_or_address, &parameters);
 
         if has_no_host && let Some(folder) = defaults::find_socket_folder(&options) {
             options = options.socket(folder);
@@ -154,7 +156,7 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         security.apply(options)
     };
 
-    let hosts = (0..count).map(host_options).collect::<Result<Vec<_>, UrlError>>()?;
+    let hosts = (0..host_count).map(host_options).collect::<Result<Vec<_>, UrlError>>()?;
     let tls_files = TlsFiles::new(&hosts, security.roots_file(), &parameters, variable);
     Ok(DatabaseUrl { hosts, needs_writable, tls_files })
 }

@@ -42,8 +42,9 @@ impl TlsSettings {
     ) -> Result<Self, UrlError> {
         remove_unsupported_parameters(parameters, &variable)?;
 
-        let mut mode =
-            variable("PGSSLMODE").or(variable("PGREQUIRESSL").filter(|on| on == "1").map(|_| "require".into()));
+        let explicit_mode = variable("PGSSLMODE");
+        let legacy_mode = variable("PGREQUIRESSL").filter(|value| value == "1").map(|_| "require".into());
+        let mut mode = explicit_mode.or(legacy_mode);
         let mut roots = variable("PGSSLROOTCERT");
         for (key, value) in std::mem::take(parameters) {
             match (key.as_str(), value.as_str()) {
@@ -65,8 +66,9 @@ impl TlsSettings {
             }
         }
 
-        let of_user = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
-        let roots = roots.filter(|roots| !roots.is_empty()).or(of_user.filter(|file| std::fs::metadata(file).is_ok()));
+        let default_roots = variable("HOME").map(|home| format!("{home}/.postgresql/root.crt"));
+        let default_roots = default_roots.filter(|file| std::fs::metadata(file).is_ok());
+        let roots = roots.filter(|roots| !roots.is_empty()).or(default_roots);
         let mode = resolve_mode(mode.as_deref(), roots.as_deref())?;
         Ok(Self { mode, roots })
     }

@@ -10,18 +10,21 @@ use super::{Parameters, UrlError, malformed_url_error};
 /// Returns the parameters in the order of the URL. If one occurs twice, the last counts.
 pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
     let (scheme, rest) = text.trim().split_once(':').ok_or_else(|| malformed_url_error("is not a URL"))?;
-    if !["postgresql", "postgres"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
+    if !["postgresql", "postgres"].iter().any(|accepted| scheme.eq_ignore_ascii_case(accepted)) {
         return Err(malformed_url_error("is not a postgresql:// URL"));
     }
 
     let (login, addresses, rest) = rest.strip_prefix("//").map_or(("", "", rest), split_authority);
     let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    let query_pairs =
+        query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
 
-    // The real host is behind such an `@`, and a part of the password would be looked up in its place.
+    // An `@` in the path, in a key or after a `#` means that a special character has cut the password off. The real
+    // host follows that `@`, and a part of the password would be looked up as the host.
     let after_hash = query.split_once('#').map_or("", |(_, after)| after);
-    let is_cut = pairs.clone().map(|(key, _)| key).chain([path, after_hash]).any(|part| part.contains('@'));
-    if is_cut || path.starts_with('#') {
+    let has_stray_at_sign =
+        query_pairs.clone().map(|(key, _)| key).chain([path, after_hash]).any(|part| part.contains('@'));
+    if has_stray_at_sign || path.starts_with('#') {
         return Err(malformed_url_error("has a special character in the password, which cuts the URL off")
             .with_advice("in the password, write # as %23, / as %2F, ? as %3F, @ as %40 and % as %25"));
     }
@@ -31,7 +34,7 @@ pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
     let hosts = hosts.join(",");
     let ports = if ports.iter().all(|port| port.is_empty()) { String::new() } else { ports.join(",") };
     let database = path.trim_start_matches('/');
-    let parts = [
+    let before_query = [
         ("user", user),
         ("password", password),
         ("host", hosts.as_str()),
@@ -40,10 +43,10 @@ pub(super) fn parse_parameters(text: &str) -> Result<Parameters, UrlError> {
     ];
 
     let mut parameters = Parameters::new();
-    for (key, value) in parts.into_iter().filter(|(_, value)| !value.is_empty()) {
+    for (key, value) in before_query.into_iter().filter(|(_, value)| !value.is_empty()) {
         parameters.push((key.to_owned(), percent_decode(value)?));
     }
-    for (key, value) in pairs {
+    for (key, value) in query_pairs {
         let key = percent_decode(key)?;
         let value = if has_plus_for_space(&key, value) {
             percent_decode(&value.replace('+', " "))?

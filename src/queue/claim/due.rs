@@ -72,16 +72,16 @@ pub(super) async fn lease_due_deliveries(
         .await?;
 
     // Every row has the facts about the channel, and there is one row even if nothing was claimed.
-    let first = rows.first().ok_or(sqlx::Error::RowNotFound)?;
+    let first_row = rows.first().ok_or(sqlx::Error::RowNotFound)?;
     let facts = ChannelFacts {
-        has_lanes: first.try_get(column::HAS_LANES)?,
-        has_postponed: first.try_get(column::HAS_POSTPONED)?,
+        has_lanes: first_row.try_get(column::HAS_LANES)?,
+        has_postponed: first_row.try_get(column::HAS_POSTPONED)?,
     };
-    let singles_left = first.try_get(column::SINGLES_LEFT)?;
-    let server: Option<DateTime<Utc>> = first.try_get(column::SERVER_STARTED_AT)?;
-    if let Some(server) = server {
-        // The first round's server stays, so that the confirmation notices a failover between two rounds.
-        let _ = context.server_started_at.set(server);
+    let singles_left = first_row.try_get(column::SINGLES_LEFT)?;
+    let started_at: Option<DateTime<Utc>> = first_row.try_get(column::SERVER_STARTED_AT)?;
+    if let Some(started_at) = started_at {
+        // Only the first round sets this, so that the standby's confirmation notices a failover between two rounds.
+        let _ = context.server_started_at.set(started_at);
     }
 
     let mut claimed = Vec::with_capacity(rows.len());
@@ -103,8 +103,8 @@ pub(super) async fn lease_due_deliveries(
     }
     context.state.owner_details.replace(owner_details);
 
-    let needs_turns = first.try_get("needs_turns")?;
-    Ok(LeaseResult { claimed, facts, singles_left, needs_turns, searched_at: first.try_get("searched_at")? })
+    let needs_turns = first_row.try_get("needs_turns")?;
+    Ok(LeaseResult { claimed, facts, singles_left, needs_turns, searched_at: first_row.try_get("searched_at")? })
 }
 
 fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx::Error> {

@@ -124,15 +124,15 @@ impl PgQueue {
         self.channel_state(channel).with_scheduler(|scheduler, _| scheduler.rewind_cursors(to));
     }
 
-    /// Gives back the leases of statements that were not answered.
+    /// Gives back the leases of claim statements that got no response. Their claim tokens begin with a known mark.
     pub(in crate::queue) async fn give_back_marked(
         &self,
         connection: &mut PgConnection,
         channel: &ChannelName,
     ) -> Result<(), sqlx::Error> {
         let state = self.channel_state(channel);
-        let owed = state.marks_to_return.take_all();
-        if owed.items.is_empty() {
+        let marks = state.marks_to_return.take_all();
+        if marks.items.is_empty() {
             return Ok(());
         }
 
@@ -146,15 +146,15 @@ impl PgQueue {
               where substr(uuid_send(first.claim_token), 1, 10) = any ($2)",
         )
         .bind(channel.as_str())
-        .bind(&owed.items)
+        .bind(&marks.items)
         .bind(MARK_SCAN_LIMIT)
         .fetch_all(&mut *connection)
         .await?;
 
-        let lease = |(id, token)| (DeliveryId::from_uuid(id), ClaimToken::from_uuid(token));
-        let leases = Vec::from_iter(leases.into_iter().map(lease));
+        let to_typed_ids = |(id, token)| (DeliveryId::from_uuid(id), ClaimToken::from_uuid(token));
+        let leases = Vec::from_iter(leases.into_iter().map(to_typed_ids));
         self.give_back_on_connection(connection, channel, &leases).await?;
-        owed.disarm();
+        marks.disarm();
         Ok(())
     }
 
@@ -192,7 +192,7 @@ impl PgQueue {
     ) -> Result<(), sqlx::Error> {
         let (ids, tokens): (Vec<Uuid>, Vec<Uuid>) =
             leases.iter().map(|(delivery, token)| (delivery.as_uuid(), token.as_uuid())).unzip();
-        let positions: Vec<DateTime<Utc>> = sqlx::query_scalar(
+        let ready_times: Vec<DateTime<Utc>> = sqlx::query_scalar(
             "with free as materialized (
                  select d.id
                    from postrider.deliveries d
@@ -211,8 +211,8 @@ impl PgQueue {
         .fetch_all(connection)
         .await?;
 
-        if let Some(first) = positions.into_iter().min() {
-            self.rewind_cursors(channel, Some(first));
+        if let Some(earliest) = ready_times.into_iter().min() {
+            self.rewind_cursors(channel, Some(earliest));
             self.requeued_channels().notify_replicas(channel);
         }
         Ok(())

@@ -172,21 +172,22 @@ impl ClaimContext<'_> {
                 StatementResult::Found(newest)
             }
             ClaimStatement::Sweep { after, max_body_bytes } => {
-                let (found, last) = search::sweep_owners(connection, channel, &after, max_body_bytes).await?;
-                StatementResult::Swept(found, last)
+                let (found, last_owner) = search::sweep_owners(connection, channel, &after, max_body_bytes).await?;
+                StatementResult::Swept(found, last_owner)
             }
             ClaimStatement::LockLanes(owners) => {
                 let is_counted = policy.limits.owner_in_flight.is_some();
-                StatementResult::Lanes(
-                    lanes::lock_and_read(connection, channel, owner_names(&owners), is_counted).await?,
-                )
+                let locked = lanes::lock_and_read(connection, channel, owner_names(&owners), is_counted).await?;
+                StatementResult::Lanes(locked)
             }
-            ClaimStatement::Expire(owners) => StatementResult::Expired(
-                expire::fail_expired(connection, channel, owner_names(&owners), policy.max_age).await?,
-            ),
-            ClaimStatement::Probe(owners) => StatementResult::Probes(
-                probes::choose_probes(connection, channel, owner_names(&owners), policy.max_age).await?,
-            ),
+            ClaimStatement::Expire(owners) => {
+                let expired = expire::fail_expired(connection, channel, owner_names(&owners), policy.max_age).await?;
+                StatementResult::Expired(expired)
+            }
+            ClaimStatement::Probe(owners) => {
+                let chosen = probes::choose_probes(connection, channel, owner_names(&owners), policy.max_age).await?;
+                StatementResult::Probes(chosen)
+            }
             ClaimStatement::Lease(request) => {
                 StatementResult::Leased(due::lease_due_deliveries(connection, self, &request, mark).await?)
             }

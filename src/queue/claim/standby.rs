@@ -75,17 +75,19 @@ impl StandbyConfirmer {
         if away { Err(ConfirmationError::StandbyAway.into_queue_error(during)) } else { Ok(()) }
     }
 
-    /// Waits until the standby has everything that was committed on `server` before this call.
+    /// Waits until the standby has everything that was committed before this call on the server that started at the
+    /// time `server`.
     pub(in crate::queue) async fn confirm(
         &self,
         during: &'static str,
         server: DateTime<Utc>,
     ) -> Result<(), QueueError> {
-        let mut last = self.last_commit.subscribe();
-        let request = {
+        let mut last_commit = self.last_commit.subscribe();
+        let request_number = {
             let mut state = self.state.locked();
             state.requests += 1;
-            if !std::mem::replace(&mut state.is_committing, true) {
+            let was_committing = std::mem::replace(&mut state.is_committing, true);
+            if !was_committing {
                 let standby = self.clone();
                 tokio::spawn(async move {
                     standby
@@ -99,8 +101,8 @@ impl StandbyConfirmer {
             state.requests
         };
 
-        let covered = last.wait_for(|commit| commit.last_request >= request);
-        match timeout(self.confirm_timeout(), covered).await {
+        let confirming_commit = last_commit.wait_for(|commit| commit.last_request >= request_number);
+        match timeout(self.confirm_timeout(), confirming_commit).await {
             Ok(Ok(commit)) if commit.server_started_at == Some(server) => Ok(()),
             Err(_) if self.state.locked().waits_since.is_some() => {
                 Err(ConfirmationError::StandbyAway.into_queue_error(during))

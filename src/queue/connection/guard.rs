@@ -137,11 +137,11 @@ async fn close_after_abandoned_call(
     _permit: ConnectionPermit,
     pool: Arc<Pool>,
 ) {
-    let is_gone = async {
+    let backend_gone = async {
         let mut pause = sleep(TERMINATE_DELAY);
         loop {
             pause.await;
-            // The pause runs during a request, so one that a silent server has swallowed is repeated at once.
+            // The next pause starts before the request, so a request that gets no response is repeated at once.
             pause = sleep(TERMINATE_DELAY);
             if pool.opener.is_closed() || terminate_and_check_gone(&pool, backend).await {
                 break;
@@ -149,13 +149,13 @@ async fn close_after_abandoned_call(
         }
     };
 
-    let ended = async {
+    let call_ended = async {
         tokio::select! {
             _ = inner.connection().ping() => {}
-            () = is_gone => {}
+            () = backend_gone => {}
         }
     };
-    if timeout(ABANDONED_CALL_TIMEOUT, ended).await.is_err() {
+    if timeout(ABANDONED_CALL_TIMEOUT, call_ended).await.is_err() {
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
 

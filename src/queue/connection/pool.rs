@@ -133,27 +133,17 @@ impl Pool {
             if self.uses_hosts_pool {
                 let mut connection = acquire(self).await?;
                 let backend = BackendId::from_connection(&mut connection).await?;
-                return Ok(ConnectionGuard::new(
-                    AcquiredConnection::FromHostPool(connection),
-                    backend,
-                    permits,
-                    purpose,
-                    self,
-                ));
+                let connection = AcquiredConnection::FromHostPool(connection);
+                return Ok(ConnectionGuard::new(connection, backend, permits, purpose, self));
             }
 
             let session = self.acquire_prepared_session(purpose).await?;
             let backend = session.backend;
-            Ok::<_, sqlx::Error>(ConnectionGuard::new(
-                AcquiredConnection::Own(session),
-                backend,
-                permits,
-                purpose,
-                self,
-            ))
+            let connection = AcquiredConnection::Own(session);
+            Ok::<_, sqlx::Error>(ConnectionGuard::new(connection, backend, permits, purpose, self))
         };
 
-        // Boxed, because every attempt would carry its state.
+        // Boxed, or this future's large state would be part of every attempt's future.
         let acquired = timeout(deadline, Box::pin(acquiring)).await;
         if !was_admitted {
             crate::telemetry::metrics::count_database_error(&sqlx::Error::PoolTimedOut);

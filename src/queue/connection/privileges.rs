@@ -49,7 +49,8 @@ pub async fn check_rights(connection: &mut PgConnection, schemas: &[&str]) -> Re
     check_privileges(connection, schemas, false).await
 }
 
-/// Like [`check_rights`]. Unless the role `deletes_events`, it only has to insert them.
+/// Like [`check_rights`], for the tables of `schemas` (`$1`). Unless `deletes_events` (`$2`) is set, the role needs
+/// only the right to insert events.
 pub(crate) async fn check_privileges(
     connection: &mut PgConnection,
     schemas: &[&str],

@@ -41,8 +41,8 @@ pub async fn operator_acts(connection: &mut PgConnection, limit: u32) -> Result<
     sqlx::query_as(AssertSqlSafe(latest)).bind(i64::from(limit)).fetch_all(connection).await
 }
 
-/// Gives each of `actions` that is a batch the result of its whole entry. The ids of the deliveries can take megabytes,
-/// so they are read only `with_deliveries`.
+/// For each of `actions` that was logged in batches, replaces its payload with the merged payloads of all its batches.
+/// The ids of the deliveries can take megabytes, so they are read only if `with_deliveries` is set.
 pub(crate) async fn merge_action_batches(
     connection: &mut PgConnection,
     actions: impl IntoIterator<Item = &mut OperatorAct>,
@@ -50,7 +50,7 @@ pub(crate) async fn merge_action_batches(
 ) -> Result<(), sqlx::Error> {
     let batches =
         actions.into_iter().filter_map(|action| Some((Uuid::try_parse(action.text_field("act")).ok()?, action)));
-    let (firsts, mut actions): (Vec<Uuid>, Vec<&mut OperatorAct>) = batches.unzip();
+    let (first_event_ids, mut actions): (Vec<Uuid>, Vec<&mut OperatorAct>) = batches.unzip();
 
     let rows = sqlx::query_as(
         "select a.nth - 1, b.payload
@@ -62,14 +62,15 @@ pub(crate) async fn merge_action_batches(
                  order by e.id) b
           order by a.nth, b.id",
     );
-    let lasts: Vec<Uuid> = firsts.iter().copied().map(last_event_id).collect();
-    let rows = rows.bind(&firsts).bind(lasts).bind(with_deliveries).persistent(false);
+    let last_event_ids: Vec<Uuid> = first_event_ids.iter().copied().map(last_event_id).collect();
+    let rows = rows.bind(&first_event_ids).bind(last_event_ids).bind(with_deliveries).persistent(false);
     let rows: Vec<(i64, Value)> = rows.fetch_all(connection).await?;
 
-    let mut previous = None;
+    let mut previous_nth = None;
     for (nth, batch) in rows {
         let Some(action) = usize::try_from(nth).ok().and_then(|nth| actions.get_mut(nth)) else { continue };
-        if previous.replace(nth) == Some(nth) {
+        let is_same_action = previous_nth.replace(nth) == Some(nth);
+        if is_same_action {
             action.merge_batch(batch);
         } else {
             action.payload = batch;
@@ -137,8 +138,8 @@ impl OperatorAct {
             }
             "receiver_taken_over" => {
                 let count = &self.payload["count"];
-                let what = if count == 1 { "user or group" } else { "users and groups" };
-                format!("took over {count} {what} at {}", self.text_field("name"))
+                let noun = if count == 1 { "user or group" } else { "users and groups" };
+                format!("took over {count} {noun} at {}", self.text_field("name"))
             }
             "person_erased" => format!("erased a person with {deliveries}"),
             // Other kinds are a thing and a participle, such as `receiver_added`.

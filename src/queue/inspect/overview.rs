@@ -29,7 +29,7 @@ pub struct ChannelOverview {
 /// # Errors
 /// The database failed.
 pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Result<Vec<ChannelOverview>, sqlx::Error> {
-    let mut all = Vec::new();
+    let mut overviews = Vec::new();
     for channel in channels {
         let row = sqlx::query(
             "select (select pg_catalog.count(*) from (
@@ -63,7 +63,7 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
         .await?;
 
         let counted = |column: &str| row.try_get(column).map(Counted::from_count);
-        all.push(ChannelOverview {
+        overviews.push(ChannelOverview {
             channel: channel.clone(),
             pending: counted("pending")?,
             oldest_pending: row.try_get("oldest_pending")?,
@@ -73,5 +73,5 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
             held: counted("held")?,
         });
     }
-    Ok(all)
+    Ok(overviews)
 }

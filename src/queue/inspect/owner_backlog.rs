@@ -42,6 +42,7 @@ pub async fn backlogs(
     limit: u32,
 ) -> Result<Vec<Backlog>, sqlx::Error> {
     let (channels, owners): (Vec<&str>, Vec<&str>) = owners.iter().copied().unzip();
+    // `$3` is one more than `limit`, and `$4` is the subject of test messages, whose errors are left out.
     let rows = sqlx::query(
         "select b.pending, b.oldest_pending, b.retried_for, b.failed, b.failed_for,
                 (select true from postrider.delivery_holds h where h.channel = o.channel and h.owner = o.owner) is not null as is_held
@@ -98,6 +99,7 @@ pub async fn activity_of_owner(
     back: Duration,
     step: Duration,
 ) -> Result<(Vec<Activity>, Option<DateTime<Utc>>), sqlx::Error> {
+    // `$3` is `back` and `$4` is `step`. `$5` limits the deliveries that have not succeeded, and `$6` the successes.
     let activity = sqlx::query_as(concat! {
         "with own as (
              (select d.status, d.status_since, d.history
@@ -139,5 +141,6 @@ pub async fn activity_of_owner(
     .fetch_all(&mut *connection)
     .await?;
 
-    Ok((activity, read_scan_cutoff(connection, &[channel.to_owned()], &[Status::Succeeded]).await?))
+    let cutoff = read_scan_cutoff(connection, &[channel.to_owned()], &[Status::Succeeded]).await?;
+    Ok((activity, cutoff))
 }

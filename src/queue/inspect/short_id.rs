@@ -64,8 +64,8 @@ fn split_at_ellipsis(short: &str) -> (Option<&str>, &str) {
 /// # Errors
 /// The database failed.
 pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Result<Vec<DeliveryId>, sqlx::Error> {
-    let (first, ending) = split_at_ellipsis(ending);
-    let search = if let Some(first) = first {
+    let (first_digits, ending) = split_at_ellipsis(ending);
+    let query = if let Some(first_digits) = first_digits {
         sqlx::query_scalar(
             "select d.id
                from postrider.deliveries d
@@ -75,7 +75,7 @@ pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Resu
               limit 2",
         )
         .bind(ending)
-        .bind(first)
+        .bind(first_digits)
     } else {
         sqlx::query_scalar(
             "select d.id
@@ -94,7 +94,7 @@ pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Resu
         .bind(SCAN_LIMIT)
     };
 
-    let found: Vec<Uuid> = search.persistent(false).fetch_all(connection).await?;
+    let found: Vec<Uuid> = query.persistent(false).fetch_all(connection).await?;
     Ok(found.into_iter().map(DeliveryId::from_uuid).collect())
 }
 

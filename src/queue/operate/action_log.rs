@@ -51,6 +51,9 @@ impl BatchedAction {
     /// Logs a batch, and names the receivers of `deliveries`. The batches of one action must not run at the same time.
     ///
     /// This takes one statement, because the batch has locked rows that a login may need.
+    ///
+    /// `$1` has the deliveries, `$2` and `$3` are the first and the last event id of the action, `$4` is the kind and
+    /// `$5` the payload.
     pub(super) async fn log_batch(
         &self,
         transaction: &mut PgConnection,
@@ -58,10 +61,10 @@ impl BatchedAction {
         deliveries: &[Uuid],
         mut payload: Value,
     ) -> Result<(), sqlx::Error> {
-        let first = self.first_event_id(kind, &payload);
+        let first_id = self.first_event_id(kind, &payload);
         if let Value::Object(payload) = &mut payload {
             payload.extend(self.fields.clone());
-            payload.insert("act".to_owned(), json!(first));
+            payload.insert("act".to_owned(), json!(first_id));
         }
 
         // The last eight hexadecimal digits of an id are the batch's number.
@@ -84,7 +87,7 @@ impl BatchedAction {
                from (select $5::jsonb) as a (what)",
         );
         let insert =
-            insert.bind(deliveries).bind(first).bind(last_event_id(first)).bind(kind).bind(payload.to_string());
+            insert.bind(deliveries).bind(first_id).bind(last_event_id(first_id)).bind(kind).bind(payload.to_string());
         insert.persistent(false).execute(transaction).await.map(drop)
     }
 }

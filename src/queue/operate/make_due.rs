@@ -53,7 +53,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
 
     // A customer can ask for this too, so the lane keeps its failures: a receiver that fails every attempt gets only
     // this delivery.
-    let end_owners_wait = sqlx::query(
+    let end_owner_wait = sqlx::query(
         "update postrider.delivery_lanes l
             set turn_at = pg_catalog.statement_timestamp()
           where (channel, owner) in (
@@ -65,9 +65,9 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
                  order by l.owner
                    for no key update)",
     );
-    let mut changed = end_owners_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
+    let mut changed = end_owner_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
 
-    let end_own_wait = sqlx::query(concat! {
+    let end_delivery_wait = sqlx::query(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
                from postrider.deliveries d
@@ -83,7 +83,7 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
           where d.id = l.id
       returning d.id"
     });
-    changed += end_own_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
+    changed += end_delivery_wait.bind(id.as_uuid()).execute(&mut *transaction).await?.rows_affected();
     changed += u64::from(make_next_probe(&mut transaction, id).await?);
 
     if changed > 0 {
@@ -155,11 +155,14 @@ pub(in crate::queue) async fn bring_retries_forward(
     });
     let moved = statement.bind(&ids).execute(connection).await?.rows_affected();
 
-    // If none has moved, another session has locked them, and the search would find the same again.
+    // If no retry has moved, another session has locked the rows, and the search would find them again.
     let may_have_more = ids.len() as i64 == BATCH_SIZE && moved > 0;
     Ok(if may_have_more { outages.clone() } else { EndedOutages::new() })
 }
 
+/// Finds the retries that `outages` allow to bring forward. `$2` is the minimum wait that a retry must have left, and
+/// `$3` the size of a batch. `$4` is the time of the provider's outage, or else `$4` and `$5` list the owners and the
+/// times of their outages.
 async fn find_outage_retries(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -192,13 +195,13 @@ async fn find_outage_retries(
               limit $3"
         ));
         let owners = Vec::from_iter(outages.keys().map(OutageScope::owner));
-        let times = Vec::from_iter(outages.values().copied());
+        let outage_times = Vec::from_iter(outages.values().copied());
         of_owners
             .bind(channel.as_str())
             .bind(interval(MIN_WAIT_TO_BRING_FORWARD))
             .bind(BATCH_SIZE)
             .bind(owners)
-            .bind(times)
+            .bind(outage_times)
     };
     search.fetch_all(connection).await
 }
@@ -313,8 +316,8 @@ async fn make_batch_due(
     let made_due = ids.len() as u64;
     if made_due + waits_ended > 0 {
         let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
-        let named = if owner.is_some() { &[] } else { ids.as_slice() };
-        by.log_batch(&mut transaction, "deliveries_made_due", named, payload).await?;
+        let ids_to_log = if owner.is_some() { &[] } else { ids.as_slice() };
+        by.log_batch(&mut transaction, "deliveries_made_due", ids_to_log, payload).await?;
     }
     transaction.commit().await?;
     Ok(made_due)
@@ -363,6 +366,9 @@ async fn end_lane_waits(transaction: &mut PgConnection, selection: &WaitSelectio
 }
 
 /// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids.
+///
+/// `$3` is the size of the batch. The other parameters are the fields of `selection`: `$1` the channel, `$2` the owner,
+/// `$4` whether only retries count, `$5` their error and `$6` the causes.
 async fn end_delivery_waits(
     transaction: &mut PgConnection,
     selection: &WaitSelection<'_>,

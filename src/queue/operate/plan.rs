@@ -205,15 +205,15 @@ impl BulkPlanner {
         search: &DeliverySearch,
     ) -> Result<Plan, sqlx::Error> {
         let began = Instant::now();
-        let remarks = |rules: &[Rule]| rules.iter().map(|rule| Remark { rule: *rule, count: 0 }).collect();
+        let empty_remarks = |rules: &[Rule]| rules.iter().map(|rule| Remark { rule: *rule, count: 0 }).collect();
         let mut plan = Plan {
             action: self.action,
             ids: Vec::new(),
             at: database_now(connection).await?,
             more: false,
             parts: Vec::new(),
-            warnings: remarks(&self.warning_rules),
-            left_out: remarks(&self.exclusion_rules),
+            warnings: empty_remarks(&self.warning_rules),
+            left_out: empty_remarks(&self.exclusion_rules),
             log_entry: BatchedAction::new(),
         };
 
@@ -222,27 +222,31 @@ impl BulkPlanner {
         let mut planned_marks = Vec::new();
         for (channel, status) in query.channel_status_pairs(&self.statuses) {
             let mut after = None;
-            let mut step = FIRST_STEP_ROWS;
+            let mut step_rows = FIRST_STEP_ROWS;
             while !plan.more {
-                let (ids, mut marked, last) = query
-                    .find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks_sql, step)
+                let (ids, mut marks_of_ids, last_time) = query
+                    .find_with_rule_bits(connection, (channel, status), (after, plan.at), &marks_sql, step_rows)
                     .await?;
-                after = last.zip(ids.last().copied());
+                after = last_time.zip(ids.last().copied());
 
                 let mut checked = ids.len();
                 for rule in self.rules_with_bits().take(self.exclusion_rules.len()) {
-                    checked = self.confirm_rule_matches(connection, rule, &ids[..checked], &mut marked, began).await?;
+                    checked =
+                        self.confirm_rule_matches(connection, rule, &ids[..checked], &mut marks_of_ids, began).await?;
                 }
-                for (id, marks) in ids[..checked].iter().zip(marked) {
-                    planned_marks.extend(plan.add_match(channel, status, *id, marks).then_some(marks));
+                for (id, marks) in ids[..checked].iter().zip(marks_of_ids) {
+                    let is_planned = plan.add_match(channel, status, *id, marks);
+                    if is_planned {
+                        planned_marks.push(marks);
+                    }
                 }
 
                 plan.more |= checked < ids.len();
-                if ids.len() < step as usize {
+                if ids.len() < step_rows as usize {
                     break;
                 }
                 plan.more |= began.elapsed() >= self.time_budget;
-                step = (step * 8).min(MAX_STEP_ROWS);
+                step_rows = (step_rows * 8).min(MAX_STEP_ROWS);
             }
         }
 

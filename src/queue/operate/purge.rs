@@ -90,11 +90,12 @@ pub struct Deleted {
 /// The database failed.
 #[doc(hidden)]
 pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> Result<Deleted, sqlx::Error> {
-    let about = "select d.channel, d.owner, d.subject from postrider.deliveries d where d.id = $1";
-    let about: Option<(String, String, Option<String>)> =
-        sqlx::query_as(about).bind(kept.as_uuid()).fetch_optional(&mut *connection).await?;
-    let Some((channel, owner, Some(subject))) = about else { return Ok(Deleted { deleted: 0, back_to: None }) };
+    let kept_sql = "select d.channel, d.owner, d.subject from postrider.deliveries d where d.id = $1";
+    let kept_row: Option<(String, String, Option<String>)> =
+        sqlx::query_as(kept_sql).bind(kept.as_uuid()).fetch_optional(&mut *connection).await?;
+    let Some((channel, owner, Some(subject))) = kept_row else { return Ok(Deleted { deleted: 0, back_to: None }) };
 
+    // `$1` is `kept`, and `$2` limits the successes that are searched. `$3` to `$5` are the channel, owner and subject.
     let deleted: Vec<(Uuid, Option<String>, Option<i64>)> = sqlx::query_as(
         "with settled as materialized (
              select d.id
@@ -134,11 +135,8 @@ pub async fn delete_settled(connection: &mut PgConnection, kept: DeliveryId) -> 
     let ordered: Vec<(&str, i64)> =
         deleted.iter().filter_map(|(_, key, ordinal)| Some((key.as_deref()?, (*ordinal)?))).collect();
     delete_finished_keys(&mut *connection, &channel, &ordered).await?;
-    bodies::delete_unused_in_transaction(
-        &mut *connection,
-        &deleted.iter().map(|(event, ..)| *event).collect::<Vec<_>>(),
-    )
-    .await?;
+    let events: Vec<Uuid> = deleted.iter().map(|(event, ..)| *event).collect();
+    bodies::delete_unused_in_transaction(&mut *connection, &events).await?;
 
     let back_to = read_scan_cutoff(connection, &[channel], &[Status::Succeeded]).await?;
     Ok(Deleted { deleted: deleted.len() as u64, back_to })

@@ -44,8 +44,8 @@ pub(crate) async fn redirect(
 }
 
 /// Gives pending deliveries the current destination of their receiver, because an operator sends them again. The later
-/// deliveries of their ordering keys go with them, or each would block the key in turn. `postrider.new_destination`
-/// decides which may follow. Skips deliveries that another session has locked.
+/// deliveries of their ordering keys get it too, or each would block its key in turn. `postrider.new_destination`
+/// decides which deliveries may be redirected. Skips deliveries that another session has locked.
 pub(crate) async fn refresh_destinations(
     transaction: &mut PgConnection,
     ids: &[Uuid],

@@ -94,30 +94,31 @@ async fn move_next_batch(
     by: &Operator,
 ) -> Result<Relocation, sqlx::Error> {
     let mut transaction = Connection::begin(connection).await?;
-    let mut now = so_far.clone();
+    let mut progress = so_far.clone();
     if from == to {
-        now.done = true;
+        progress.done = true;
     } else if so_far.unordered_done {
         sqlx::query(SET_LOCK_TIMEOUT_SQL).execute(&mut *transaction).await?;
-        move_keys(&mut transaction, (from, to), &mut now).await?;
+        move_keys(&mut transaction, (from, to), &mut progress).await?;
     } else if let Some(only) = &so_far.only {
-        now.seen = only.len().min(so_far.seen + BATCH_SIZE as usize);
-        now.moved += move_unordered(&mut transaction, from, to, Some(&only[so_far.seen..now.seen])).await?;
-        now.unordered_done = now.seen == only.len();
+        progress.seen = only.len().min(so_far.seen + BATCH_SIZE as usize);
+        progress.moved += move_unordered(&mut transaction, from, to, Some(&only[so_far.seen..progress.seen])).await?;
+        progress.unordered_done = progress.seen == only.len();
     } else {
-        let moved = move_unordered(&mut transaction, from, to, None).await?;
-        now.moved += moved;
-        now.unordered_done = moved < BATCH_SIZE.unsigned_abs();
+        let only_ids = None;
+        let moved = move_unordered(&mut transaction, from, to, only_ids).await?;
+        progress.moved += moved;
+        progress.unordered_done = moved < BATCH_SIZE.unsigned_abs();
     }
 
-    if now.moved > so_far.moved {
-        let count = now.moved - so_far.moved;
+    if progress.moved > so_far.moved {
+        let count = progress.moved - so_far.moved;
         let payload = json!({ "from": from.as_str(), "to": to.as_str(), "count": count });
-        let by = by.with_action(now.log_entry.get_or_insert_with(BatchedAction::new).clone());
+        let by = by.with_action(progress.log_entry.get_or_insert_with(BatchedAction::new).clone());
         by.log_batch(&mut transaction, "deliveries_moved", &[], payload).await?;
     }
     transaction.commit().await?;
-    Ok(now)
+    Ok(progress)
 }
 
 async fn move_unordered(
@@ -175,32 +176,30 @@ async fn move_keys(
     (from, to): (&ChannelName, &ChannelName),
     so_far: &mut Relocation,
 ) -> Result<(), sqlx::Error> {
-    let next = take_keys_within_row_limit(
-        read_next_keys(&mut *connection, from, &so_far.last_key).await?,
-        MAX_ORDERED_PER_STEP,
-    );
-    let Some(last) = next.last() else {
+    let candidates = read_next_keys(&mut *connection, from, &so_far.last_key).await?;
+    let next_keys = take_keys_within_row_limit(candidates, MAX_ORDERED_PER_STEP);
+    let Some(last) = next_keys.last() else {
         so_far.done = true;
         return Ok(());
     };
     so_far.last_key.clone_from(last);
 
     let mut members: BTreeMap<String, Vec<LockedDelivery>> = BTreeMap::new();
-    let locked = lock_keys(&mut *connection, from, &next).await?;
+    let locked = lock_keys(&mut *connection, from, &next_keys).await?;
     for member in lock_deliveries(&mut *connection, from, &locked).await? {
         members.entry(member.ordering_key.clone()).or_default().push(member);
     }
 
-    // Too few are found if another session has locked one, or if one has ended but its key is not unblocked yet.
-    let whole = |key: &LockedKey| {
+    // A delivery is missing if another session has locked it, or if it has ended but its key is not unblocked yet.
+    let can_move_whole = |key: &LockedKey| {
         let found = members.get(&key.ordering_key).map(Vec::as_slice).unwrap_or_default();
         found.len() as i64 == key.unfinished
             && found.iter().all(|member| !member.under_way && so_far.can_move(member.id))
     };
-    let free: Vec<String> = locked.into_iter().filter(whole).map(|key| key.ordering_key).collect();
+    let movable_keys: Vec<String> = locked.into_iter().filter(can_move_whole).map(|key| key.ordering_key).collect();
 
     let mut moves = KeyMoves::default();
-    for target in lock_or_create_keys(&mut *connection, to, &free).await? {
+    for target in lock_or_create_keys(&mut *connection, to, &movable_keys).await? {
         let moving = members.remove(&target.ordering_key).unwrap_or_default();
         // A failure must be the first of its key, because a retry makes it claimable at once.
         if target.unfinished == 0 || !moving.iter().any(|member| member.failed) {
@@ -209,7 +208,7 @@ async fn move_keys(
     }
 
     so_far.moved += moves.ids.len() as u64;
-    so_far.keys_left += (next.len() - moves.keys.len()) as u64;
+    so_far.keys_left += (next_keys.len() - moves.keys.len()) as u64;
     moves.apply(connection, from, to).await
 }
 

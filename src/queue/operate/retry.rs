@@ -11,7 +11,7 @@ use crate::queue::operate::single::Operator;
 /// that were erased or that another session has locked, and those whose status has changed since `selected_at`.
 /// Each goes to the current destination of its receiver.
 ///
-/// A retried delivery loses its dedup key, so that it holds back no new one. `dedup_after` keeps a digest of the key,
+/// A retried delivery loses its dedup key, so that it suppresses no new one. `dedup_after` keeps a digest of the key,
 /// so that a later plan can still find the mail's predecessors and successors.
 pub(super) async fn retry_by_ids(
     connection: &mut PgConnection,

@@ -57,7 +57,8 @@ fn saturating_i32(count: usize) -> i32 {
 }
 
 impl Plan {
-    /// Stores the plan for an hour and returns its id. Deletes the plans that have expired.
+    /// Stores the plan for an hour and returns its id. Deletes the plans that have expired, and the oldest unstarted
+    /// ones beyond the limits on plans (`$1`) and on their deliveries (`$2`).
     pub(crate) async fn store(&self, connection: &mut PgConnection) -> Result<Uuid, sqlx::Error> {
         sqlx::query(concat!(
             "delete from postrider.operator_plans
@@ -81,15 +82,15 @@ impl Plan {
         .await?;
 
         let id = Uuid::new_v4();
-        let mut ids = Vec::with_capacity(self.ids.len() * ID_BYTES);
-        self.ids.iter().for_each(|id| ids.extend_from_slice(id.as_uuid().as_bytes()));
+        let mut packed_ids = Vec::with_capacity(self.ids.len() * ID_BYTES);
+        self.ids.iter().for_each(|id| packed_ids.extend_from_slice(id.as_uuid().as_bytes()));
         sqlx::query(
             "insert into postrider.operator_plans (id, action, planned_at, deliveries, planned, act) values ($1, $2, $3, $4, $5, $6)",
         )
         .bind(id)
         .bind(self.action.word())
         .bind(self.at)
-        .bind(ids)
+        .bind(packed_ids)
         .bind(saturating_i32(self.ids.len()))
         .bind(json!(self.to_log_entry()).to_string())
         .execute(connection)
@@ -155,18 +156,18 @@ impl StoredPlan {
         .bind(saturating_i32(BulkAction::BATCH))
         .fetch_optional(&mut *transaction)
         .await?;
-        let (at, ids, action, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
-            (Some((at, ids, action)), Some(plan)) => (at, ids, action, plan),
+        let (planned_at, ids, action, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
+            (Some((planned_at, ids, action)), Some(plan)) => (planned_at, ids, action, plan),
             (_, plan) => return transaction.commit().await.map(|()| plan),
         };
 
         let ids = ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
         // The plan of an earlier release has no action, so each of its batches is an entry in the history.
-        let by = &action
-            .and_then(|action| serde_json::from_str(&action).ok())
-            .map_or_else(|| by.clone(), |action| by.with_action(action));
-        plan.result = plan.result.after_batch(&batch, &plan.action.perform(&mut transaction, &batch, at, by).await?);
+        let action = action.and_then(|json| serde_json::from_str(&json).ok());
+        let by = &action.map_or_else(|| by.clone(), |action| by.with_action(action));
+        let performed = plan.action.perform(&mut transaction, &batch, planned_at, by).await?;
+        plan.result = plan.result.after_batch(&batch, &performed);
         plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };
 
         sqlx::query(

@@ -55,20 +55,23 @@ pub(in crate::queue) async fn abandon_failed_keys(
     }
 
     sqlx::query(SET_STATEMENT_TIMEOUT_SQL).execute(&mut *transaction).await?;
-    let locked = lock_free_keys(&mut transaction, channel, &failures).await?;
+    let locked_keys = lock_free_keys(&mut transaction, channel, &failures).await?;
 
     // This is a statement of its own, so that it sees everything that was inserted before the keys were locked.
     let behind = select_ids(
         "select d.id from postrider.deliveries d where d.channel = $1 and d.ordering_key = any ($2) and d.status = 'pending'",
     );
-    let behind = behind.bind(channel).bind(&locked).fetch_all(&mut *transaction).await?;
-    // Nothing is left to unblock.
+    let behind = behind.bind(channel).bind(&locked_keys).fetch_all(&mut *transaction).await?;
+    // All pending deliveries of these keys are cancelled, so none is left to unblock.
     let cancelled = cancel_without_unblocking(&mut transaction, &behind, Some(Reason::Abandoned)).await?.len() as u64;
 
-    let ids: Vec<Uuid> =
-        failures.iter().filter(|failure| locked.contains(&failure.ordering_key)).map(|failure| failure.id).collect();
+    let failure_ids: Vec<Uuid> = failures
+        .iter()
+        .filter(|failure| locked_keys.contains(&failure.ordering_key))
+        .map(|failure| failure.id)
+        .collect();
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
-    let events = deleting.bind(&ids).fetch_all(&mut *transaction).await?;
+    let events = deleting.bind(&failure_ids).fetch_all(&mut *transaction).await?;
     sqlx::query(concat!(
         "update postrider.delivery_orderings o
             set unfinished = ",
@@ -77,15 +80,15 @@ pub(in crate::queue) async fn abandon_failed_keys(
           where o.channel = $1 and o.ordering_key = any ($2)"
     ))
     .bind(channel)
-    .bind(&locked)
+    .bind(&locked_keys)
     .execute(&mut *transaction)
     .await?;
     transaction.commit().await?;
 
     // The next pass finds out whether more is left in this channel or in another.
-    let has_more = !locked.is_empty();
+    let has_more = !locked_keys.is_empty();
     Ok(AbandonSummary {
-        keys: locked.len() as u64,
+        keys: locked_keys.len() as u64,
         cancelled,
         has_more,
         oldest_failure_at: failures.first().map(|failure| failure.status_since),

@@ -44,8 +44,8 @@ pub(in crate::queue) async fn unblock_postponed_keys(
     transaction.commit().await
 }
 
-/// Counts the postponed ends of those `keys` that no other session has locked, and returns these keys. All are of one
-/// channel.
+/// Applies the postponed ends of those `keys` that no other session has locked, and returns these keys. All `keys` must
+/// be of one channel.
 async fn apply_postponed_ends(
     transaction: &mut PgConnection,
     keys: &[ChannelAndKey],
@@ -93,19 +93,21 @@ pub(in crate::queue) async fn complete_contended_keys(connection: &mut PgConnect
     .fetch_all(&mut *connection)
     .await?;
 
-    let mut busy = Vec::new();
+    let mut busy_keys = Vec::new();
     for key in keys {
-        if busy.contains(&key) {
+        if busy_keys.contains(&key) {
             continue;
         }
 
         let mut transaction = connection.begin_with("begin; set local lock_timeout = '500ms'").await?;
-        let lock = "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
-        match sqlx::query(lock).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {
+        let lock_sql =
+            "select from postrider.delivery_orderings o where o.channel = $1 and o.ordering_key = $2 for update";
+        match sqlx::query(lock_sql).bind(&key.0).bind(&key.1).execute(&mut *transaction).await {
             // The lock timeout starts over for each host in the queue, so the statement may time out first.
+            // The codes are lock_not_available and query_canceled.
             Err(error) if has_code(&error, &["55P03", "57014"]) => {
                 transaction.rollback().await?;
-                busy.push(key);
+                busy_keys.push(key);
             }
             locked => {
                 locked?;

@@ -30,7 +30,7 @@ macro_rules! actual_key_counts {
 /// # Errors
 /// The database failed, or a host kept such a key locked for half a second. Call it again.
 pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result<u64, sqlx::Error> {
-    let wrong: Vec<ChannelAndKey> = sqlx::query_as(concat! {
+    let broken_keys: Vec<ChannelAndKey> = sqlx::query_as(concat! {
         "select o.channel, o.ordering_key
            from postrider.delivery_orderings o
           where (o.unfinished, o.last_ordinal) <> ", actual_key_counts!(), "
@@ -45,7 +45,7 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
     .fetch_all(&mut *connection)
     .await?;
 
-    for key in &wrong {
+    for key in &broken_keys {
         let mut transaction = connection.begin_with(BEGIN_WITH_LOCK_TIMEOUT_SQL).await?;
         // The count is a statement of its own, so that it sees what was committed before the key was locked.
         for statement in [
@@ -59,9 +59,10 @@ pub async fn repair_keys(connection: &mut PgConnection, by: &Operator) -> Result
             sqlx::query(statement).bind(&key.0).bind(&key.1).execute(&mut *transaction).await?;
         }
 
-        make_heads_claimable(&mut transaction, std::slice::from_ref(key), true).await?;
+        let has_locked = true;
+        make_heads_claimable(&mut transaction, std::slice::from_ref(key), has_locked).await?;
         log_action(&mut transaction, "key_repaired", &json!({ "channel": key.0, "by": by.name() })).await?;
         transaction.commit().await?;
     }
-    Ok(wrong.len() as u64)
+    Ok(broken_keys.len() as u64)
 }

@@ -47,6 +47,7 @@ pub async fn supersede(connection: &mut PgConnection, newer: DeliveryId) -> Resu
         return Ok(0);
     };
 
+    // The parameters describe `newer`: its id, channel, owner, subject, ordering key, ordinal and time of recording.
     let older = select_ids(
         "select d.id from postrider.deliveries d
           where d.channel = $2 and d.owner = $3 and d.subject = $4 and d.id <> $1

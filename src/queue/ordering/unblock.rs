@@ -49,8 +49,8 @@ pub(in crate::queue) async fn unblock(
     let channels: Vec<&str> = ended.iter().map(|delivery| delivery.channel.as_str()).collect();
     let keys: Vec<&str> = ended.iter().map(|delivery| delivery.ordering_key.as_str()).collect();
     let held_until: Vec<Option<DateTime<Utc>>> = ended.iter().map(|delivery| delivery.held_until).collect();
-    let restart: Vec<bool> = ended.iter().map(|delivery| delivery.restarts_ages).collect();
-    let free: Vec<(String, String, bool)> = statement::query_as(
+    let restarts_ages: Vec<bool> = ended.iter().map(|delivery| delivery.restarts_ages).collect();
+    let updated_keys: Vec<(String, String, bool)> = statement::query_as(
         "with ended as materialized (
              select e.channel, e.ordering_key, pg_catalog.count(*) as ended, pg_catalog.bool_or(e.restarts_ages) as restarts_ages,
                     coalesce(pg_catalog.max(e.held_until), '-infinity') as held_until
@@ -79,16 +79,20 @@ pub(in crate::queue) async fn unblock(
     .bind(&channels)
     .bind(&keys)
     .bind(&held_until)
-    .bind(&restart)
+    .bind(&restarts_ages)
     .fetch_all(&mut *connection)
     .await?;
 
-    let distinct: std::collections::HashSet<_> =
+    let distinct_keys: std::collections::HashSet<_> =
         ended.iter().map(|delivery| (&delivery.channel, &delivery.ordering_key)).collect();
-    let postponed = distinct.len() - free.len();
-    let waiting: Vec<ChannelAndKey> =
-        free.into_iter().filter(|(.., more)| *more).map(|(channel, key, _)| (channel, key)).collect();
-    let heads = make_heads_claimable(connection, &waiting, true).await?;
+    let postponed = distinct_keys.len() - updated_keys.len();
+    let unfinished_keys: Vec<ChannelAndKey> = updated_keys
+        .into_iter()
+        .filter(|(.., has_unfinished)| *has_unfinished)
+        .map(|(channel, key, _)| (channel, key))
+        .collect();
+    let has_locked = true;
+    let heads = make_heads_claimable(connection, &unfinished_keys, has_locked).await?;
     Ok(UnblockCounts { claimable: heads.claimable, postponed: postponed + heads.postponed })
 }
 
@@ -100,7 +104,8 @@ pub(super) fn unzip_keys(keys: &[ChannelAndKey]) -> (Vec<&str>, Vec<&str>) {
     keys.iter().map(|(channel, name)| (channel.as_str(), name.as_str())).unzip()
 }
 
-/// Runs as a statement of its own, so that it sees what was committed before the keys were locked.
+/// Makes the first unfinished delivery of each key claimable. This is a statement of its own, so that it sees what was
+/// committed before the keys were locked.
 ///
 /// It finds all first deliveries before it writes to any of them. A search marks the index entries of ended deliveries,
 /// so that the next search can skip them. It does so only on pages that have not been written to in the meantime.
@@ -108,7 +113,8 @@ pub(super) fn unzip_keys(keys: &[ChannelAndKey]) -> (Vec<&str>, Vec<&str>) {
 /// If the next delivery is locked, the unblocking is postponed. Until then that delivery counts as unfinished twice:
 /// once for itself, and once for the delivery before it, whose end is not complete.
 ///
-/// Unless this transaction `has_locked` the keys, they must be postponed already, and stay so.
+/// `has_locked` (`$3`) says whether this transaction has locked the keys. If not, their unblocking must be postponed
+/// already, and stays postponed.
 pub(super) async fn make_heads_claimable(
     connection: &mut PgConnection,
     keys: &[ChannelAndKey],
@@ -165,6 +171,6 @@ pub(super) async fn make_heads_claimable(
 
     let (claimable, postponed): (i64, i64) =
         statement::query_as(statement).bind(channels).bind(names).bind(has_locked).fetch_one(connection).await?;
-    let number = |count: i64| usize::try_from(count).unwrap_or_default();
-    Ok(UnblockCounts { claimable: number(claimable), postponed: number(postponed) })
+    let to_usize = |count: i64| usize::try_from(count).unwrap_or_default();
+    Ok(UnblockCounts { claimable: to_usize(claimable), postponed: to_usize(postponed) })
 }

@@ -39,6 +39,7 @@ async fn append_to_history(
 ) -> Result<(), QueueError> {
     let (ids, outcome_names, errors, took, codes) = outcome_columns(late);
     let (relays, provider_message_ids) = receipt_columns(late);
+    let attempts: Vec<i32> = late.iter().map(|outcome| i32::try_from(outcome.attempt).unwrap_or(i32::MAX)).collect();
 
     let mut guard = queue.acquire_for_channel(channel, usage, PlanCacheMode::Custom).await?;
     let written = sqlx::query(concat! {
@@ -61,7 +62,7 @@ async fn append_to_history(
                  or ", last_attempt!(outcome), " = 'deferred')"
     })
     .bind(ids)
-    .bind(late.iter().map(|outcome| i32::try_from(outcome.attempt).unwrap_or(i32::MAX)).collect::<Vec<_>>())
+    .bind(attempts)
     .bind(took)
     .bind(outcome_names)
     .bind(errors)

@@ -137,16 +137,17 @@ impl PgQueue {
         }
     }
 
-    /// Tries until all are written, on one connection that holds the locks of their tokens.
+    /// Tries until all `groups` are written, on one connection that holds the locks of their tokens.
     async fn retry_writing_groups(&self, mut groups: Vec<Vec<LockedOutcome>>) -> Result<(), QueueError> {
-        let mut guard = self.pool.acquire(None, CallPurpose::urgent(ERROR_CONTEXT)).await?;
-        let mut locked = HashSet::new();
+        let channel_permit = None;
+        let mut guard = self.pool.acquire(channel_permit, CallPurpose::urgent(ERROR_CONTEXT)).await?;
+        let mut locked_tokens = HashSet::new();
         loop {
             let tokens = groups.iter().flatten().map(|kept| kept.ended.token.as_uuid());
-            let new: Vec<Uuid> = tokens.filter(|token| locked.insert(*token)).collect();
+            let new_tokens: Vec<Uuid> = tokens.filter(|token| locked_tokens.insert(*token)).collect();
             let connection = guard.get()?;
-            let result = async {
-                lock_tokens(&mut *connection, new).await?;
+            let writing = async {
+                lock_tokens(&mut *connection, new_tokens).await?;
                 for group in &groups {
                     self.retry_writing_group(&mut *connection, group).await?;
                 }
@@ -155,7 +156,7 @@ impl PgQueue {
 
             // Each statement ends within the queue's timeout, unless the server has vanished.
             let deadline = self.pool.call_timeout().saturating_mul(2);
-            let result = timeout(deadline, result)
+            let result = timeout(deadline, writing)
                 .await
                 .map_err(|_| QueueError::TimedOut { during: ERROR_CONTEXT, deadline })?;
             if let Err(error) = result {
@@ -164,7 +165,7 @@ impl PgQueue {
 
             sleep(RETRY_INTERVAL).await;
             match self.locked_outcomes.pending_groups() {
-                Some(left) => groups = left,
+                Some(remaining) => groups = remaining,
                 None => {
                     let result = sqlx::query("select pg_advisory_unlock_all()").execute(guard.get()?).await;
                     // A connection that failed is closed, which unlocks too.

@@ -100,9 +100,11 @@ pub(super) async fn write_outcomes(
     });
 
     let handover = handover.filter(|_| outcomes.iter().any(|outcome| outcome.ordered));
-    let statement = sqlx::query(if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") })
+    let sql = if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") };
+    let tokens: Vec<_> = outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect();
+    let statement = sqlx::query(sql)
         .bind(ids)
-        .bind(outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect::<Vec<_>>())
+        .bind(tokens)
         .bind(outcome_names)
         .bind(waits)
         .bind(errors)
@@ -127,9 +129,10 @@ pub(super) async fn write_outcomes(
         written.statuses.insert(token, status);
         if handover.is_some() {
             written.unblocked.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();
-            if let Some(mut next) = claimed_row::read_claimed_delivery(row, FIRST_SUCCESSOR_COLUMN, &channel.name)? {
-                next.lease.waited = Duration::ZERO;
-                written.successors.push((ClaimToken::from_uuid(token), next));
+            if let Some(mut successor) = claimed_row::read_claimed_delivery(row, FIRST_SUCCESSOR_COLUMN, &channel.name)?
+            {
+                successor.lease.waited = Duration::ZERO;
+                written.successors.push((ClaimToken::from_uuid(token), successor));
             } else if row.try_get("unblocked")? {
                 written.unblocked.claimable += 1;
             }

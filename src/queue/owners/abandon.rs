@@ -61,5 +61,6 @@ pub(in crate::queue) async fn abandon_backlogs(
         .await?
         .len() as u64;
     transaction.commit().await?;
-    Ok((cancelled, cancelled >= limit.unsigned_abs()))
+    let may_have_more = cancelled >= limit.unsigned_abs();
+    Ok((cancelled, may_have_more))
 }

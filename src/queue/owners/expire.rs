@@ -12,7 +12,9 @@ use crate::queue::sql::is_ready;
 /// The most deliveries that one call fails.
 const BATCH_SIZE: i64 = 1000;
 
-/// Fails them without a send, the longest ready first, and returns them.
+/// Fails the expired deliveries of `owners` without an attempt, the longest ready first, and returns their ids.
+///
+/// `$3` is the maximum age, `$4` the error to store, and `$5` the limit for each owner.
 pub(in crate::queue) async fn fail_expired(
     connection: &mut PgConnection,
     channel: &ChannelName,

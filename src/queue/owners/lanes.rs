@@ -14,6 +14,8 @@ use crate::queue::sql::count_in_flight;
 /// Locks lanes in the transaction of a claim, and leaves out those that another session has locked. An owner without a
 /// lane gets the values of a new one. One transaction of a channel does this at a time, because such an owner has no
 /// row to lock.
+///
+/// The attempts in flight are counted only if `is_counted` (`$3`) is set.
 pub(in crate::queue) async fn lock_and_read(
     transaction: &mut PgConnection,
     channel: &ChannelName,
@@ -21,8 +23,9 @@ pub(in crate::queue) async fn lock_and_read(
     is_counted: bool,
 ) -> Result<Vec<Lane>, sqlx::Error> {
     // A statement of its own, so that the next one sees the attempts of the last holder.
-    let lock = "select pg_try_advisory_xact_lock(hashtextextended('postrider lanes ' || $1, 0))";
-    if !sqlx::query_scalar::<_, bool>(lock).bind(channel.as_str()).fetch_one(&mut *transaction).await? {
+    let lock_sql = "select pg_try_advisory_xact_lock(hashtextextended('postrider lanes ' || $1, 0))";
+    let has_lock = sqlx::query_scalar::<_, bool>(lock_sql).bind(channel.as_str()).fetch_one(&mut *transaction).await?;
+    if !has_lock {
         return Ok(Vec::new());
     }
 

@@ -17,6 +17,9 @@ const EXPIRED_SCAN_LIMIT: i64 = 256;
 /// Chooses the probes of `owners`. A delivery that was [made the next probe](make_next_probe) goes first. Next is the
 /// newest that was never tried, because the receiver may refuse only the messages of its backlog. Otherwise it is the
 /// longest due.
+///
+/// `$3` is the maximum age. `$4` limits the candidates at each end of an owner's line, and `$5` the oldest deliveries
+/// of the channel that are checked for expiry.
 pub(in crate::queue) async fn choose_probes(
     connection: &mut PgConnection,
     channel: &ChannelName,

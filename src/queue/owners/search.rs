@@ -57,6 +57,8 @@ fn read_newest_due(rows: &[PgRow]) -> Result<NewestDueOwners, sqlx::Error> {
     Ok(NewestDueOwners { owners: found, at: beside.try_get(5)?, facts })
 }
 
+/// Visits the owners with ready deliveries whose names follow `after` (`$2`), in that order. `$3` limits the owners,
+/// and `$4` is `max_body_bytes`.
 pub(in crate::queue) async fn sweep_owners(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -93,9 +95,9 @@ pub(in crate::queue) async fn sweep_owners(
         .fetch_all(connection)
         .await?;
 
-    let last = visited.get(SEARCH_LIMIT - 1).map(|(owner, ..)| owner.clone());
-    let due = |(owner, first_ready_at, is_paced): (_, _, Option<bool>)| {
+    let last_owner = visited.get(SEARCH_LIMIT - 1).map(|(owner, ..)| owner.clone());
+    let to_due_owner = |(owner, first_ready_at, is_paced): (_, _, Option<bool>)| {
         Some(DueOwner { owner, first_ready_at, last_recorded_at: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })
     };
-    Ok((visited.into_iter().filter_map(due).collect(), last))
+    Ok((visited.into_iter().filter_map(to_due_owner).collect(), last_owner))
 }

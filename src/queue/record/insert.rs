@@ -56,19 +56,21 @@ pub(crate) async fn insert(
     let mut order: Vec<usize> = (0..deliveries.len()).collect();
     if deliveries.len() > BATCH_SIZE {
         // Several calls must lock the keys in the same order as a single call.
-        order.sort_by_key(|nth| {
-            let (channel, delivery) = &deliveries[*nth];
+        order.sort_by_key(|index| {
+            let (channel, delivery) = &deliveries[*index];
             (delivery.dedup_key.is_some(), channel.as_str(), &delivery.ordering_key, &delivery.dedup_key)
         });
     }
 
     let mut calls = order.chunks(BATCH_SIZE);
-    // An event is recorded without deliveries too.
+    // There is always a first call, because an event without deliveries is recorded too.
     for call in [calls.next().unwrap_or_default()].into_iter().chain(calls) {
+        let fields = call
+            .iter()
+            .map(|index| delivery_fields(inserted[*index].id, &deliveries[*index]))
+            .collect::<Result<Vec<_>, _>>();
         let fields =
-            call.iter().map(|nth| delivery_fields(inserted[*nth].id, &deliveries[*nth])).collect::<Result<Vec<_>, _>>();
-        let fields =
-            fields.and_then(|all| serde_json::to_string(&all)).map_err(|error| sqlx::Error::Encode(error.into()))?;
+            fields.and_then(|rows| serde_json::to_string(&rows)).map_err(|error| sqlx::Error::Encode(error.into()))?;
 
         let ids: Vec<Uuid> = statement::query_scalar(
             "with event as (
@@ -83,8 +85,8 @@ pub(crate) async fn insert(
         .fetch_one(&mut *connection)
         .await?;
 
-        for (nth, id) in call.iter().zip(ids.into_iter().map(DeliveryId::from_uuid)) {
-            inserted[*nth] = InsertedDelivery { id, is_new: id == inserted[*nth].id };
+        for (index, id) in call.iter().zip(ids.into_iter().map(DeliveryId::from_uuid)) {
+            inserted[*index] = InsertedDelivery { id, is_new: id == inserted[*index].id };
         }
     }
     Ok(inserted)

@@ -89,23 +89,23 @@ impl Membership {
         *self.other_senders.locked() =
             self.services.keys().map(|channel| (channel.clone(), replicas.count_other_senders(own, channel))).collect();
 
-        let mut left = BTreeMap::new();
+        let mut idle_channels = BTreeMap::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
-            if let Some(why) = replicas.why_idle(own, channel)
+            if let Some(reason) = replicas.why_idle(own, channel)
                 && (service.lacks.is_none() || was_ever_served(&mut *connection, channel).await?)
             {
-                left.insert(channel.clone(), why);
+                idle_channels.insert(channel.clone(), reason);
             }
         }
 
-        let mut before = self.left_to_others.locked();
-        for (channel, why) in left.iter().filter(|(channel, _)| !before.contains(*channel)) {
-            tracing::warn!(%channel, "this process leaves the channel to others: {}", with_variables(why));
+        let mut idle_before = self.left_to_others.locked();
+        for (channel, reason) in idle_channels.iter().filter(|(channel, _)| !idle_before.contains(*channel)) {
+            tracing::warn!(%channel, "this process leaves the channel to others: {}", with_variables(reason));
         }
-        for channel in before.iter().filter(|channel| !left.contains_key(*channel)) {
+        for channel in idle_before.iter().filter(|channel| !idle_channels.contains_key(*channel)) {
             tracing::info!(%channel, "this process sends in the channel now");
         }
-        *before = left.into_keys().collect();
+        *idle_before = idle_channels.into_keys().collect();
         Ok(())
     }
 
@@ -147,8 +147,9 @@ impl Membership {
         Ok(replicas)
     }
 
-    /// The others are judged at the time of this process's last heartbeat, because an outage of the database silences
-    /// all.
+    /// Writes this process's heartbeat, and returns the running replicas. Another replica counts as running if it was
+    /// seen at most `$4`, the heartbeat timeout, before this process's last heartbeat. The present time would not do,
+    /// because a database outage silences all replicas.
     async fn write_heartbeat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
@@ -255,8 +256,8 @@ impl PgQueue {
         .await
     }
 
-    /// Makes heartbeats until the `end`, and then leaves the list. Each reports the `faults` and the `tree` of that
-    /// moment.
+    /// Writes heartbeats until `end` is cancelled, and then removes this process from the list of replicas. Each
+    /// heartbeat reports the current `faults` and `tree`.
     pub(crate) async fn run_heartbeats(
         &self,
         faults: impl Fn() -> HashMap<String, String>,
@@ -283,13 +284,13 @@ impl PgQueue {
             guard.finish(result)
         };
 
-        let is_overdue = async {
+        let leave_timeout = async {
             end.cancelled().await;
             sleep(LEAVE_TIMEOUT).await;
         };
         tokio::select! {
             _ = beating => {}
-            () = is_overdue => {}
+            () = leave_timeout => {}
         }
     }
 }

@@ -122,6 +122,8 @@ pub async fn replicas_in_trouble(connection: &mut PgConnection) -> Result<Vec<Re
 }
 
 /// Reads the running replicas and those that fell silent within a day. Those with problems come first.
+///
+/// `$1` is the heartbeat timeout, and `$2` limits the silent replicas.
 pub(crate) async fn replica_reports(connection: &mut PgConnection) -> Result<Vec<ReplicaReport>, sqlx::Error> {
     let rows: Vec<ReplicaRow> = sqlx::query_as(
         "select r.id, r.release, r.started_at, r.channels, r.host, r.program, r.pid, r.actors,

@@ -154,7 +154,7 @@ async fn read_sample(
     let counted_since: Vec<_> = successes.iter().map(|success| success.counted_since).collect();
     let limit = if parameters.is_small { MAX_COUNT / 10 } else { MAX_COUNT };
 
-    let mut found: Vec<DeliveryGroup> = sqlx::query_as(AssertSqlSafe(build_sql(sample)))
+    let mut groups: Vec<DeliveryGroup> = sqlx::query_as(AssertSqlSafe(build_sql(sample)))
         .bind(unserved) // $1
         .bind(BUILT_IN_CHANNELS) // $2
         .bind(KindTrait::Routine.names()) // $3
@@ -176,10 +176,10 @@ async fn read_sample(
         .await?;
 
     for channel in channels {
-        let of_channel = found.iter_mut().filter(|group| group.channel == *channel).collect();
+        let of_channel = groups.iter_mut().filter(|group| group.channel == *channel).collect();
         mark_truncated_counts(of_channel, sample, limit);
     }
-    Ok(found)
+    Ok(groups)
 }
 
 fn build_sql(sample: SampleKind) -> String {

@@ -24,6 +24,8 @@ struct HoldRow {
 
 /// Lists a problem for each hold. While a whole channel is held, its hold counts the deliveries of its held owners too.
 /// A held customer is listed by its endpoints, if it has any.
+///
+/// `$1` limits the holds of owners, and `$2` the deliveries that are counted for each hold.
 pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     let holds = sqlx::query_as(
         "select c.name as channel, 'operator' as kind, null::text as owner, c.held_by,
@@ -54,10 +56,10 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
     let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
     let restraints = read_restraints(connection, owners.collect()).await?;
 
-    let problem = |HoldRow { channel, kind, owner, held_by: by, deliveries, since, next_attempt }| {
-        let last = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
-        let situation = DeliverySituation::Held { kind, by, is_whole_channel: owner.is_none(), last_error: last };
+    let to_problem = |HoldRow { channel, kind, owner, held_by, deliveries, since, next_attempt }| {
+        let last_error = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
+        let situation = DeliverySituation::Held { kind, by: held_by, is_whole_channel: owner.is_none(), last_error };
         Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }
     };
-    Ok(holds.into_iter().map(problem).collect())
+    Ok(holds.into_iter().map(to_problem).collect())
 }

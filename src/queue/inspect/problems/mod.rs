@@ -147,25 +147,25 @@ impl Findings {
             Some(owner) => facts::read_for_owner(connection, context, owner).await?,
             None => facts::read_problem_candidates(connection, context).await?,
         };
-        let hangs = |group: &DeliveryGroup| {
-            let delivered = context.successes.get(&group.channel);
-            delivered.is_some_and(|delivered| group.is_hanging(delivered.last_at, context.now))
+        let is_hanging = |group: &DeliveryGroup| {
+            let successes = context.successes.get(&group.channel);
+            successes.is_some_and(|successes| group.is_hanging(successes.last_at, context.now))
         };
 
         let mut replaced = match owner {
             Some(_) => Vec::new(),
             None => facts::read_replaced(connection, context, &groups).await?,
         };
-        replaced.retain(|group| group.has_fault || hangs(group));
+        replaced.retain(|group| group.has_fault || is_hanging(group));
         retain_unrefuted(&mut replaced, &groups);
         let replaced = context.diagnose_groups(connection, replaced).await?;
 
-        // The sender of a test message sees its result.
+        // A test message is no problem to list, because the user who sent it sees its result.
         groups.retain(|group| {
             if group.has_fault || group.status != DeliveryState::Pending {
                 !group.is_test
             } else {
-                group.is_late || hangs(group)
+                group.is_late || is_hanging(group)
             }
         });
         let current = context.diagnose_groups(connection, groups).await?;

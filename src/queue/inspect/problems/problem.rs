@@ -208,37 +208,39 @@ impl Problem {
     /// no part can be retried and all were read, because the command would take all of them.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
-        let first = *parts.iter().min_by_key(|part| {
+        let most_urgent = *parts.iter().min_by_key(|part| {
             (part.diagnosis.obsolete, part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries))
         })?;
-        let mut diagnosis = first.diagnosis.clone();
+        let mut diagnosis = most_urgent.diagnosis.clone();
         diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
 
-        let is_cut = parts.iter().any(|part| part.is_truncated);
-        if is_cut && diagnosis.remedy == Some(Remedy::Cancel) {
+        let is_truncated = parts.iter().any(|part| part.is_truncated);
+        if is_truncated && diagnosis.remedy == Some(Remedy::Cancel) {
             diagnosis.remedy = Some(Remedy::Retry);
             // A retried delivery keeps its error, so a cancel by the same filter would take it too.
-            let order =
+            let retry_first =
                 " Not all failures were read, so retry first. Then cancel only those whose status is still `failed`.";
-            diagnosis.next_step = diagnosis.next_step.map(|step| step + order);
+            diagnosis.next_step = diagnosis.next_step.map(|step| step + retry_first);
         }
 
-        let named: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
-        let unnamed: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
+        let named_owners: HashSet<_> = parts.iter().filter_map(|part| part.owner.as_ref()).collect();
+        let unnamed_owners: usize = parts.iter().filter(|part| part.owner.is_none()).map(|part| part.owners).sum();
+        let has_same_owner = parts.iter().all(|part| part.owner == most_urgent.owner);
+        let deliveries: u64 = parts.iter().map(|part| part.deliveries).sum();
         Some(Self {
-            owner: first.owner.clone().filter(|_| parts.iter().all(|part| part.owner == first.owner)),
+            owner: most_urgent.owner.clone().filter(|_| has_same_owner),
             cause_codes: parts.iter().flat_map(|part| part.cause_codes.iter().cloned()).collect(),
-            owners: named.len() + unnamed,
-            deliveries: parts.iter().map(|part| part.deliveries).sum::<u64>().min(MAX_COUNT.unsigned_abs() + 1),
+            owners: named_owners.len() + unnamed_owners,
+            deliveries: deliveries.min(MAX_COUNT.unsigned_abs() + 1),
             blocked: parts.iter().map(|part| part.blocked).sum(),
             since: parts.iter().map(|part| part.since).min()?,
             replaced_since: parts.iter().filter_map(|part| part.replaced_since).min(),
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
             obsolete: parts.iter().map(|part| part.obsolete).sum(),
-            is_truncated: is_cut,
+            is_truncated,
             diagnosis,
-            ..first.clone()
+            ..most_urgent.clone()
         })
     }
 }

@@ -7,8 +7,8 @@ use sqlx::PgConnection;
 use crate::model::diagnosis::OwnerRestrictions;
 use crate::queue::sql::{last_attempt, last_attempt_cause, was_asked_to_wait};
 
-/// The restraint of each of `owners` that has one, by channel and owner. The planner sees their number, so it joins
-/// thousands of people without a lookup for each.
+/// Reads the restraint of each of `owners` that has one, by channel and owner. The planner sees how many owners there
+/// are, so it joins thousands of them without a lookup for each.
 pub(super) async fn read_restraints(
     connection: &mut PgConnection,
     owners: HashSet<(&String, &String)>,
@@ -18,7 +18,7 @@ pub(super) async fn read_restraints(
     }
 
     let (channels, owners): (Vec<_>, Vec<_>) = owners.into_iter().unzip();
-    let found = sqlx::query_as::<_, OwnerRestrictions>(concat!(
+    let query = sqlx::query_as::<_, OwnerRestrictions>(concat!(
         "with recursive errors (channel, status, error) as (
              select '', '', ''
               union all
@@ -52,6 +52,9 @@ pub(super) async fn read_restraints(
           where c.held_since is not null or coalesce(h.owner, l.owner, r.owner) is not null"
     ));
 
-    let found = found.bind(channels).bind(owners).persistent(false).fetch_all(connection).await?;
-    Ok(found.into_iter().map(|restraint| ((restraint.channel.clone(), restraint.owner.clone()), restraint)).collect())
+    let restraints = query.bind(channels).bind(owners).persistent(false).fetch_all(connection).await?;
+    Ok(restraints
+        .into_iter()
+        .map(|restraint| ((restraint.channel.clone(), restraint.owner.clone()), restraint))
+        .collect())
 }

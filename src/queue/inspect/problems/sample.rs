@@ -37,6 +37,8 @@ pub(super) enum SampleKind {
 }
 
 impl SampleKind {
+    /// The statement that reads this sample for the channel `c`. `$9` limits the rows, `$10` has the deliveries' ids,
+    /// `$11` is the status and `$12` the owner.
     pub(super) fn to_sql(self) -> String {
         match self {
             Self::ById => format!(

@@ -207,15 +207,16 @@ impl DeliverySearch {
         let query = self.build_query(connection).await?;
 
         let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
-        let further =
+        let long_steps =
             std::iter::repeat((steps[0].0, LONG_STEP_ROWS)).take_while(|_| began.elapsed() < self.time_budget);
-        for (strategy, budget) in steps.iter().copied().chain(further) {
+        for (strategy, budget) in steps.iter().copied().chain(long_steps) {
             let Some(ids) = self.id_range().below(scanned.stopped_at) else {
                 return Ok(ScanResult { stopped_at: None, ..scanned });
             };
 
-            let wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
-            let Some(step) = strategy.run_step(connection, &query, ids, budget.max(wanted), wanted).await? else {
+            let still_wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
+            let Some(step) = strategy.run_step(connection, &query, ids, budget.max(still_wanted), still_wanted).await?
+            else {
                 continue;
             };
 

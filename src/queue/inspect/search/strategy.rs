@@ -74,6 +74,10 @@ impl ScanStep<'_> {
         self.read_matches_above(beyond.into_iter().max(), &matches, NO_ARRAYS).await
     }
 
+    /// Scans the indexes of `term`: first for the ids at which the budget ends, then for the matches above them.
+    ///
+    /// `$1` has the channels and `$2` the statuses. `$9` and `$10` are the lowest and the highest id, and `$11` is a
+    /// number of rows. `$12` has the term's keys and `$13` its owners.
     async fn scan_by_term(self, term: &SearchTerm) -> Result<Option<ScanResult>, sqlx::Error> {
         let owners = term.owners.as_deref().unwrap_or_default();
         let keys = if term.index.is_some() { &term.values[..term.values.len() - owners.len()] } else { &[] };
@@ -89,44 +93,50 @@ impl ScanStep<'_> {
             indexes.push((&SUCCEEDED_BY_OWNER_INDEX, "pg_catalog.unnest($13)"));
         }
 
-        let mut beyond = Vec::new();
+        let mut unreached_ids = Vec::new();
         if !indexes.is_empty() {
-            let each = u32::try_from(keys.len() + owners.len()).ok().and_then(|keys| self.budget.checked_div(keys));
-            let each = each.unwrap_or(0).max(self.wanted);
-            let ends: Vec<_> =
+            let key_count = u32::try_from(keys.len() + owners.len()).ok();
+            let rows_per_key = key_count.and_then(|count| self.budget.checked_div(count));
+            let rows_per_key = rows_per_key.unwrap_or(0).max(self.wanted);
+            let budget_ends_sql: Vec<_> =
                 indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, "true", "offset $11 limit 1")).collect();
-            let ends = ends.join(" union all ");
+            let budget_ends_sql = budget_ends_sql.join(" union all ");
             // All keys share the list of periods, which is made only as far as one of them reads it.
-            let ends = format!(
+            let budget_ends_sql = format!(
                 "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
-                 {ends}"
+                 {budget_ends_sql}"
             );
-            beyond = self.query.fetch_ids(self.connection, &ends, self.ids, each, arrays).await?;
+            unreached_ids =
+                self.query.fetch_ids(self.connection, &budget_ends_sql, self.ids, rows_per_key, arrays).await?;
         }
 
-        let fits = self.query.unindexed_condition();
-        let mut parts: Vec<_> =
-            indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, &fits, "limit $11")).collect();
+        let other_conditions = self.query.unindexed_condition();
+        let mut scans: Vec<_> =
+            indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, &other_conditions, "limit $11")).collect();
         if term.owners.is_some() {
-            // No index has these in the order of their ids, so all of the owners' are read.
-            parts.push(format!(
+            // No index has an owner's other deliveries in the order of their ids, so all of them are read.
+            scans.push(format!(
                 "(select d.id from postrider.deliveries d
                    where d.channel = any ($1) and d.owner = any ($13) and d.status <> 'succeeded' and d.status = any ($2)
-                     and (d.id between $9 and $10) is true and {fits}
+                     and (d.id between $9 and $10) is true and {other_conditions}
                   offset 0)"
             ));
         }
-        let parts = parts.join(" union all ");
-        let matches = format!(
+        let scans = scans.join(" union all ");
+        let matches_sql = format!(
             "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
-             select distinct m.id from ({parts}) m order by m.id desc limit $11"
+             select distinct m.id from ({scans}) m order by m.id desc limit $11"
         );
-        self.read_matches_above(beyond.into_iter().max(), &matches, arrays).await
+        self.read_matches_above(unreached_ids.into_iter().max(), &matches_sql, arrays).await
     }
 
     /// The index is sorted by the time of the status, so this reads the latest entries and sorts them. No delivery
     /// enters a status before it is recorded. So the ids of the entries that are left are older than the last time that
     /// was read.
+    ///
+    /// `$1` has the channels and `$2` the statuses. `$9` and `$10` are the lowest and the highest id, and `$11` is a
+    /// number of rows. `$4` is the ordering key, `$5` the error, `$6` and `$7` the period, and `$8` the minimum age.
+    /// `$12` and `$13` list the pairs of channel and status, and `$14` has the time back to which each pair is read.
     async fn scan_by_status(mut self) -> Result<Option<ScanResult>, sqlx::Error> {
         let has_few_unfinished = self.has_few_unfinished().await?;
         let SearchQuery { channels, statuses, .. } = self.query;
@@ -135,8 +145,8 @@ impl ScanStep<'_> {
         let pairs = statuses.flat_map(|status| channels.iter().map(|channel| (channel.clone(), status.to_string())));
         let (channels, statuses): (Vec<String>, Vec<String>) = pairs.unzip();
 
-        // Several entries, so that it shows if a host's clock was further ahead.
-        let ends = "
+        // Read several entries past the budget, to notice an id from a host whose clock was further ahead.
+        let ends_sql = "
             select c.nth, e.status_since, e.id
               from pg_catalog.unnest($12) with ordinality as c (name, nth)
              cross join lateral (
@@ -146,11 +156,13 @@ impl ScanStep<'_> {
                       and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
                       and d.id between $9 and $10
                     order by d.status_since desc, d.id desc offset $11 limit 20) e";
-        let ends: Vec<(i64, DateTime<Utc>, Uuid)> =
-            self.query.fetch_rows(self.connection, ends, self.ids, self.budget, (&channels, &statuses, &[])).await?;
-        let beyond =
+        let ends: Vec<(i64, DateTime<Utc>, Uuid)> = self
+            .query
+            .fetch_rows(self.connection, ends_sql, self.ids, self.budget, (&channels, &statuses, &[]))
+            .await?;
+        let highest_unreached_id =
             ends.iter().map(|(_, since, id)| first_id_at(timestamp_of(*id).max(*since) + MAX_CLOCK_SKEW)).max();
-        let end_of = |nth| ends.iter().filter(|end| end.0 == nth).map(|end| end.1).max();
+        let end_of = |nth| ends.iter().filter(|(pair, ..)| *pair == nth).map(|(_, since, _)| *since).max();
         let read_to: Vec<_> = (1..).take(channels.len()).map(end_of).collect();
 
         let mut candidates = vec![
@@ -174,14 +186,14 @@ impl ScanStep<'_> {
             );
         }
         let candidates = candidates.join(" union all ");
-        let fits = self.query.unindexed_condition();
+        let other_conditions = self.query.unindexed_condition();
         let matches = format!(
             "select m.id
                from ({candidates} order by 1 desc) m
-              cross join lateral (select from postrider.deliveries d where d.id = m.id and {fits} offset 0) d
+              cross join lateral (select from postrider.deliveries d where d.id = m.id and {other_conditions} offset 0) d
               order by m.id desc limit $11"
         );
-        self.read_matches_above(beyond, &matches, (&channels, &statuses, &read_to)).await
+        self.read_matches_above(highest_unreached_id, &matches, (&channels, &statuses, &read_to)).await
     }
 
     /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget.
