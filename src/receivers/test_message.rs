@@ -15,7 +15,7 @@ const RECHECK_DELAY: Duration = Duration::from_millis(100);
 /// Records a test message for a receiver. If the receiver is held, this message alone gets one attempt, so that an
 /// operator can check a repair before the backlog follows.
 ///
-/// This also passes an operator's hold. For a webhook customer's request, use
+/// The message is sent even if an operator has set the hold. For a webhook customer's request, use
 /// [`Customer::test`](crate::Customer::test).
 ///
 /// # Errors
@@ -27,19 +27,20 @@ pub async fn test(
     receiver: &Receiver,
 ) -> Result<DeliveryId, ReceiverError> {
     let Receiver { id, channel, url, .. } = receiver;
-    let waits = |held: &str| {
+    let held_error = |held: &str| {
         ReceiverError::refused_with_hint(
             format!("the {held} is held, so a test message would only wait"),
             "release it first",
         )
     };
 
-    if queue::is_held(connection, channel, None).await? {
-        return Err(waits("channel"));
+    let whole_channel = None;
+    if queue::is_held(connection, channel, whole_channel).await? {
+        return Err(held_error("channel"));
     }
     let is_held = queue::is_held(connection, channel, Some(id)).await?;
     if is_held && url.is_none() {
-        return Err(waits("receiver"));
+        return Err(held_error("receiver"));
     }
 
     let mut transaction = connection.begin().await?;
@@ -79,20 +80,20 @@ pub async fn first_attempt(
     delivery: DeliveryId,
     timeout: Duration,
 ) -> Result<Tested, sqlx::Error> {
-    let until = Instant::now() + timeout;
+    let deadline = Instant::now() + timeout;
     let (error, cause) = loop {
-        let is_late = Instant::now() >= until;
+        let has_timed_out = Instant::now() >= deadline;
         match last_attempt(connection, delivery).await? {
             Some(Attempt { outcome: AttemptOutcome::Succeeded, .. }) => return Ok(Tested::Accepted),
-            Some(Attempt { outcome, error, cause, .. }) if is_late || outcome != AttemptOutcome::Deferred => {
+            Some(Attempt { outcome, error, cause, .. }) if has_timed_out || outcome != AttemptOutcome::Deferred => {
                 break (error.unwrap_or_default(), cause);
             }
-            None if is_late => return Ok(Tested::NotSent),
+            None if has_timed_out => return Ok(Tested::NotSent),
             _ => sleep(RECHECK_DELAY).await,
         }
     };
 
-    // It must not arrive hours later.
+    // Cancel the test message, or a retry could deliver it hours later.
     if let Err(OperateError::Database(error)) =
         queue::cancel(connection, delivery, &Operator::from_static("postrider test")).await
     {

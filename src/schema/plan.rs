@@ -49,23 +49,21 @@ pub(super) fn create_schema_sql(name: &str) -> String {
 impl<'a> MigrationPlan<'a> {
     pub(super) fn parse(text: &'a str) -> Self {
         let mut steps = Vec::new();
-        let mut created = Vec::new();
+        let mut created_tables = Vec::new();
         for Statement { text, words } in split_statements(text) {
-            let after =
+            let words_after =
                 |keyword: &'static str| words.windows(2).filter(move |pair| pair[0] == keyword).map(|pair| pair[1]);
-            let mut locked: Vec<&str> = after("references").collect();
+            let mut locked_tables: Vec<&str> = words_after("references").collect();
             match words[..] {
-                // Released migrations would let logins wait for 5 s.
+                // Skip the lock timeout that released migrations set: it would let logins wait for 5 s.
                 ["set", "local", "lock_timeout"] => continue,
                 ["create", "index", name, "on", table, ..] | ["create", "unique", "index", name, "on", table, ..]
-                    if !created.contains(&table) =>
+                    if !created_tables.contains(&table) =>
                 {
                     let schema = table.split('.').next().unwrap_or_default();
                     let create_sql = text.replacen("index", "index concurrently", 1);
-                    steps.push((
-                        text,
-                        MigrationStep::BuildIndex(NewIndex { name: format!("{schema}.{name}"), table, create_sql }),
-                    ));
+                    let index = NewIndex { name: format!("{schema}.{name}"), table, create_sql };
+                    steps.push((text, MigrationStep::BuildIndex(index)));
                     continue;
                 }
                 ["drop", "index", name] => {
@@ -76,15 +74,15 @@ impl<'a> MigrationPlan<'a> {
                     steps.push((text, MigrationStep::CreateSchema(name)));
                     continue;
                 }
-                ["create", "table", table, ..] => created.push(table),
+                ["create", "table", table, ..] => created_tables.push(table),
                 ["alter", "table", _, "validate", "constraint", _] => {}
-                ["alter", "table", table, ..] => locked.push(table),
+                ["alter", "table", table, ..] => locked_tables.push(table),
                 ["create" | "drop", "trigger", ..] | ["create", "constraint", "trigger", ..] => {
-                    locked.extend(after("on").next());
+                    locked_tables.extend(words_after("on").next());
                 }
                 _ => {}
             }
-            steps.push((text, MigrationStep::Change(locked)));
+            steps.push((text, MigrationStep::Change(locked_tables)));
         }
         Self(steps)
     }

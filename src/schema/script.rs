@@ -11,7 +11,7 @@ use super::{
 };
 use crate::keys::hex;
 
-/// The SQL that does the same as [`migrate`](crate::migrate), or, unless it `adds_identity`, as
+/// Returns SQL that does the same as [`migrate`](crate::migrate) if `adds_identity` is true, and otherwise as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It
 /// applies only what the database lacks, and restores the settings that it changes.
 ///
@@ -19,16 +19,18 @@ use crate::keys::hex;
 /// until the transaction ends, also while indexes are built. So upgrade large tables with `migrate`.
 pub fn migration_sql(adds_identity: bool) -> String {
     let mut migrations = Vec::new();
-    for (nth, (part, is_added)) in [(&QUEUE_SCHEMA, true), (&IDENTITY_SCHEMA, adds_identity)].into_iter().enumerate() {
+    let adds_queue = true;
+    let parts = [(&QUEUE_SCHEMA, adds_queue), (&IDENTITY_SCHEMA, adds_identity)];
+    for (nth, (part, is_added)) in parts.into_iter().enumerate() {
         migrations.extend(part.migrator.iter().map(|migration| {
             let plan = MigrationPlan::parse(migration.sql.as_str());
             let locks = table_locks::text_array_sql(&plan.tables_to_lock(IndexBuildMode::InTransaction));
             let description = dollar_quote(&migration.description);
-            let text = dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction));
-            let list = part.migrations_table;
+            let changes = dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction));
+            let table = part.migrations_table;
             let version = part.stored_version(migration);
             let checksum = hex(&migration.checksum);
-            format!("({nth}, '{list}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{text})")
+            format!("({nth}, '{table}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{changes})")
         }));
     }
 

@@ -52,9 +52,10 @@ impl Headline {
 
         clauses.sort_by_key(|(severity, _)| *severity);
         let severity = clauses.first().map_or(Severity::Notice, |(severity, _)| *severity);
-        // Good news would get the colour of the bad, and distract from it.
-        clauses.retain(|(own, _)| *own != Severity::Notice || severity == Severity::Notice);
-        Self { text: clauses.iter().map(|(_, clause)| to_sentence(clause)).collect::<Vec<_>>().join(" "), severity }
+        // Drop the notices if there is a problem: they would be shown in its colour, and distract from it.
+        clauses.retain(|(clause_severity, _)| *clause_severity != Severity::Notice || severity == Severity::Notice);
+        let sentences: Vec<_> = clauses.iter().map(|(_, clause)| to_sentence(clause)).collect();
+        Self { text: sentences.join(" "), severity }
     }
 }
 
@@ -65,13 +66,13 @@ fn login_channel_clauses(
     now: DateTime<Utc>,
 ) -> Vec<(Severity, String)> {
     let outcomes = &verdict.outcomes;
-    let share = format_delivered_ratio(outcomes, now);
-    let last = ago(outcomes.delivered.last_at.min(now), now);
+    let delivered_ratio = format_delivered_ratio(outcomes, now);
+    let last_delivered = ago(outcomes.delivered.last_at.min(now), now);
     let label = success_label(channel);
     let verb = label.to_ascii_lowercase();
 
     let clause = match verdict.health {
-        DeliveryHealth::Sending => format!("the last {singular} was {verb} {last}; {share}"),
+        DeliveryHealth::Sending => format!("the last {singular} was {verb} {last_delivered}; {delivered_ratio}"),
         DeliveryHealth::Quiet if outcomes.due_count() == 0 => format!("no {singular} was due in the last hour"),
         DeliveryHealth::Quiet => {
             format!("no {singular} was {verb} in the last hour; {} bounced or still waiting", outcomes.due_count())
@@ -79,7 +80,7 @@ fn login_channel_clauses(
         DeliveryHealth::Degraded if outcomes.due_count() == 0 => {
             format!("some {plural} are not being delivered. The latest ones have failed")
         }
-        DeliveryHealth::Degraded => format!("some {plural} are not being delivered. {label}: {share}"),
+        DeliveryHealth::Degraded => format!("some {plural} are not being delivered. {label}: {delivered_ratio}"),
         DeliveryHealth::Idle => format!("no replica sends {plural}"),
         DeliveryHealth::Held => format!("{plural} are not being delivered, because they are held"),
         DeliveryHealth::Down => format!("{plural} are not being delivered"),

@@ -99,8 +99,8 @@ pub struct IncidentReason {
     pub cause_filter: Option<String>,
 }
 
-/// Reads the status of everything, of one channel, or of one of its owners. The headline is that of everything only in
-/// the first case.
+/// Reads the status of everything, of one channel, or of one of its owners. The headline covers the whole queue only if
+/// neither `channel` nor `owner` is given.
 ///
 /// # Errors
 /// The database failed.
@@ -113,7 +113,8 @@ pub fn read_status<'a>(
         let snapshot = QueueSnapshot::take(connection, channel, owner).await?;
         let now = snapshot.context.now;
         let recent = snapshot.context.recent_since;
-        let mut problems = snapshot.merge_problems(MAX_LISTED_OWNERS, true);
+        let keeps_old_apart = true;
+        let mut problems = snapshot.merge_problems(MAX_LISTED_OWNERS, keeps_old_apart);
         // A role that may only use the queue sees ids instead.
         if let Err(error) = name_receivers(connection, &mut problems).await {
             tracing::debug!(%error, "cannot read the names of receivers");
@@ -130,8 +131,9 @@ pub fn read_status<'a>(
             .filter_map(|report| Some((report.problem_summary(), report.problem_report()?)))
             .collect();
 
-        let mut incidents = group_into_incidents(current, owner.is_some(), now);
-        let mut old = group_into_incidents(old, owner.is_some(), now);
+        let is_of_one_owner = owner.is_some();
+        let mut incidents = group_into_incidents(current, is_of_one_owner, now);
+        let mut old = group_into_incidents(old, is_of_one_owner, now);
         scope::separate_commands(incidents.iter_mut().chain(&mut old));
 
         Ok(StatusReport {
@@ -175,15 +177,17 @@ fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: Date
             ),
             _ => (None, problem.diagnosis.sentence.clone()),
         };
-        // People share their relay, and there are too many to list. No single receiver is to blame for an outage.
+        // Mail is grouped by reason, because its recipients share the relay and are too many to list. So is an outage,
+        // because no single receiver is to blame for it.
         let is_outage = (problem.diagnosis.severity, problem.diagnosis.party) == (Severity::Critical, Party::Service);
-        let is_own = is_of_one_owner || problem.is_hold() || !(is_mail(&problem.channel) || is_outage);
-        let whose = problem.owner.clone().filter(|_| is_own).ok_or(reason.clone());
-        grouped.entry((problem.channel.clone(), whose)).or_default().entry(reason).or_default().push(problem);
+        let is_grouped_by_owner = is_of_one_owner || problem.is_hold() || !(is_mail(&problem.channel) || is_outage);
+        let owner_or_reason = problem.owner.clone().filter(|_| is_grouped_by_owner).ok_or(reason.clone());
+        grouped.entry((problem.channel.clone(), owner_or_reason)).or_default().entry(reason).or_default().push(problem);
     }
 
-    let incident = |reasons: BTreeMap<_, Vec<Problem>>| {
-        let reasons = reasons.into_values().filter_map(|parts| IncidentReason::from_problems(&parts, is_of_one_owner));
+    let to_incident = |reasons: BTreeMap<_, Vec<Problem>>| {
+        let reasons =
+            reasons.into_values().filter_map(|problems| IncidentReason::from_problems(&problems, is_of_one_owner));
         let mut reasons: Vec<IncidentReason> = reasons.collect();
         // Nothing is sent to a held receiver, whatever else is wrong with it.
         reasons.sort_by_key(|reason| (!reason.problem.is_hold(), urgency_sort_key(&reason.problem, now)));
@@ -195,7 +199,7 @@ fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: Date
         Some(Incident { channel, owner, affected, role, severity, reasons })
     };
 
-    let mut incidents: Vec<Incident> = grouped.into_values().filter_map(incident).collect();
+    let mut incidents: Vec<Incident> = grouped.into_values().filter_map(to_incident).collect();
     incidents.sort_by_key(|incident| incident.reasons.first().map(|first| urgency_sort_key(&first.problem, now)));
     incidents
 }

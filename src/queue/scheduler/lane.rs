@@ -132,17 +132,20 @@ impl Lane {
         }
     }
 
-    /// The most attempts that may begin, and the lane's values before they do.
+    /// Returns how many attempts may begin now, and the lane's new values, which do not count those attempts yet.
     fn limit_and_update(&self, rate: Option<f64>) -> (u32, LaneUpdate) {
-        let probe = |wait, probes| {
+        let allow_one_probe = |wait, probes| {
             (1, LaneUpdate { wait, probes, is_stopped: true, tokens: self.tokens, ..LaneUpdate::default() })
         };
         let (seconds_running, begun) = match self.state {
             LaneState::Held | LaneState::Probed => {
                 let wait = FIRST_PROBE_DELAY.saturating_mul(2 << self.probes.min(6)).min(MAX_OWNER_WAIT);
-                return probe(wait, self.probes.saturating_add(1).min(100));
+                return allow_one_probe(wait, self.probes.saturating_add(1).min(100));
             }
-            LaneState::Paused => return probe(PROBE_INTERVAL, 0),
+            LaneState::Paused => {
+                let probes = 0;
+                return allow_one_probe(PROBE_INTERVAL, probes);
+            }
             LaneState::Stopped => (0.0, 0),
             LaneState::Starting => (self.seconds_since_resume, self.begun),
             LaneState::Free => (f64::INFINITY, self.begun),
@@ -161,10 +164,8 @@ impl Lane {
         let wait = Duration::from_secs_f64(wait);
 
         let resumes = self.state == LaneState::Stopped;
-        (
-            max_attempts,
-            LaneUpdate { wait, resumes, begun, tokens: tokens.unwrap_or(self.tokens), ..LaneUpdate::default() },
-        )
+        let tokens = tokens.unwrap_or(self.tokens);
+        (max_attempts, LaneUpdate { wait, resumes, begun, tokens, ..LaneUpdate::default() })
     }
 }
 

@@ -114,8 +114,8 @@ impl Scheduler {
         if is_full_search {
             self.remove_lapsed_attempts(now);
         }
-        if let Some(to) = self.cursors.apply_rewind() {
-            self.turns.rewind(to);
+        if let Some(position) = self.cursors.apply_rewind() {
+            self.turns.rewind(position);
         }
         let room = self.room_for_bodies(now);
         let cursor = if in_turns { self.cursors.for_any_size() } else { self.cursors.get_mut(room.largest) };

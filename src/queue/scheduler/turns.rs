@@ -105,7 +105,7 @@ impl OwnerEntry {
 /// Allocating slots.
 impl SlotAllocator {
     /// Decides each owner's share. The slots go out one by one, each to the owner with the fewest attempts in flight.
-    /// An owner gets no more than it has due, than its lane allows, and than [it has room for](Self::has_room).
+    /// An owner's share is limited by its due deliveries, by its lane and by [`Self::has_room`].
     pub(super) fn allocate(
         &self,
         preference: OwnerPreference,
@@ -113,32 +113,32 @@ impl SlotAllocator {
         lanes: &BTreeMap<Arc<str>, LaneAllowance>,
         now: Instant,
     ) -> Vec<OwnerShare> {
-        let line: Vec<_> = self.eligible_owners(now).collect();
-        let mut next: BinaryHeap<_> = line
+        let eligible: Vec<_> = self.eligible_owners(now).collect();
+        let mut least_busy: BinaryHeap<_> = eligible
             .iter()
             .enumerate()
-            .map(|(nth, (_, owner, _))| Reverse((owner.in_flight, owner.rank(preference), nth)))
+            .map(|(index, (_, owner, _))| Reverse((owner.in_flight, owner.rank(preference), index)))
             .collect();
 
-        let mut allocated = vec![0; line.len()];
+        let mut allocated = vec![0; eligible.len()];
         let mut load = self.load;
         while slots > 0
-            && let Some(Reverse((in_flight, rank, nth))) = next.pop()
+            && let Some(Reverse((in_flight, rank, index))) = least_busy.pop()
         {
-            let (name, owner, waiting) = line[nth];
-            let has_more_due = allocated[nth] < waiting.max_due;
+            let (name, owner, waiting) = eligible[index];
+            let has_more_due = allocated[index] < waiting.max_due;
             let lane_allows =
-                !waiting.is_paced || lanes.get(name).is_some_and(|lane| allocated[nth] < lane.max_attempts);
+                !waiting.is_paced || lanes.get(name).is_some_and(|lane| allocated[index] < lane.max_attempts);
             if has_more_due && lane_allows && self.has_room(&owner.receiver, in_flight, &load) {
-                allocated[nth] += 1;
+                allocated[index] += 1;
                 slots -= 1;
                 load[owner.receiver.window.condition as usize] += 1;
-                next.push(Reverse((in_flight + 1, rank, nth)));
+                least_busy.push(Reverse((in_flight + 1, rank, index)));
             }
         }
 
         let shares =
-            line.into_iter().zip(allocated).filter(|(_, slots)| *slots > 0).map(|((name, _, waiting), slots)| {
+            eligible.into_iter().zip(allocated).filter(|(_, slots)| *slots > 0).map(|((name, _, waiting), slots)| {
                 // The sweep may not have found the earlier deliveries of a late owner yet.
                 let front = waiting.from.filter(|_| preference == OwnerPreference::LongestWaiting);
                 let from = lanes.get(name).and_then(|lane| lane.probe_from).unwrap_or(front);

@@ -109,8 +109,8 @@ impl ConcurrencyWindow {
         took: Duration,
         max_size: u32,
     ) {
-        let counts = at_start.halvings == self.halvings;
-        let before = self.size;
+        let began_after_last_halving = at_start.halvings == self.halvings;
+        let size_before = self.size;
 
         match signal {
             ReceiverSignal::Accepted => {
@@ -119,7 +119,7 @@ impl ConcurrencyWindow {
                 self.slow_failures = 0;
                 if self.successes_until_growth > 0 {
                     self.successes_until_growth -= 1;
-                } else if counts && at_start.was_used {
+                } else if began_after_last_halving && at_start.was_used {
                     let step = if self.is_doubling { 1.0 } else { 1.0 / self.size.floor() };
                     self.size = (self.size + step).min(f64::from(max_size).max(INITIAL_WINDOW_SIZE));
                 }
@@ -129,18 +129,19 @@ impl ConcurrencyWindow {
             failure => {
                 let is_silent = !std::mem::take(&mut self.has_just_succeeded) && took >= SLOW_FAILURE_THRESHOLD;
                 self.condition = if is_silent { ReceiverCondition::Silent } else { ReceiverCondition::Refusing };
-                if counts && matches!(failure, ReceiverSignal::Strained | ReceiverSignal::Unavailable) {
+                if began_after_last_halving && matches!(failure, ReceiverSignal::Strained | ReceiverSignal::Unavailable)
+                {
                     (self.size, self.halvings) = ((self.size / 2.0).max(1.0), self.halvings.wrapping_add(1));
                     self.is_doubling = false;
                 }
             }
         }
 
-        let is_quick = self.last_success_latency.is_some_and(|success| success < SLOW_FAILURE_THRESHOLD);
-        if signal == ReceiverSignal::Strained && took >= SLOW_FAILURE_THRESHOLD && !is_quick {
-            self.observe_slow_failure(took, before);
+        let was_last_success_quick = self.last_success_latency.is_some_and(|success| success < SLOW_FAILURE_THRESHOLD);
+        if signal == ReceiverSignal::Strained && took >= SLOW_FAILURE_THRESHOLD && !was_last_success_quick {
+            self.observe_slow_failure(took, size_before);
         } else if matches!(signal, ReceiverSignal::Refused | ReceiverSignal::Declined | ReceiverSignal::Strained) {
-            // The failure may be this message's alone, and the others must get past it.
+            // The failure may be caused by this message alone, so keep room for other messages.
             self.size = self.size.max(INITIAL_WINDOW_SIZE);
             self.slow_failures = 0;
         }

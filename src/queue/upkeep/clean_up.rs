@@ -65,38 +65,38 @@ async fn run_pass(
         sqlx::query_as(BEGIN_PASS_SQL).bind(batch.rows()).fetch_one(&mut *connection).await?;
     let has_old_snapshot = progress.begin_pass(oldest_snapshot);
 
-    // Large bodies may take several passes. No further deliveries are deleted until they are gone.
-    let mut done = match progress.events.is_empty() {
+    // Deleting large bodies may take several passes. No further deliveries are deleted until those bodies are gone.
+    let mut cleaned = match progress.events.is_empty() {
         true => clean_up_channels(&mut *connection, retention, now, progress).await?,
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
 
     // The body of a delivery that row security hides would seem to be unneeded.
     let hidden = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
-    let sees_all = hidden.inspect(row_security::warn_throttled).is_none()
+    let sees_all_deliveries = hidden.inspect(row_security::warn_throttled).is_none()
         || row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Read).await?.is_none();
-    if !sees_all {
+    if !sees_all_deliveries {
         progress.events.clear();
     }
 
     bodies::delete_unused_in_batches(&mut *connection, &mut progress.events, batch.bodies()).await?;
-    done.more |= erased >= batch.rows() || !progress.events.is_empty();
-    // Under an old snapshot, the walk would pass all deleted bodies, and free no space.
-    if sees_all && !has_old_snapshot && progress.events.is_empty() {
-        done.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body, batch.bodies()).await?;
+    cleaned.more |= erased >= batch.rows() || !progress.events.is_empty();
+    // Under an old snapshot, the search for orphans would read past all deleted bodies, and free no space.
+    if sees_all_deliveries && !has_old_snapshot && progress.events.is_empty() {
+        cleaned.more |= bodies::delete_next_orphans(&mut *connection, &mut progress.next_body, batch.bodies()).await?;
     }
 
     if let Some(age) = keep_events {
-        done.more |=
+        cleaned.more |=
             delete_events(&mut *connection, age, now, progress.cursor_mut(CleanupScan::Events), batch.rows()).await?;
     }
 
-    progress.has_more = done.more;
-    if !done.more {
+    progress.has_more = cleaned.more;
+    if !cleaned.more {
         owners::lanes::delete_idle(&mut *connection).await?;
         complete_contended_keys(connection).await?;
     }
-    Ok(done)
+    Ok(cleaned)
 }
 
 async fn clean_up_channels(
@@ -106,16 +106,16 @@ async fn clean_up_channels(
     progress: &mut CleanupProgress,
 ) -> Result<CleanedUp, sqlx::Error> {
     let limit = progress.batch.rows();
-    let mut done = CleanedUp::default();
+    let mut cleaned = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
-        // No claim does this in a channel that no replica serves.
+        // Claims unblock these keys too, but only in channels that a replica serves.
         match unblock_postponed_keys(&mut *connection, &channel).await {
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")
             }
-            released => released?,
+            unblocked => unblocked?,
         }
-        done.more |= unpark_legacy_deliveries(&mut *connection, &channel, limit).await? >= limit.unsigned_abs();
+        cleaned.more |= unpark_legacy_deliveries(&mut *connection, &channel, limit).await? >= limit.unsigned_abs();
 
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
@@ -124,32 +124,32 @@ async fn clean_up_channels(
         ] {
             let cursor = progress.cursor_mut(CleanupScan::Deliveries(channel.clone(), status));
             let deleted = delete_old_deliveries(&mut *connection, &channel, status, age, *cursor, limit).await?;
-            let last = deleted.iter().map(|row| CleanupCursor { at: Some(row.status_since), id: row.id }).max();
-            let last = last.filter(|_| deleted.len() as i64 >= limit);
-            *cursor = last.unwrap_or(CleanupCursor::at_age(age, now));
+            let last_deleted = deleted.iter().map(|row| CleanupCursor { at: Some(row.status_since), id: row.id }).max();
+            let resume_at = last_deleted.filter(|_| deleted.len() as i64 >= limit);
+            *cursor = resume_at.unwrap_or(CleanupCursor::at_age(age, now));
             progress.events.extend(deleted.iter().map(|row| row.event_id));
-            done.deleted += deleted.len() as u64;
-            done.more |= last.is_some();
+            cleaned.deleted += deleted.len() as u64;
+            cleaned.more |= resume_at.is_some();
         }
 
-        let (cancelled, more) =
+        let (cancelled, has_more_backlog) =
             owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed, limit).await?;
-        done.more |= more;
+        cleaned.more |= has_more_backlog;
 
         let cursor = progress.cursor_mut(CleanupScan::KeysToAbandon(channel.clone()));
         let abandoned = abandon_failed_keys(&mut *connection, &channel, retention.failed, cursor.at).await?;
         cursor.at = abandoned.oldest_failure_at.or(CleanupCursor::at_age(retention.failed, now).at);
         progress.events.extend(abandoned.events);
-        done.abandoned_keys += abandoned.keys;
-        done.cancelled += cancelled + abandoned.cancelled;
+        cleaned.abandoned_keys += abandoned.keys;
+        cleaned.cancelled += cancelled + abandoned.cancelled;
 
         if abandoned.has_more {
             // Abandoning may have taken all the time of one pass.
-            done.more = true;
+            cleaned.more = true;
             break;
         }
     }
-    Ok(done)
+    Ok(cleaned)
 }
 
 /// An event's id begins with its time (RFC 9562 5.7), so the primary key finds the old ones, and hosts write no second
@@ -192,6 +192,8 @@ struct DeletedDelivery {
 
 /// Deletes old deliveries of a status, `from` a cursor on. Failures with an ordering key stay: see
 /// [`abandon_failed_keys`].
+///
+/// `$3` is `age`, `$4` is `limit`, and `$5` and `$6` are the cursor's time and id.
 async fn delete_old_deliveries(
     connection: &mut PgConnection,
     channel: &str,

@@ -44,7 +44,7 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
     .fetch_optional(&mut *connection)
     .await?;
 
-    let slot: Option<String> = sqlx::query_scalar(
+    let inactive_slot: Option<String> = sqlx::query_scalar(
         "select s.slot_name::text from pg_replication_slots s where not s.active order by s.slot_name limit 1",
     )
     .fetch_optional(&mut *connection)
@@ -58,7 +58,7 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
     .fetch_one(connection)
     .await?;
 
-    Ok(match (oldest, slot) {
+    Ok(match (oldest, inactive_slot) {
         (Some(OldestTransaction { what, name, minutes, ended_by }), _) => CheckResult::warn(
             CHECK_NAME,
             format!(
@@ -74,7 +74,7 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
                 slot.replace('\'', "''")
             ),
         ),
-        // A busy host always has some, so this is no reason for a warning.
+        // A busy host always has open transactions, so they are no reason for a warning.
         (None, None) if hidden > 0 => CheckResult::pass(
             CHECK_NAME,
             format!(

@@ -14,7 +14,7 @@ use crate::model::diagnosis::SEND_OFF_FLAG;
 /// Other releases read these from the database.
 type ValuesByFlag = BTreeMap<String, Vec<String>>;
 
-/// Compares the settings of `channels` with the remembered ones, and remembers them.
+/// Compares the settings of `channels` with those of the last start, and stores them for the next start.
 pub(super) async fn check_changed_settings(
     connection: &mut PgConnection,
     channels: &Channels,
@@ -22,29 +22,29 @@ pub(super) async fn check_changed_settings(
     let sending =
         channels.iter_with_policies().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
     let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
-    let now: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
+    let current: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
 
-    let before = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
-    let Json(before): Json<ValuesByFlag> = before.fetch_one(&mut *connection).await?;
-    if now.iter().any(|(flag, values)| before.get(flag) != Some(values)) {
+    let read_previous = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");
+    let Json(previous): Json<ValuesByFlag> = read_previous.fetch_one(&mut *connection).await?;
+    if current.iter().any(|(flag, values)| previous.get(flag) != Some(values)) {
         let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
-        remember.bind(Json(&now)).execute(connection).await?;
+        remember.bind(Json(&current)).execute(connection).await?;
     }
 
     // One value in common is enough, so that a rotation gets no warning.
-    let change = |(flag, values): (&String, &Vec<String>)| {
-        let old = before.get(flag).filter(|old| !old.iter().any(|value| values.contains(value)))?;
+    let describe_change = |(flag, values): (&String, &Vec<String>)| {
+        let old = previous.get(flag).filter(|old| !old.iter().any(|value| values.contains(value)))?;
         Some(format!("{flag} is {}, but was {}", values.join(", "), old.join(", ")))
     };
-    let changes = Vec::from_iter(now.iter().filter_map(change)).join("; ");
+    let changes = Vec::from_iter(current.iter().filter_map(describe_change)).join("; ");
     if changes.is_empty() {
         return Ok(Vec::new());
     }
 
     let found =
         format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
-    let next = format!(
+    let fix = format!(
         "start a copy with {SEND_OFF_FLAG}; on the real database, make sure that receivers expect the new value"
     );
-    Ok(vec![CheckResult::warn("copy", found, next)])
+    Ok(vec![CheckResult::warn("copy", found, fix)])
 }

@@ -82,12 +82,13 @@ fn compare_keys(keys: &SigningKeys, published: &[Value], jwks_uri: &str) -> Vec<
 fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -> Option<CheckResult> {
     let kid = key.kid();
     let algorithm = key.algorithm().as_str();
-    let text = |jwk: &Value, member: &str| jwk.get(member).and_then(Value::as_str).map(str::to_owned);
-    let publish = format!("add this key to the issuer's key set: {}", key.jwk());
+    let string_member = |jwk: &Value, member: &str| jwk.get(member).and_then(Value::as_str).map(str::to_owned);
+    let publish_hint = format!("add this key to the issuer's key set: {}", key.jwk());
 
-    let named = published.iter().find(|jwk| text(jwk, "kid").as_deref() == Some(kid));
-    let (found, fix) = match (named, published.iter().find(|jwk| key.is_published_as(jwk))) {
-        (Some(named), _) if key.is_published_as(named) => match text(named, "alg") {
+    let with_same_id = published.iter().find(|jwk| string_member(jwk, "kid").as_deref() == Some(kid));
+    let with_same_key = published.iter().find(|jwk| key.is_published_as(jwk));
+    let (found, fix) = match (with_same_id, with_same_key) {
+        (Some(jwk), _) if key.is_published_as(jwk) => match string_member(jwk, "alg") {
             Some(other) if other != algorithm => (
                 format!("{jwks_uri} has {kid} for the algorithm {other:?}, but it signs with {algorithm}"),
                 format!("publish it with \"alg\": \"{algorithm}\""),
@@ -96,17 +97,21 @@ fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str)
         },
         (Some(_), _) => (
             format!("{jwks_uri} has another key with the id {kid}: clients refuse the tokens that Postrider signs"),
-            format!("sign with the issuer's key, or give Postrider's key an id of its own (FILE#KID). Then {publish}"),
+            format!(
+                "sign with the issuer's key, or give Postrider's key an id of its own (FILE#KID). Then {publish_hint}"
+            ),
         ),
-        (None, Some(same)) => match text(same, "kid") {
+        (None, Some(jwk)) => match string_member(jwk, "kid") {
             Some(other) => (
                 format!("{jwks_uri} has the key {kid} under another id, {other:?}: clients do not find it"),
                 format!("append the published id to the file name: --signing-key 'FILE#{}'", other.escape_default()),
             ),
-            None => (format!("{jwks_uri} has the key {kid} without an id: some clients do not find it"), publish),
+            None => (format!("{jwks_uri} has the key {kid} without an id: some clients do not find it"), publish_hint),
         },
-        (None, None) if signs => (format!("{jwks_uri} lacks {kid}, which signs: clients refuse its tokens"), publish),
-        (None, None) => (format!("{jwks_uri} lacks {kid}, which does not sign yet"), publish),
+        (None, None) if signs => {
+            (format!("{jwks_uri} lacks {kid}, which signs: clients refuse its tokens"), publish_hint)
+        }
+        (None, None) => (format!("{jwks_uri} lacks {kid}, which does not sign yet"), publish_hint),
     };
 
     // A key that does not sign yet does no harm.

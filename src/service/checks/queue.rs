@@ -57,7 +57,9 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
         return Ok(vec![privileges]);
     }
 
-    let held = holds(&mut *connection, None, None, MAX_HELD_OWNERS).await?;
+    let any_channel = None;
+    let any_owner = None;
+    let held = holds(&mut *connection, any_channel, any_owner, MAX_HELD_OWNERS).await?;
     let owners = check_held_owners(&Vec::from_iter(held.iter().map(|hold| hold.hold_kind)));
 
     let channels = declared::policies(&mut *connection, &built_in()).await?;
@@ -78,8 +80,8 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
 
     let mut checks = vec![privileges, check_function_access(connection).await?, owners, audited];
     let hidden = row_security::check_hidden_rows(&mut *connection, &[], row_security::RowAccess::Change).await?;
-    let policy = hidden.or(row_security::check_conditional_policies(&mut *connection).await?);
-    checks.extend(policy.map(|policy| CheckResult::warn("row security", policy.problem, policy.fix)));
+    let missing_rights = hidden.or(row_security::check_conditional_policies(&mut *connection).await?);
+    checks.extend(missing_rights.map(|rights| CheckResult::warn("row security", rights.problem, rights.fix)));
 
     checks.extend(check_held_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {

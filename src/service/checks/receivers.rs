@@ -76,7 +76,7 @@ fn check_secrets_resolve(used: &[UsedSecret], secrets: &dyn Secrets) -> CheckRes
     )
 }
 
-/// Compares `key` with the endpoints and with the keys of the last start. There is no check if it fits.
+/// Compares `key` with the endpoints and with the keys of the last start. Returns no result if the key fits.
 pub async fn check_webhook_key(
     connection: &mut PgConnection,
     key: &WebhookKey,
@@ -85,21 +85,17 @@ pub async fn check_webhook_key(
     const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
 
-    let WebhookKeyCheck {
-        undecryptable: unopened,
-        derived,
-        lacks_previous_key: lacks_a_last_key,
-        has_previous_key: has_a_last_key,
-    } = WebhookKeyCheck::read(connection, key).await?;
-    let is_another = lacks_a_last_key && !has_a_last_key;
+    let WebhookKeyCheck { undecryptable, derived, lacks_previous_key, has_previous_key } =
+        WebhookKeyCheck::read(connection, key).await?;
+    let is_key_replaced = lacks_previous_key && !has_previous_key;
 
-    let check = if unopened > 0 {
+    let check = if undecryptable > 0 {
         CheckResult::fail(
             CHECK_NAME,
-            format!("it does not open the secret or headers of at least {unopened} of the endpoints"),
+            format!("it does not open the secret or headers of at least {undecryptable} of the endpoints"),
             FIX_HINT,
         )
-    } else if is_another && derived > 0 {
+    } else if is_key_replaced && derived > 0 {
         CheckResult::fail(
             CHECK_NAME,
             format!(
@@ -107,9 +103,9 @@ pub async fn check_webhook_key(
             ),
             FIX_HINT,
         )
-    } else if is_another {
+    } else if is_key_replaced {
         CheckResult::warn(CHECK_NAME, "the last start had another key", FIX_HINT)
-    } else if lacks_a_last_key && derived > 0 {
+    } else if lacks_previous_key && derived > 0 {
         // Nothing records from which key a receiver got its secret.
         CheckResult::warn(
             CHECK_NAME,

@@ -164,14 +164,14 @@ async fn check_roots_and_dns(settings: &Settings) -> Vec<CheckResult> {
         Ok(client) => client,
         Err(failure) => return vec![CheckResult::from_failure("way out", &failure)],
     };
-    let roots = CheckResult::pass("roots", "found root certificates to verify receivers");
+    let roots_check = CheckResult::pass("roots", "found root certificates to verify receivers");
 
     // Any name shows whether a server answers. The issuer's host should have an address too.
     let host = match url_host(&settings.issuer) {
         host if host.is_empty() => "example.com".to_owned(),
         host => host,
     };
-    let names = match client.has_address(&host).await {
+    let dns_check = match client.has_address(&host).await {
         Ok(true) => match client.failing_name_servers(&host).await.first() {
             None => CheckResult::pass(DNS_CHECK_NAME, format!("{host} has an address")),
             Some((server, fault)) => CheckResult::warn(
@@ -191,7 +191,7 @@ async fn check_roots_and_dns(settings: &Settings) -> Vec<CheckResult> {
             "open port 53 (UDP and TCP) to the name server, or set another with --name-server (POSTRIDER_NAME_SERVER)",
         ),
     };
-    vec![roots, names]
+    vec![roots_check, dns_check]
 }
 
 /// Logs a relay that does not work. `serve` starts without it, because it may come back, and other channels need none.

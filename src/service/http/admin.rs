@@ -24,8 +24,8 @@ pub(crate) enum AdminAuthentication {
 }
 
 impl Settings {
-    /// Returns `None` if the page is off. Only the program names a `local` operator, so a host has no page without
-    /// logins.
+    /// Returns `None` if the page is off. `local` is the operator of a page without logins. Only the `postrider`
+    /// program passes one, so a host's page always needs logins.
     pub(crate) fn admin_authentication(
         &self,
         local: Option<&Operator>,
@@ -37,9 +37,9 @@ impl Settings {
         if let Some(value) = &self.admin_accounts {
             let setting = self.admin_accounts_name();
             if self.admin_credentials.is_some() {
-                let what = format!("both {setting} and --admin-credentials (POSTRIDER_ADMIN_CREDENTIALS) are set");
+                let message = format!("both {setting} and --admin-credentials (POSTRIDER_ADMIN_CREDENTIALS) are set");
                 return Err(
-                    Failure::new(Exit::Usage, what).advise("keep all admin accounts in one, and remove the other")
+                    Failure::new(Exit::Usage, message).advise("keep all admin accounts in one, and remove the other")
                 );
             }
             let logins = ReloadingCredentials::without_file(AdminCredentials::from_value(setting, value)?);
@@ -52,10 +52,10 @@ impl Settings {
 
         let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };
         if !listen.ip().is_loopback() {
-            let what = format!(
+            let message = format!(
                 "--listen (POSTRIDER_LISTEN) {listen} would open the admin page to other machines without authentication"
             );
-            return Err(Failure::new(Exit::Usage, what).advise(
+            return Err(Failure::new(Exit::Usage, message).advise(
                 "add admin accounts with --admin-credentials FILE or POSTRIDER_ADMIN_ACCOUNTS, or turn the page off \
                  with --admin-page off",
             ));
@@ -79,7 +79,7 @@ impl AdminAuthentication {
         let admin = admin.with_address_policy(settings.networks.policy());
 
         let admin = match settings.admin_notice.clone() {
-            // The headline of a process that sends nothing on purpose would report that as a fault.
+            // With `--send off`, the headline would report as a fault that nothing is sent.
             Some(text) => admin.with_notice(Notice { text, replaces_headline: !settings.send }),
             None => admin,
         };
@@ -87,10 +87,11 @@ impl AdminAuthentication {
 
         Ok(match self {
             Self::Credentials(logins) => {
-                let known = Arc::clone(&logins);
-                let hashes = Arc::clone(&logins);
-                let admin = admin.with_password_hashes(move |name| hashes.password_hash(name));
-                let admin = admin.with_session_check(move |visitor, began| known.is_session_valid(visitor, began));
+                let logins_for_sessions = Arc::clone(&logins);
+                let logins_for_hashes = Arc::clone(&logins);
+                let admin = admin.with_password_hashes(move |name| logins_for_hashes.password_hash(name));
+                let admin = admin
+                    .with_session_check(move |visitor, began| logins_for_sessions.is_session_valid(visitor, began));
                 admin.with_login(move |name, password| logins.verify(name, password))
             }
             Self::Local(operator) => admin.with_remark(format!(

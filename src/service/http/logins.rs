@@ -168,22 +168,25 @@ mod tests {
         let folder = support::temp_dir();
         let file = folder.path().join("logins");
         let [ada, bob] = ["ada", "bob"].map(|name| hash_password(name, CredentialRole::Viewer, PASSWORD).unwrap());
-        let both = format!("{ada}{bob}");
-        for (left, is_bob_left) in [
+        let both_logins = format!("{ada}{bob}");
+        for (remaining_text, is_bob_left) in [
             (String::new(), false),
             (format!("# {ada}"), false),
             (format!("{bob}carl:vie"), true),
-            (format!("{both}ada:viewer:locked\n"), true),
+            (format!("{both_logins}ada:viewer:locked\n"), true),
         ] {
-            std::fs::write(&file, &both).unwrap();
+            std::fs::write(&file, &both_logins).unwrap();
             let logins = ReloadingCredentials::read(file.clone()).unwrap();
             let visitor = logins.verify("ada", PASSWORD).unwrap();
             let began = Instant::now();
-            std::fs::write(&file, &left).unwrap();
-            assert!(logins.verify("ada", PASSWORD).is_none() && !logins.is_session_valid(&visitor, began), "{left}");
-            assert_eq!(logins.password_hash("bob").is_some(), is_bob_left, "{left}");
-            std::fs::write(&file, &both).unwrap();
-            assert!(!logins.is_session_valid(&visitor, began), "the session has ended for good: {left}");
+            std::fs::write(&file, &remaining_text).unwrap();
+            assert!(
+                logins.verify("ada", PASSWORD).is_none() && !logins.is_session_valid(&visitor, began),
+                "{remaining_text}"
+            );
+            assert_eq!(logins.password_hash("bob").is_some(), is_bob_left, "{remaining_text}");
+            std::fs::write(&file, &both_logins).unwrap();
+            assert!(!logins.is_session_valid(&visitor, began), "the session has ended for good: {remaining_text}");
         }
 
         let logins = ReloadingCredentials::read(file.clone()).unwrap();
@@ -191,10 +194,10 @@ mod tests {
         let began = Instant::now();
         std::fs::remove_file(&file).unwrap();
         assert!(logins.verify("ada", PASSWORD).is_none() && !logins.is_session_valid(&visitor, began));
-        std::fs::write(&file, &both).unwrap();
+        std::fs::write(&file, &both_logins).unwrap();
         assert!(logins.is_session_valid(&visitor, began), "a file that was only away ends no session");
 
-        std::fs::write(&file, format!("{both}carl:vie")).unwrap();
+        std::fs::write(&file, format!("{both_logins}carl:vie")).unwrap();
         assert!(ReloadingCredentials::read(file).is_err(), "a start refuses a damaged line");
     }
 

@@ -71,17 +71,21 @@ impl StreamManagementConfig {
         let key = settings.read_stream_key()?.ok_or_else(no_key)?;
 
         let policy = settings.networks.policy();
-        let private = PRIVATE_NETWORKS.iter().filter_map(|network| network.parse().ok()).collect();
-        let to_issuer =
-            policy.clone().with_private_networks(private).map_err(|error| Failure::of(Exit::Failed, &error))?;
-        if let Some(Err(error)) = settings.ssf_token_keys.as_ref().map(|uri| Destination::parse_with(uri, &to_issuer)) {
+        let private_networks = PRIVATE_NETWORKS.iter().filter_map(|network| network.parse().ok()).collect();
+        let issuer_policy = policy
+            .clone()
+            .with_private_networks(private_networks)
+            .map_err(|error| Failure::of(Exit::Failed, &error))?;
+        if let Some(Err(error)) =
+            settings.ssf_token_keys.as_ref().map(|uri| Destination::parse_with(uri, &issuer_policy))
+        {
             return Err(
                 Failure::new(Exit::Usage, "cannot use --ssf-token-keys (POSTRIDER_SSF_TOKEN_KEYS)").because(&error)
             );
         }
 
         let audience = settings.ssf_token_audience.as_ref().unwrap_or(&url);
-        let tokens = IssuerTokens::new(build_client_with_policy(to_issuer, settings)?, &settings.issuer, audience);
+        let tokens = IssuerTokens::new(build_client_with_policy(issuer_policy, settings)?, &settings.issuer, audience);
         let tokens = match &settings.ssf_token_keys {
             Some(uri) => tokens.with_jwks_uri(uri),
             None => tokens,

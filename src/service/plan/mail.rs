@@ -43,8 +43,9 @@ impl MailChannels {
         let pages = settings.build_link_pages()?;
         let link_keys = settings.read_link_keys()?;
         if link_keys.is_some() && pages.is_none() {
-            let what = "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
-            return Err(Failure::new(Exit::Usage, what)
+            let message =
+                "the address of your pages is missing: with --link-key, e-mail needs --pages (POSTRIDER_PAGES)";
+            return Err(Failure::new(Exit::Usage, message)
                 .advise("set it to the URL that e-mails link to, such as https://example.com"));
         }
 
@@ -61,7 +62,7 @@ impl MailChannels {
         let renderer = settings.build_renderer(&letterhead)?;
         let smtp = settings.build_smtp(&from)?;
         let relays = settings.parse_relays()?;
-        let mailer = |list| {
+        let build_mailer = |list| {
             let smtp = smtp.as_ref().map(|smtp| relays.select(smtp, list));
             let mailer = Mailer::new(from.clone(), renderer.clone(), smtp);
             let mailer = if settings.drop_mail { mailer.always_dropping() } else { mailer };
@@ -73,8 +74,8 @@ impl MailChannels {
         };
         let description = settings.describe_mail(&from, &settings.read_seal_keys()?)?;
 
-        let email_mailer = mailer(RelayList::Main)?;
-        let bulk_mailer = mailer(RelayList::Bulk)?;
+        let email_mailer = build_mailer(RelayList::Main)?;
+        let bulk_mailer = build_mailer(RelayList::Bulk)?;
         let channels: Vec<Arc<dyn Channel>> = match links {
             Some(links) => {
                 let directory = host_directory.clone().unwrap_or_else(|| Arc::new(ReferenceDirectory));

@@ -151,9 +151,9 @@ pub(super) struct StartupPlan {
 
 impl StartupPlan {
     pub(super) fn new(settings: &Settings, parts: &HostComponents) -> Result<Self, Failure> {
-        // Errors repeat these texts, and a host's code may have put a secret into one.
-        let texts = [&settings.mail_from, &settings.pages].into_iter().flatten().chain([&settings.issuer]);
-        texts
+        // Error messages quote these settings, and a host's code may have put a secret into one of them.
+        let quoted_settings = [&settings.mail_from, &settings.pages].into_iter().flatten().chain([&settings.issuer]);
+        quoted_settings
             .chain(&settings.mail_domains)
             .chain(&settings.bounce_addresses)
             .for_each(|text| redaction::register_secrets(text));
@@ -164,7 +164,8 @@ impl StartupPlan {
         settings.networks.validate()?;
         settings.check_retry_statuses()?;
 
-        let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), identity.as_ref().map(|one| &one.keys))?;
+        let signing_keys = identity.as_ref().map(|identity| &identity.keys);
+        let pages = PagesPlan::new(settings, parts.local_operator.as_ref(), signing_keys)?;
         let config =
             SubsystemConfig { observers: Observers::new(parts.observers.clone()), ..settings.subsystem_config() };
 
@@ -194,7 +195,8 @@ impl StartupPlan {
         let host_client = LazyHttpsClient::new(settings);
         let custom_channels =
             parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
-        let host_channels: Vec<ChannelName> = custom_channels.iter().map(|own| own.policy().name().clone()).collect();
+        let host_channels: Vec<ChannelName> =
+            custom_channels.iter().map(|channel| channel.policy().name().clone()).collect();
         channels.retain(|built_in| !host_channels.contains(built_in.policy().name()));
         channels.extend(custom_channels);
 

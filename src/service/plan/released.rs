@@ -129,28 +129,33 @@ fn describe_plan(settings: &Settings) -> Vec<String> {
     let plan = StartupPlan::new(settings, &HostComponents::default()).unwrap();
     let config = &plan.config;
     let engine = &plan.config.engine;
-    let each = |what: &str, of: &dyn Fn(&ChannelPolicy) -> Option<String>| {
-        let sending =
-            plan.channels.iter_with_policies().map(|(_, it)| it).filter(|it| it.name().as_str() != "ssf_poll");
-        let values = sending.filter_map(|it| Some(format!(" {}={}", it.name(), of(it)?)));
-        format!("{what}:{}", values.collect::<String>().replace("backchannel_", ""))
+    let per_channel = |label: &str, value_of: &dyn Fn(&ChannelPolicy) -> Option<String>| {
+        let sending = plan
+            .channels
+            .iter_with_policies()
+            .map(|(_, policy)| policy)
+            .filter(|policy| policy.name().as_str() != "ssf_poll");
+        let values = sending.filter_map(|policy| Some(format!(" {}={}", policy.name(), value_of(policy)?)));
+        format!("{label}:{}", values.collect::<String>().replace("backchannel_", ""))
     };
-    let text = |value: &dyn Debug| Some(format!("{value:?}"));
-    let slots = |it: &ChannelPolicy| it.least_slots_per_sender().max(Some(it.default_slots_per_sender()));
+    let debug_text = |value: &dyn Debug| Some(format!("{value:?}"));
+    let slots = |policy: &ChannelPolicy| policy.least_slots_per_sender().max(Some(policy.default_slots_per_sender()));
     let admits = |ip: &&str| settings.networks.policy().admit(format!("{ip}:443").parse().unwrap()).is_ok();
     let admitted: Vec<_> = ["127.0.0.1", "10.20.0.1", "10.21.0.1", "192.168.0.1"].into_iter().filter(admits).collect();
-    let plain = Settings { smtp_urls: vec!["smtp+plain://relay.example:25".into()], ..settings.clone() };
+    let with_plain_relay = Settings { smtp_urls: vec!["smtp+plain://relay.example:25".into()], ..settings.clone() };
     let mut facts = plan.describe(settings);
     facts.retain(|line| ["channels: ", "key ", "e-mail from "].iter().any(|start| line.starts_with(start)));
     facts.extend([
-        each("slots", &|it| text(&slots(it)?.max(engine.slots_per_sender))),
-        each("hours", &|it| text(&(it.max_age().as_secs() / 3600))),
-        each("sends", &|it| it.sends().then(|| "yes".into())),
-        each("in flight", &|it| text(&it.limits().owner_in_flight?)),
-        each("owner rate", &|it| text(&it.limits().owner_per_second?)),
-        each("channel rate", &|it| text(&it.limits().channel_per_second?)),
-        each("hold after", &|it| text(&it.limits().hold_after?)),
-        each("own backoff", &|it| it.backoff().map(|own| format!("{:?}..{:?}", own.first, own.cap))),
+        per_channel("slots", &|policy| debug_text(&slots(policy)?.max(engine.slots_per_sender))),
+        per_channel("hours", &|policy| debug_text(&(policy.max_age().as_secs() / 3600))),
+        per_channel("sends", &|policy| policy.sends().then(|| "yes".into())),
+        per_channel("in flight", &|policy| debug_text(&policy.limits().owner_in_flight?)),
+        per_channel("owner rate", &|policy| debug_text(&policy.limits().owner_per_second?)),
+        per_channel("channel rate", &|policy| debug_text(&policy.limits().channel_per_second?)),
+        per_channel("hold after", &|policy| debug_text(&policy.limits().hold_after?)),
+        per_channel("own backoff", &|policy| {
+            policy.backoff().map(|backoff| format!("{:?}..{:?}", backoff.first, backoff.cap))
+        }),
         format!("backoff {:?}..{:?}", engine.backoff.first, engine.backoff.cap),
         format!("batch {}", engine.batch),
         format!("lease {:?}", engine.lease),
@@ -164,7 +169,7 @@ fn describe_plan(settings: &Settings) -> Vec<String> {
         format!("pool {:?}", config.pool_size),
         format!("wake-ups {}", config.wake_ups),
         format!("admits {}", admitted.join(" ")),
-        format!("plain relay {}", plain.build_relay_check_client().is_ok()),
+        format!("plain relay {}", with_plain_relay.build_relay_check_client().is_ok()),
     ]);
     facts
 }
@@ -198,35 +203,39 @@ fn a_released_setting_changes_the_plan_as_documented() {
         return describe_plan(&settings).iter().for_each(|fact| println!("fact: {fact}"));
     }
     let scratch = temp_dir();
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     secret(&scratch, "secret");
     for (name, key) in [("first.pem", "p256_pkcs8.pem"), ("second.pem", "p256_second_pkcs8.pem")] {
         std::fs::copy(support::repository("tests/data/keys").join(key), scratch.join(name)).unwrap();
     }
-    let usual = describe_plan_in_subprocess(&scratch, BASE_SETTINGS.to_vec(), false);
+    let as_variables = false;
+    let base_facts = describe_plan_in_subprocess(&scratch, BASE_SETTINGS.to_vec(), as_variables);
     let defaults = "backoff 10s..3600s, batch 500, lease 60s, send timeout 10s, margin 10s, queue timeout 5s, poll 1s, \
                     shutdown 15s, keep succeeded 604800s, keep failed 2592000s, pool None, wake-ups true, admits , \
                     plain relay false";
-    assert!(usual.join(", ").ends_with(defaults), "a documented default has changed: {usual:#?}");
+    assert!(base_facts.join(", ").ends_with(defaults), "a documented default has changed: {base_facts:#?}");
     for &(flag, variable, values, expected) in EXPECTED_PLAN_EFFECTS {
-        let others = || BASE_SETTINGS.into_iter().filter(|(other, ..)| *other != flag);
+        let other_settings = || BASE_SETTINGS.into_iter().filter(|(other, ..)| *other != flag);
         // The row of a channel's switch is compared with a plan that lacks the channel.
         let is_switch = BASE_SETTINGS.contains(&(flag, variable, values));
-        let before =
-            if is_switch { describe_plan_in_subprocess(&scratch, others().collect(), false) } else { usual.clone() };
+        let before = if is_switch {
+            describe_plan_in_subprocess(&scratch, other_settings().collect(), as_variables)
+        } else {
+            base_facts.clone()
+        };
         for (value, as_variables) in values.split('|').flat_map(|value| [(value, false), (value, true)]) {
             if as_variables && variable.is_empty() {
                 continue;
             }
-            let settings = others().chain([(flag, variable, value)]).collect();
+            let settings = other_settings().chain([(flag, variable, value)]).collect();
             let mut changed = describe_plan_in_subprocess(&scratch, settings, as_variables);
             changed.retain(|fact| !before.contains(fact) && (!is_switch || fact.starts_with("channels: ")));
             if changed != expected {
-                wrong.push(format!("{} {value} gives {changed:?}", if as_variables { variable } else { flag }));
+                mismatches.push(format!("{} {value} gives {changed:?}", if as_variables { variable } else { flag }));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]

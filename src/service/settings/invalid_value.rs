@@ -28,23 +28,23 @@ pub fn explain(command: &Command, argv: &[OsString], error: &clap::Error) -> Opt
     let ContextValue::String(value) = error.get(ContextKind::InvalidValue)? else { return None };
 
     let flag = argument.split(' ').next()?;
-    let typed = argv
+    let is_on_command_line = argv
         .iter()
         .filter_map(|word| word.to_str())
         .any(|word| word.strip_prefix(flag).is_some_and(|rest| rest.is_empty() || rest.starts_with('=')));
-    let variable = find_flag(command, flag).and_then(|argument| argument.get_env()).filter(|_| !typed);
+    let variable = find_flag(command, flag).and_then(|argument| argument.get_env()).filter(|_| !is_on_command_line);
     let source = match variable {
         Some(variable) => variable.display().to_string(),
         None => argument.clone(),
     };
 
     redaction::register_secrets(value);
-    let what = match value.as_str() {
+    let message = match value.as_str() {
         "" => format!("{source} needs a value"),
         _ if is_secret_argument(argument) => format!("{source} has a value that is not valid"),
         _ => format!("{source} cannot be {value:?}"),
     };
-    let failure = Failure::new(Exit::Usage, what);
+    let failure = Failure::new(Exit::Usage, message);
 
     let failure = match error.source() {
         Some(cause) => match cause.downcast_ref::<ParseIntError>().map(ParseIntError::kind) {

@@ -56,8 +56,8 @@ impl Networks {
         policy.clone().with_private_networks(self.private_networks.clone()).unwrap_or(policy)
     }
 
-    /// Refuses a URL that a flag or https would make usable, and names what helps. The library names all other faults.
-    /// `login` says how this kind of receiver gets one.
+    /// Refuses a URL that a flag or https would make usable, with advice. The library reports all other faults.
+    /// `login` is the advice for a URL with credentials: how to set them for this kind of receiver.
     #[doc(hidden)]
     pub fn check(&self, url: Option<&str>, login: Option<&str>) -> Result<(), Failure> {
         let Some(url) = url else { return Ok(()) };
@@ -77,7 +77,7 @@ impl Networks {
                 AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
             Destination::parse_with(url, &policy).is_ok()
         });
-        let next = match (error, loopback) {
+        let advice = match (error, loopback) {
             (DestinationError::Scheme, _) => format!(
                 "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
                  and {ALLOW_NETWORK_FLAG} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"
@@ -90,7 +90,7 @@ impl Networks {
             }
             _ => return Ok(()),
         };
-        Err(refused.advise(next))
+        Err(refused.advise(advice))
     }
 
     /// A reminder if only these flags admit the URL, because they apply to one process.

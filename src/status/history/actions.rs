@@ -147,6 +147,10 @@ struct ActionRow {
 }
 
 /// Reads up to `limit` actions behind `after`. `owners` are the receivers that `filter.about` names.
+///
+/// `$1` is the topic's pattern of kinds. `$2` and `$12` say whether the topic is sign-ins or announcements. `$3` is the
+/// author, `$4` is `filter.about`, and `$5` is `owners`. `$6` and `$7` are the period, and `$8` and `$9` the cursor.
+/// `$10` limits the rows scanned, and `$11` the rows returned.
 pub(super) async fn read_action_page(
     connection: &mut PgConnection,
     filter: &ActionFilter,
@@ -155,7 +159,7 @@ pub(super) async fn read_action_page(
     limit: u32,
 ) -> Result<ActionPage<(Uuid, OperatorAct)>, sqlx::Error> {
     let is_of_sign_ins = filter.topic == Some(ActionTopic::SignIns);
-    let of_index = match is_of_sign_ins {
+    let index_condition = match is_of_sign_ins {
         true => format!("({IS_OPERATOR_ACTION_SQL})"),
         // The condition of events_without_sign_ins.
         false => format!(
@@ -164,7 +168,7 @@ pub(super) async fn read_action_page(
         ),
     };
 
-    // The first batch that matches stands for its entry, so no other page has that entry again.
+    // An action may be logged in several batches. Only its first matching batch counts, so no other page repeats it.
     let statement = format!(
         "select e.id, e.recorded_at, e.kind, e.payload, e.nth, e.matches
            from (select e.id, e.recorded_at, e.kind, e.payload,
@@ -180,7 +184,7 @@ pub(super) async fn read_action_page(
                                     limit 1) is null
                              else false end as matches
                    from postrider.events e
-                  where {of_index}
+                  where {index_condition}
                     and e.recorded_at >= coalesce($6, '-infinity'::timestamptz) and e.recorded_at < coalesce($7, 'infinity'::timestamptz)
                     and (e.recorded_at, e.id) < (coalesce($8, 'infinity'::timestamptz), $9)
                   order by e.recorded_at desc, e.id desc
@@ -207,11 +211,11 @@ pub(super) async fn read_action_page(
     let mut rows: Vec<ActionRow> = rows.fetch_all(&mut *connection).await?;
 
     let cursor = |row: &ActionRow| ActionCursor { at: row.action.recorded_at, id: row.id };
-    let cut = rows.last().filter(|row| row.nth == MAX_SCANNED_ROWS).map(cursor);
+    let scan_limit_cursor = rows.last().filter(|row| row.nth == MAX_SCANNED_ROWS).map(cursor);
     rows.retain(|row| row.matches);
     let has_more = rows.len() > limit as usize;
     rows.truncate(limit as usize);
-    let next = if has_more { rows.last().map(cursor) } else { cut };
+    let next = if has_more { rows.last().map(cursor) } else { scan_limit_cursor };
 
     merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.action), filter.with_deliveries).await?;
     let actions = rows.into_iter().map(|row| (row.id, row.action)).collect();

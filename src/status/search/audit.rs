@@ -32,15 +32,16 @@ impl Criteria {
         // The subjects and keys of webhooks are customers and endpoints. In other channels, they can be accounts.
         let is_of_webhooks = self.texts.contains_key(&Criterion::Customer)
             || channel.as_ref().is_some_and(|channel| channel.as_str() == WEBHOOK);
-        let key = |text: &str| redact_unless(is_of_webhooks || is_plain_address(text), text);
-        let receiver = |text: &str| if text.parse::<Uuid>().is_ok() { text.to_owned() } else { key(text) };
+        let redact_key = |text: &str| redact_unless(is_of_webhooks || is_plain_address(text), text);
+        let redact_receiver =
+            |text: &str| if text.parse::<Uuid>().is_ok() { text.to_owned() } else { redact_key(text) };
 
         let columns = [
             ("channel", json!(channel.as_ref().map(ToString::to_string))),
             ("status", json!(status.map(|status| status.as_str()))),
-            ("owner", json!(owner.as_deref().map(receiver))),
-            ("subject", json!(subject.as_deref().map(key))),
-            ("ordering_key", json!(ordering_key.as_deref().map(key))),
+            ("owner", json!(owner.as_deref().map(redact_receiver))),
+            ("subject", json!(subject.as_deref().map(redact_key))),
+            ("ordering_key", json!(ordering_key.as_deref().map(redact_key))),
             ("error", json!(error.map(|error| error.to_string()))),
             ("older_than_seconds", json!(older_than.map(|age| age.as_secs()))),
             ("since", json!(self.period.since)),
@@ -53,9 +54,12 @@ impl Criteria {
                     let to = input::extract_address(text);
                     redact_unless(is_plain_address(&to), &to)
                 }
-                Criterion::Receiver => receiver(text),
-                Criterion::Text | Criterion::Reference | Criterion::MessageId => key(text),
-                _ => redact_unless(true, text),
+                Criterion::Receiver => redact_receiver(text),
+                Criterion::Text | Criterion::Reference | Criterion::MessageId => redact_key(text),
+                _ => {
+                    let may_be_shown = true;
+                    redact_unless(may_be_shown, text)
+                }
             };
             (criterion.name(), json!(kept))
         });

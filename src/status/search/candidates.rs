@@ -94,7 +94,7 @@ async fn filters_for_spelling(
     text: &str,
 ) -> Result<Vec<CandidateFilter>, sqlx::Error> {
     let short_id = text.parse::<ShortId>().ok();
-    // An ending alone needs a scan, and is more often a number of the host. So it is tried last.
+    // The bare ending of an id is tried last: it needs a scan, and such a text is more often one of the host's numbers.
     let is_ending = matches!(&short_id, Some(ShortId::Ending(ending)) if !ending.contains('…'));
     if let Some(id) = short_id.as_ref().filter(|_| !is_ending) {
         let found = delivery_id_filters(connection, id).await?;
@@ -168,12 +168,12 @@ async fn receiver_filters(
 ) -> Result<Vec<CandidateFilter>, sqlx::Error> {
     let mut customers = names.customers.clone();
     customers.retain(|customer| customer.to_lowercase() == text.to_lowercase());
-    let gone = removed::find_by_name(connection, text).await?;
-    let mut former: Vec<&String> =
-        gone.iter().filter(|receiver| receiver.is_endpoint).map(|receiver| &receiver.beginning).collect();
-    former.sort_unstable();
-    former.dedup();
-    for customer in former {
+    let removed_receivers = removed::find_by_name(connection, text).await?;
+    let mut former_customers: Vec<&String> =
+        removed_receivers.iter().filter(|receiver| receiver.is_endpoint).map(|receiver| &receiver.beginning).collect();
+    former_customers.sort_unstable();
+    former_customers.dedup();
+    for customer in former_customers {
         // Only a delivery can tell the customer `acme (EU)` from an endpoint of `acme`.
         if !customers.contains(customer) && has_matches(connection, &[(Criterion::Customer, customer.clone())]).await? {
             customers.push(customer.clone());
@@ -184,13 +184,14 @@ async fn receiver_filters(
     let name = strip_url_query(text);
     let is_receiver = match filter_by_id_name_or_url(names.receivers.clone(), name).as_slice() {
         [] => {
-            let gone = gone
+            let removed_matches = removed_receivers
                 .into_iter()
                 .filter(|receiver| receiver.is_whole && (customers.is_empty() || !receiver.is_endpoint));
-            let owners = literal_owner_ids(name).into_iter().chain(gone.map(|receiver| receiver.id)).collect();
+            let owners =
+                literal_owner_ids(name).into_iter().chain(removed_matches.map(|receiver| receiver.id)).collect();
             // The owner of a mail is an account. `To` finds that mail, and also the mail to the account's addresses.
-            let theirs = SearchTerm::from_owners(owners).and_where(&format!("not {IS_MAIL_SQL}"));
-            DeliverySearch::default().with_term(theirs).has_match_in_first_step(connection).await?
+            let owned_without_mail = SearchTerm::from_owners(owners).and_where(&format!("not {IS_MAIL_SQL}"));
+            DeliverySearch::default().with_term(owned_without_mail).has_match_in_first_step(connection).await?
         }
         // An endpoint without a description has the name of its customer.
         found => customers.is_empty() || found.iter().any(|receiver| receiver.channel.as_str() != WEBHOOK),

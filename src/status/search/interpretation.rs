@@ -49,19 +49,19 @@ pub fn interpret<'a>(
         let mut interpreter =
             Interpreter { connection, names, cache: HashMap::new(), found: Vec::new(), not_found: Vec::new() };
 
-        let whole = single_filter_interpretations(interpreter.cached_filters(text).await?);
-        if whole.len() == 1 && splits.is_empty() {
-            return Ok(whole);
+        let of_whole_text = single_filter_interpretations(interpreter.cached_filters(text).await?);
+        if of_whole_text.len() == 1 && splits.is_empty() {
+            return Ok(of_whole_text);
         }
 
-        interpreter.try_all(whole.clone()).await?;
+        interpreter.try_all(of_whole_text.clone()).await?;
         interpreter.try_known_pairs(&splits).await?;
         if interpreter.found.is_empty() {
             interpreter.try_guesses(text, &splits).await?;
         }
 
         let Interpreter { mut found, mut not_found, .. } = interpreter;
-        // A delivery's id says everything, and the page leads straight to it.
+        // A delivery's id makes other meanings needless, because the page goes straight to that delivery.
         if found.first().is_some_and(|first| first.delivery_id().is_some()) {
             found.retain(|interpretation| interpretation.delivery_id().is_some());
             found.dedup_by(|later, other| later.delivery_id() == other.delivery_id());
@@ -72,13 +72,13 @@ pub fn interpret<'a>(
         // right.
         if found.is_empty() {
             found.push(not_found.remove(0));
-            found.extend(
-                single_filter_interpretations(guess_filters(text)).into_iter().take(usize::from(found[0].0.len() > 1)),
-            );
+            let has_several_filters = found[0].0.len() > 1;
+            let guesses = single_filter_interpretations(guess_filters(text));
+            found.extend(guesses.into_iter().take(usize::from(has_several_filters)));
         }
 
         let others: Vec<Interpretation> =
-            whole.into_iter().filter(|interpretation| !found.contains(interpretation)).collect();
+            of_whole_text.into_iter().filter(|interpretation| !found.contains(interpretation)).collect();
         Ok([found, others].concat())
     })
 }
@@ -147,17 +147,19 @@ impl<'a> Interpreter<'a> {
         let mut unknown = single_filter_interpretations(guess_filters(text));
 
         for &[first, second] in splits {
-            let firsts = self.cached_filters(first).await?;
-            let seconds = self.cached_filters(second).await?;
-            half_known.push((first.len(), pair_candidates(&firsts, &guess_filters(second))));
-            half_known.push((second.len(), pair_candidates(&guess_filters(first), &seconds)));
+            let first_filters = self.cached_filters(first).await?;
+            let second_filters = self.cached_filters(second).await?;
+            half_known.push((first.len(), pair_candidates(&first_filters, &guess_filters(second))));
+            half_known.push((second.len(), pair_candidates(&guess_filters(first), &second_filters)));
 
             // An address and its account's handle are both the filter `to`.
-            let shared = |candidate: &CandidateFilter, others: &[CandidateFilter]| {
+            let shares_criterion = |candidate: &CandidateFilter, others: &[CandidateFilter]| {
                 others.iter().any(|other| other.0 == candidate.0)
             };
-            of_one_filter.extend(firsts.iter().filter(|candidate| shared(candidate, &seconds)).cloned());
-            of_one_filter.extend(seconds.iter().filter(|candidate| shared(candidate, &firsts)).cloned());
+            of_one_filter
+                .extend(first_filters.iter().filter(|candidate| shares_criterion(candidate, &second_filters)).cloned());
+            of_one_filter
+                .extend(second_filters.iter().filter(|candidate| shares_criterion(candidate, &first_filters)).cloned());
             // The filter `text` takes two values itself.
             unknown
                 .push(Interpretation(vec![(Criterion::Text, format!("{} {}", normalize(first), normalize(second)))]));
@@ -166,11 +168,8 @@ impl<'a> Interpreter<'a> {
         half_known.sort_by_key(|(known_length, _)| std::cmp::Reverse(*known_length));
         of_one_filter.retain(|(criterion, _)| *criterion != Criterion::Text);
 
-        for interpretations in half_known
-            .into_iter()
-            .map(|(_, interpretations)| interpretations)
-            .chain([unknown, single_filter_interpretations(of_one_filter)])
-        {
+        let half_known = half_known.into_iter().map(|(_, interpretations)| interpretations);
+        for interpretations in half_known.chain([unknown, single_filter_interpretations(of_one_filter)]) {
             if self.found.is_empty() {
                 self.try_all(interpretations).await?;
             }

@@ -152,9 +152,9 @@ impl Criteria {
         gone: Vec<String>,
     ) -> Result<DeliverySearch, sqlx::Error> {
         let mut search = DeliverySearch::new(self.filter.clone(), self.period);
-        // A search that stops early says how far it got. In the index of another receiver or of a recipient, that would
-        // tell a customer how many deliveries those get.
-        let endpoints = match self.texts.get(&Criterion::Customer) {
+        // A customer's search reads only the indexes of its own endpoints. A search that stops early reports how far it
+        // got, which would reveal how many deliveries another receiver or a recipient gets.
+        let customer_endpoints = match self.texts.get(&Criterion::Customer) {
             Some(customer) => Some([customer_endpoint_ids(connection, customer).await?, gone.clone()].concat()),
             None => None,
         };
@@ -172,15 +172,17 @@ impl Criteria {
                         [values, gone.clone()].concat(),
                     ))
                     .with_term(
-                        SearchTerm::from_owners(endpoints.clone().unwrap_or_default())
+                        SearchTerm::from_owners(customer_endpoints.clone().unwrap_or_default())
                             .and_where("d.channel = 'webhook'"),
                     ),
-                Criterion::Receiver => search.with_term(receiver_term(connection, value, endpoints.as_deref()).await?),
+                Criterion::Receiver => {
+                    search.with_term(receiver_term(connection, value, customer_endpoints.as_deref()).await?)
+                }
                 Criterion::Reference => search.with_term(SearchTerm::from_index_keys(&indexes::REFERENCE, values)),
                 Criterion::Announcement => {
                     search.with_term(SearchTerm::without_index(MATCHES_ANNOUNCEMENT_SQL, values))
                 }
-                Criterion::To | Criterion::MessageId if endpoints.is_some() => {
+                Criterion::To | Criterion::MessageId if customer_endpoints.is_some() => {
                     search.with_term(SearchTerm::from_owners(Vec::new()))
                 }
                 Criterion::To => search.with_term(recipient_term(connection, value).await?),

@@ -58,13 +58,18 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
     let stored = if count > 0 && context.can_write() { Some(plan.store(&mut connection).await?) } else { None };
     let channels = context.channels(&mut connection).await?;
 
-    let same = [fields.clone(), context.query.only(&["act", "id", "include"])].concat();
-    let remark = |remark: &Remark, may_include: bool| {
+    let request_fields = [fields.clone(), context.query.only(&["act", "id", "include"])].concat();
+    let remark_view = |remark: &Remark, may_include: bool| {
         let Remark { rule, count } = remark;
-        let include = may_include && rule.name.parse::<RetryRisk>().is_ok();
-        let include = include.then(|| build_query(&same, &[("include", rule.name)]));
-        json!({ "title": rule.title, "count": count, "why": rule.why, "include": include })
+        let can_include = may_include && rule.name.parse::<RetryRisk>().is_ok();
+        let include_query = can_include.then(|| build_query(&request_fields, &[("include", rule.name)]));
+        json!({ "title": rule.title, "count": count, "why": rule.why, "include": include_query })
     };
+    let may_include = false;
+    let warnings: Value = plan.warnings.iter().map(|warning| remark_view(warning, may_include)).collect();
+    let may_include = true;
+    let left_out: Value = plan.left_out.iter().map(|omission| remark_view(omission, may_include)).collect();
+
     Ok(json!({
         "plan": stored,
         "word": action.word(),
@@ -73,8 +78,8 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
         "one": count == 1,
         "none": count == 0,
         "parts": plan.parts.iter().map(ToString::to_string).collect::<Value>(),
-        "warnings": plan.warnings.iter().map(|warning| remark(warning, false)).collect::<Value>(),
-        "left_out": plan.left_out.iter().map(|omission| remark(omission, true)).collect::<Value>(),
+        "warnings": warnings,
+        "left_out": left_out,
         "effect": action.effect(),
         "more": plan.more,
         "all": scope == SelectionScope::All,

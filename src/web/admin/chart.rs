@@ -53,8 +53,8 @@ impl TimeRange {
 /// The chart of the sum of `activity`. The links to other ranges keep `fields`.
 pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime<Utc>, fields: &[FormField]) -> Value {
     let step = range.step.0;
-    let first = (now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step);
-    let last = now.timestamp().div_euclid(step);
+    let first_period = (now.timestamp() - range.length + BUCKET_SECONDS).div_euclid(step);
+    let last_period = now.timestamp().div_euclid(step);
 
     let mut periods: BTreeMap<i64, [i64; 3]> = BTreeMap::new();
     for bucket in activity {
@@ -62,38 +62,40 @@ pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime
         (*succeeded, *retried, *failed) =
             (*succeeded + bucket.succeeded, *retried + bucket.retried, *failed + bucket.failed);
     }
-    periods.retain(|period, _| (first..=last).contains(period));
+    periods.retain(|period, _| (first_period..=last_period).contains(period));
 
-    let top = y_axis_max(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
-    let width = 100.0 / (last - first + 1) as f64;
-    let left = |period: i64| (period - first) as f64 * width;
+    let axis_max = y_axis_max(periods.values().map(|counts| counts.iter().sum()).max().unwrap_or(0));
+    let width = 100.0 / (last_period - first_period + 1) as f64;
+    let left_edge = |period: i64| (period - first_period) as f64 * width;
     let label = |period: i64, format: &str| {
         DateTime::from_timestamp(period * step, 0).unwrap_or_default().format(format).to_string()
     };
 
     let bars = periods.iter().map(|(period, counts)| {
+        let [succeeded, retried, failed] = *counts;
         json!({
-            "x": round_to_hundredths(left(*period) + width * 0.12),
+            "x": round_to_hundredths(left_edge(*period) + width * 0.12),
             "width": round_to_hundredths(width * 0.76),
-            "parts": stack_bar_segments(*counts, top),
+            "parts": stack_bar_segments(*counts, axis_max),
             "from": label(*period, "%b %-d %H:%M"),
-            "succeeded": format_count(counts[0]),
-            "retried": format_count(counts[1]),
-            "failed": format_count(counts[2]),
+            "succeeded": format_count(succeeded),
+            "retried": format_count(retried),
+            "failed": format_count(failed),
         })
     });
 
-    let (tick, format) = range.tick;
-    let ticks = (first..=last).filter(|period| period * step % tick == 0).map(|period| {
-        let minor = period * step / tick % 2 == 1;
-        json!({ "x": round_to_hundredths(left(period)), "below": PLOT_HEIGHT_PX + 4.0, "label": label(period, format), "minor": minor })
+    let (tick_seconds, format) = range.tick;
+    let ticks = (first_period..=last_period).filter(|period| period * step % tick_seconds == 0).map(|period| {
+        let minor = period * step / tick_seconds % 2 == 1;
+        let x = round_to_hundredths(left_edge(period));
+        json!({ "x": x, "below": PLOT_HEIGHT_PX + 4.0, "label": label(period, format), "minor": minor })
     });
-    let levels = [(0, PLOT_HEIGHT_PX), (top / 2, PLOT_HEIGHT_PX / 2.0), (top, 0.0)];
+    let levels = [(0, PLOT_HEIGHT_PX), (axis_max / 2, PLOT_HEIGHT_PX / 2.0), (axis_max, 0.0)];
 
     let ranges = TIME_RANGES.map(|TimeRange { name, .. }| {
         json!({ "name": name, "chosen": name == range.name, "query": build_query(fields, &[("range", name)]) })
     });
-    let total = |part: usize| format_count(periods.values().map(|counts| counts[part]).sum());
+    let total = |outcome_index: usize| format_count(periods.values().map(|counts| counts[outcome_index]).sum());
     json!({
         "height": PLOT_HEIGHT_PX,
         "bars": bars.collect::<Value>(),

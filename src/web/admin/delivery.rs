@@ -79,7 +79,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let row = &details.row;
 
     let listed = [DiagnosedDelivery { details: details.clone(), diagnosis: Some(diagnosis.clone()) }];
-    let shown = build_delivery_rows(context, &mut connection, &listed, now).await;
+    let row_views = build_delivery_rows(context, &mut connection, &listed, now).await;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
     let old_url = old_url_note_for_row(&mut connection, row).await.inspect_err(log_url_read_error).unwrap_or_default();
 
@@ -89,9 +89,10 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let can_retry =
         !details.is_erased && status.is_some_and(|status| queue::BulkAction::Retry.allows(status, is_ordered));
     let is_announcement = row.channel == names::ANNOUNCEMENT && payload.value["announcement"].is_string();
+    let announcement_id = row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement);
 
     Ok(json!({
-        "row": shown[0],
+        "row": row_views[0],
         "payload": pretty_print(&payload.text, |text| context.mask(text)),
         "withheld": payload.withheld.map(withheld_message),
         "why": lines.iter().map(|line| explanation_line_view(context, line)).collect::<Value>(),
@@ -109,7 +110,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
         "ordered": is_ordered,
         "sealed": payload.withheld == Some(Withheld::Sealed),
         "held": is_receiver_held,
-        "announcement": row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement),
+        "announcement": announcement_id,
         "done": context.query.get("done").and_then(|code| flash_message(code, is_held)),
     }))
 }
@@ -150,9 +151,9 @@ fn explanation_line_view(context: &RequestContext, line: &ExplanationLine) -> Va
 
 fn detail_rows(context: &RequestContext, details: &DeliveryDetails, payload: &Value, now: DateTime<Utc>) -> Value {
     let DeliveryDetails { row, receipt, .. } = details;
-    let text = |name: &str, value: &str| detail_row(name, &context.mask(value), None);
-    // A link contains the text itself, so a masked value gets none.
-    let linked = |name: &str, field: &str, value: &str| {
+    let text_row = |name: &str, value: &str| detail_row(name, &context.mask(value), None);
+    // A masked value gets no link, because the link's query would reveal it.
+    let linked_row = |name: &str, field: &str, value: &str| {
         let path =
             (context.mask(value) == value).then(|| format!("/deliveries?{}", build_query(&[], &[(field, value)])));
         detail_row(name, &context.mask(value), path)
@@ -166,8 +167,8 @@ fn detail_rows(context: &RequestContext, details: &DeliveryDetails, payload: &Va
     let is_bulk = row.channel == names::ANNOUNCEMENT && message["kind"] == "mail";
     // The destination of a mail is only the id of an account.
     let destination = match is_mail {
-        true => message["address"].as_str().filter(|to| to.contains('@')).map(|to| text("To", to)),
-        false => Some(text("Destination", &row.destination)),
+        true => message["address"].as_str().filter(|to| to.contains('@')).map(|to| text_row("To", to)),
+        false => Some(text_row("Destination", &row.destination)),
     };
     // "Subject" would be taken for a mail's subject line.
     let subject_name = if message["kind"] == "mail" { "Account" } else { "Subject" };
@@ -180,20 +181,20 @@ fn detail_rows(context: &RequestContext, details: &DeliveryDetails, payload: &Va
         .map(|json| pretty_print(json, |text| context.mask(text)));
 
     let facts = [
-        reference.map(|reference| linked("Reference", "reference", reference)),
-        Some(linked("Channel", "channel", &row.channel)),
-        is_bulk.then(|| text("Priority", "bulk or large mail, which never delays other mail")),
+        reference.map(|reference| linked_row("Reference", "reference", reference)),
+        Some(linked_row("Channel", "channel", &row.channel)),
+        is_bulk.then(|| text_row("Priority", "bulk or large mail, which never delays other mail")),
         destination,
-        receipt.relay.as_deref().map(|relay| text("Relay", relay)),
-        receipt.provider_message_id.as_deref().map(|id| text("Provider id", id)),
+        receipt.relay.as_deref().map(|relay| text_row("Relay", relay)),
+        receipt.provider_message_id.as_deref().map(|id| text_row("Provider id", id)),
         (is_mail && message["body"].is_string())
-            .then(|| text("Content", "large or with attachments, and stored apart")),
-        Some(linked("Owner", "owner", &row.owner)),
-        row.subject.as_deref().map(|subject| linked(subject_name, "subject", subject)),
-        row.ordering_key.as_deref().map(|key| linked("Ordering key", "key", key)),
-        row.ordinal.map(|ordinal| text("Number in the key", &ordinal.to_string())),
-        row.dedup_key.as_deref().map(|key| text("Dedup key", key)),
-        row.last_error.as_deref().map(|error| linked("Last error", "error", error)),
+            .then(|| text_row("Content", "large or with attachments, and stored apart")),
+        Some(linked_row("Owner", "owner", &row.owner)),
+        row.subject.as_deref().map(|subject| linked_row(subject_name, "subject", subject)),
+        row.ordering_key.as_deref().map(|key| linked_row("Ordering key", "key", key)),
+        row.ordinal.map(|ordinal| text_row("Number in the key", &ordinal.to_string())),
+        row.dedup_key.as_deref().map(|key| text_row("Dedup key", key)),
+        row.last_error.as_deref().map(|error| linked_row("Last error", "error", error)),
         Some(time_detail_row("Recorded", row.created_at, now)),
         Some(time_detail_row("Status since", row.status_since, now)),
         original.map(|id| detail_row("Copy of", &id.to_string(), Some(format!("/deliveries/{id}")))),

@@ -31,37 +31,50 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let now = queue::database_now(&mut connection).await?;
     let fields = context.query.with_absolute_times(now);
     let period = fields.parse_period()?;
-    EmptyRangeError::check_start(period.since, None, now)?;
+    let older_than = None;
+    EmptyRangeError::check_start(period.since, older_than, now)?;
 
-    let text = |name| context.query.get(name).map(str::to_owned);
+    let query_value = |name| context.query.get(name).map(str::to_owned);
     let topic = context.query.parse_value("topic")?;
-    let filter = ActionFilter { topic, author: text("author"), about: text("about"), period, with_deliveries: false };
+    let filter = ActionFilter {
+        topic,
+        author: query_value("author"),
+        about: query_value("about"),
+        period,
+        with_deliveries: false,
+    };
     let after = context.query.parse_value("after")?;
     let page = history::read_page(&mut connection, &filter, after, PAGE_SIZE).await?;
 
     let filters = fields.only(&FILTER_NAMES);
-    let addresses = context.masking_params();
+    let masking_params = context.masking_params();
     let tab = |topic: Option<ActionTopic>| {
         let chosen = topic.map(|topic| ("topic", topic.as_str()));
-        let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), addresses].concat());
+        let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), masking_params].concat());
         json!({ "name": tab_name(topic), "chosen": filter.topic == topic, "query": query })
     };
-    let in_input = |time: Option<DateTime<Utc>>| time.map(|time| time.format(DATETIME_INPUT_FORMAT).to_string());
+    let format_for_input =
+        |time: Option<DateTime<Utc>>| time.map(|time| time.format(DATETIME_INPUT_FORMAT).to_string());
+    let tabs: Value = std::iter::once(None).chain(ActionTopic::ALL.iter().copied().map(Some)).map(tab).collect();
+    let older_query = page
+        .next
+        .map(|next| build_query(&filters, &[&[("after", next.to_string().as_str())], masking_params].concat()));
+    let filters_and_cursor = fields.only(&[&FILTER_NAMES[..], &["after"]].concat());
 
     Ok(json!({
         "acts": page.actions.iter().map(|action| entry_view(context, action, now)).collect::<Value>(),
-        "topics": std::iter::once(None).chain(ActionTopic::ALL.iter().copied().map(Some)).map(tab).collect::<Value>(),
-        "topic": text("topic"),
+        "topics": tabs,
+        "topic": query_value("topic"),
         "author": filter.author,
         "about": filter.about,
-        "since": in_input(filter.period.since),
-        "until": in_input(filter.period.until),
+        "since": format_for_input(filter.period.since),
+        "until": format_for_input(filter.period.until),
         "narrow": !filters.is_empty(),
         "first": after.is_none(),
-        "newest": build_query(&filters, addresses),
-        "older": page.next.map(|next| build_query(&filters, &[&[("after", next.to_string().as_str())], addresses].concat())),
+        "newest": build_query(&filters, masking_params),
+        "older": older_query,
         "back_to": page.next.filter(|_| page.is_truncated).map(|next| time_view(next.at, now)),
-        "toggled": build_query(&fields.only(&[&FILTER_NAMES[..], &["after"]].concat()), context.toggled_masking_params()),
+        "toggled": build_query(&filters_and_cursor, context.toggled_masking_params()),
     }))
 }
 

@@ -28,26 +28,28 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
             .collect::<Value>()
     };
 
-    let up_to = |severity| status.incidents.partition_point(|incident| incident.severity <= severity);
-    let (wrong, ordinary) = status.incidents.split_at(up_to(Severity::Warning));
-    let (critical, wrong) = wrong.split_at(up_to(Severity::Critical));
-    let (first, further) = wrong.split_at(wrong.len().min(MAX_VISIBLE_INCIDENTS));
+    let count_up_to = |severity| status.incidents.partition_point(|incident| incident.severity <= severity);
+    let (wrong, ordinary) = status.incidents.split_at(count_up_to(Severity::Warning));
+    let (critical, warnings) = wrong.split_at(count_up_to(Severity::Critical));
+    let (first, further) = warnings.split_at(warnings.len().min(MAX_VISIBLE_INCIDENTS));
     let (ordinary, further_ordinary) = ordinary.split_at(ordinary.len().min(MAX_VISIBLE_INCIDENTS));
 
     let replicas = if has_replicas { &status.replicas[..] } else { &[] };
     let mut ailing = Vec::new();
     let mut recovered = Vec::new();
-    for (short, replica) in replicas.iter().take(MAX_LISTED_REPLICAS) {
+    for (summary, replica) in replicas.iter().take(MAX_LISTED_REPLICAS) {
         let rows = if status.has_recovered(replica) { &mut recovered } else { &mut ailing };
         rows.push(json!({
-            "sentence": short,
+            "sentence": summary,
             "replica": replica,
             "step": to_sentence(replica.next_step),
         }));
     }
 
+    let is_wrong = !(critical.is_empty() && warnings.is_empty() && replicas.is_empty() && status.access.is_empty());
+    let longest_collapsed_list = further.len().max(further_ordinary.len()).max(status.old.len());
     json!({
-        "is_wrong": !(critical.is_empty() && wrong.is_empty() && replicas.is_empty() && status.access.is_empty()),
+        "is_wrong": is_wrong,
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,
         "critical": to_view(critical),
         "access": status.access.iter().map(|warning| access_view(context, warning)).collect::<Value>(),
@@ -62,7 +64,7 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
         "further_ordinary_count": further_ordinary.len(),
         "old": to_view(&status.old),
         "old_count": total_deliveries(&status.old).to_string(),
-        "cut": further.len().max(further_ordinary.len()).max(status.old.len()) > MAX_COLLAPSED_INCIDENTS,
+        "cut": longest_collapsed_list > MAX_COLLAPSED_INCIDENTS,
     })
 }
 
@@ -111,7 +113,7 @@ fn reason_view(
     owner: Option<&str>,
     can_act: bool,
 ) -> Value {
-    let IncidentReason { problem, diagnosis, count_message: tally, cause_filter } = reason;
+    let IncidentReason { problem, diagnosis, count_message, cause_filter } = reason;
     let has_failed = problem.state == ProblemState::Failed;
 
     let field = |name: &str, value: &str| FormField { name: name.to_owned(), value: value.to_owned() };
@@ -124,9 +126,10 @@ fn reason_view(
     fields.extend(reason.cancel_until(status.now).map(|end| field("until", &end)));
 
     let recent = format_timestamp(status.recent);
-    let list = match has_failed {
+    let list_query = match has_failed {
         true => {
-            build_query(&fields, &[("status", "failed"), (if reason.is_old() { "until" } else { "since" }, &recent)])
+            let time_filter = if reason.is_old() { "until" } else { "since" };
+            build_query(&fields, &[("status", "failed"), (time_filter, &recent)])
         }
         false => build_query(&fields, &[("status", "pending")]),
     };
@@ -135,9 +138,9 @@ fn reason_view(
     json!({
         "severity": if problem.is_stale() { Severity::Notice } else { diagnosis.severity },
         "sentence": context.mask(&diagnosis.sentence),
-        "tally": tally,
+        "tally": count_message,
         "count": format!("{} {}", problem.count(), if has_failed { "failed" } else { "waiting" }),
-        "list": list,
+        "list": list_query,
         "event": event,
         "when": time_view(when, status.now),
         "next_attempt": problem.next_attempt.map(|next| due_time_view(next, status.now)),

@@ -89,22 +89,23 @@ async fn build_page(
     let now = queue::database_now(connection).await?;
     let channels = context.channels(connection).await?;
 
-    // An ending that several ids share has no filter of its own.
+    // An interpretation that names one delivery is not applied as a filter: several ids may share the typed ending.
     let chosen = interpretations.first().filter(|interpretation| delivery_path(interpretation).is_none());
-    let given = context.query.without(&["q", "id"]).with_absolute_times(now);
+    let given_fields = context.query.without(&["q", "id"]).with_absolute_times(now);
     let mut fields = match (chosen, search_text(context)) {
-        (Some(interpretation), _) => apply_interpretation(&given, interpretation),
-        (None, Some(text)) => given.with("text", text),
-        (None, None) => given.clone(),
+        (Some(interpretation), _) => apply_interpretation(&given_fields, interpretation),
+        (None, Some(text)) => given_fields.with("text", text),
+        (None, None) => given_fields.clone(),
     };
 
-    let mut text = search_text(context).unwrap_or_default().to_owned();
-    let ((rows, results), wrong) = match load_results(context, connection, &fields, &channels, now).await {
+    let mut search_box_text = search_text(context).unwrap_or_default().to_owned();
+    let ((rows, results), filter_advice) = match load_results(context, connection, &fields, &channels, now).await {
         Ok(results) => (results, None),
         Err(error) => {
-            // The filter goes back into the box, where the operator can correct it.
+            // The filter goes back into the search box, where the operator can correct it.
             let (name, advice) = invalid_filter_advice(&error).ok_or(error)?;
-            text = format!("{text} {}", format_named_filter(name, context.query.get(name).unwrap_or_default()));
+            search_box_text =
+                format!("{search_box_text} {}", format_named_filter(name, context.query.get(name).unwrap_or_default()));
             fields = fields.without(&[name]);
             ((Value::Null, Value::Null), Some(advice))
         }
@@ -112,28 +113,29 @@ async fn build_page(
 
     let alternative = alternative.filter(|alternative| alternative.is_stored || results["any"] != true);
     let others = interpretations.iter().skip(usize::from(chosen.is_some()));
-    let others = others.map(|interpretation| interpretation_link(context, &given, interpretation));
+    let others = others.map(|interpretation| interpretation_link(context, &given_fields, interpretation));
     let others = others.chain(alternative.map(|alternative| alternative.link));
 
-    // The next search keeps these, and replaces the filters that came from the text.
-    let mut kept = given.filter_fields();
-    kept.retain(|field| fields.get(&field.name) == Some(field.value.as_str()));
+    // The next search keeps these fields, and replaces the filters that came from the search box.
+    let mut kept_fields = given_fields.filter_fields();
+    kept_fields.retain(|field| fields.get(&field.name) == Some(field.value.as_str()));
     let receiver = context.filtered_receiver_name(connection, &channels).await;
     let announcement = announcements::subject_for_filter(context, connection).await.ok().flatten();
 
-    let channel = |name: &String| json!({ "name": name, "path": list_path(context, &fields.with("channel", name)) });
+    let channel_link =
+        |name: &String| json!({ "name": name, "path": list_path(context, &fields.with("channel", name)) });
     let is_text = |interpretation: &Interpretation| {
         interpretation.filters().iter().any(|(criterion, _)| *criterion == Criterion::Text)
     };
     Ok(json!({
-        "text": text.trim(),
-        "kept": kept,
-        "wrong": wrong,
+        "text": search_box_text.trim(),
+        "kept": kept_fields,
+        "wrong": filter_advice,
         "labels": filter_labels(context, &fields, receiver.as_deref(), announcement.as_deref()),
         "unknown": chosen.is_some_and(is_text),
         "others": others.collect::<Value>(),
         "lately": time_range_links(context, &fields, now),
-        "channels": channels.iter().map(channel).collect::<Value>(),
+        "channels": channels.iter().map(channel_link).collect::<Value>(),
         "receiver": receiver,
         "narrow": !fields.filter_fields().is_empty(),
         "rows": rows,
@@ -267,7 +269,7 @@ fn filter_labels(
     FILTER_NAMES.into_iter().filter(|name| *name != "status").filter_map(label).collect()
 }
 
-/// Returns the rows, and their counts and links. `fields` has the interpretation of the box in place of its text, so
+/// Returns the rows, and their counts and links. In `fields`, filters have replaced the text of the search box, so
 /// that later pages, updates and actions mean the same deliveries.
 async fn load_results(
     context: &RequestContext,
@@ -278,7 +280,7 @@ async fn load_results(
 ) -> Result<(Value, Value), PageError> {
     let criteria = fields.parse_criteria()?;
     EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
-    if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|known| known != channel.as_str())) {
+    if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|name| name != channel.as_str())) {
         return Err(PageError::MalformedField("channel"));
     }
 
@@ -302,15 +304,17 @@ async fn load_results(
     };
 
     let filters = fields.filter_fields();
-    let addresses = context.masking_params();
+    let masking_params = context.masking_params();
     let older = page.next.map(|next| {
         let further = page.back_to.map(|_| ("further", "yes"));
-        build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), addresses].concat())
+        build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), masking_params].concat())
     });
 
     let not_searched = criteria.partial_search_warning(connection).await?;
 
-    let around = json!({
+    let source_query =
+        build_query(&[filters.clone(), fields.only(&["after", "before", "further"])].concat(), masking_params);
+    let counts_and_links = json!({
         "not_searched": not_searched.map(to_sentence),
         "tabs": counts.iter().map(tab).collect::<Value>(),
         "is_partial": counts.iter().any(|(_, count)| count.more),
@@ -319,8 +323,8 @@ async fn load_results(
         "one": count.least == 1,
         "any": !listed.is_empty(),
         "left": ids_that_left(&listed, status, &page),
-        "source": build_query(&[filters.clone(), fields.only(&["after", "before", "further"])].concat(), addresses),
-        "newest": build_query(&filters, addresses),
+        "source": source_query,
+        "newest": build_query(&filters, masking_params),
         "fields": filters,
         "first": after.is_none(),
         "older": older,
@@ -328,7 +332,7 @@ async fn load_results(
         "can_retry": status.is_none_or(|status| matches!(status, Status::Failed | Status::Cancelled)),
         "can_cancel": status.is_none_or(|status| matches!(status, Status::Pending | Status::Failed)),
     });
-    Ok((build_delivery_rows(context, connection, &listed, now).await, around))
+    Ok((build_delivery_rows(context, connection, &listed, now).await, counts_and_links))
 }
 
 /// Counts the matches in all statuses together, and then in each.

@@ -164,25 +164,25 @@ async fn log_in(
     let field = |wanted: &str| parse(&form).find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned());
     let name = field("name").unwrap_or_default();
     let password = field("password").unwrap_or_default();
-    let to = return_path(&form);
+    let return_to = return_path(&form);
 
-    let refused = |status, error| state.render_form(base.as_str(), status, &to, Some(error));
+    let refused = |status, error| state.render_form(base.as_str(), status, &return_to, Some(error));
     if !is_same_origin(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
 
-    let mark = state.browser_cookie_value(&name);
-    let trust = state.trust_level(mark.as_deref(), &headers);
+    let browser_mark = state.browser_cookie_value(&name);
+    let trust = state.trust_level(browser_mark.as_deref(), &headers);
     let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };
-    // Anyone can send any text, and people type their password into the field for the name. So the log gets no other
-    // text than these.
+    // Anyone can send any text, and people type their password into the field for the name. So the log gets only a
+    // known account's name and a parsed address.
     let account = matches!(trust, TrustLevel::KnownBrowser | TrustLevel::KnownName).then_some(name.as_str());
     let address = attempt.address.and_then(parse_address).map(display);
 
     let visitor = match state.login.throttle.verify(&attempt).await {
         Ok(visitor) => visitor,
         Err(LoginError::TooManyAttempts) => {
-            // Nothing limits the rate of these, and no password was checked.
+            // Nothing limits the rate of these refusals, and no password was checked.
             tracing::debug!(account, address, "too many sign-ins to the admin page are waiting");
             let why = "Too many sign-ins are waiting. Try again in a minute, or in a browser that you have signed in with before.";
             return refused(StatusCode::TOO_MANY_REQUESTS, why);
@@ -198,12 +198,13 @@ async fn log_in(
     let secure = secure_attribute(&headers);
     let path = base.as_str();
     let age = SESSION_LIFETIME.as_secs();
-    let session = format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
+    let session_cookie =
+        format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
     let age = BROWSER_LIFETIME.as_secs();
-    let browser = mark.map(|mark| {
-        format!("{BROWSER_COOKIE}={mark}; Path={path}/login; Max-Age={age}; SameSite=Strict; HttpOnly{secure}")
+    let browser_cookie = browser_mark.map(|browser_mark| {
+        format!("{BROWSER_COOKIE}={browser_mark}; Path={path}/login; Max-Age={age}; SameSite=Strict; HttpOnly{secure}")
     });
-    redirect_with_cookies([session].into_iter().chain(browser), &format!("{path}{to}"))
+    redirect_with_cookies([session_cookie].into_iter().chain(browser_cookie), &format!("{path}{return_to}"))
 }
 
 /// The address that the nearest proxy saw. The client wrote any earlier ones itself.

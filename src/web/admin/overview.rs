@@ -77,6 +77,8 @@ fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value
         ChannelActorHealth::Absent => ("No replica sends here.", pending.least == 0),
     };
 
+    let has_due = verdict.outcomes.due_count() > 0;
+    let delivered_ratio = has_due.then(|| format_delivered_ratio(&verdict.outcomes, snapshot.context.now));
     json!({
         "name": name,
         "word": word,
@@ -85,6 +87,6 @@ fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value
         "are_actors_well": are_well,
         "pending": pending.to_string(),
         "success_label": success_label(name),
-        "got_out": (verdict.outcomes.due_count() > 0).then(|| format_delivered_ratio(&verdict.outcomes, snapshot.context.now)),
+        "got_out": delivered_ratio,
     })
 }

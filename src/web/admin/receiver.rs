@@ -87,14 +87,19 @@ pub(super) async fn build_page_sections(
     let chart = read_chart(context, connection, (channel, owner), range, now).await?;
     let tiles = backlog_tiles((channel, owner), &backlog, range, &chart, now);
 
-    let mut rows = Vec::new();
+    let mut settings = Vec::new();
     let mut repair = Value::Null;
     if let Some(receiver) = &receiver {
         let endpoint = match channel {
-            names::WEBHOOK => endpoint_page(connection, None, Some(&receiver.id), None, 1).await?.pop(),
+            names::WEBHOOK => {
+                let any_customer = None;
+                let after = None;
+                let limit = 1;
+                endpoint_page(connection, any_customer, Some(&receiver.id), after, limit).await?.pop()
+            }
             _ => None,
         };
-        rows = settings_rows(context, connection, receiver, endpoint.as_ref(), now).await?;
+        settings = settings_rows(context, connection, receiver, endpoint.as_ref(), now).await?;
         repair = repair_view(connection, (channel, owner), receiver, endpoint.as_ref()).await?;
     }
 
@@ -107,7 +112,7 @@ pub(super) async fn build_page_sections(
         "state": status_badge(&backlog),
         "tiles": tiles,
         "chart": chart,
-        "facts": rows,
+        "facts": settings,
         "repair": repair,
         "tested": tested,
     }))

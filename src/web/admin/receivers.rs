@@ -23,13 +23,13 @@ pub(super) async fn show(context: RequestContext) -> Response {
 
 async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let kind = context.query.get("kind");
-    let text = context.query.get("q").unwrap_or_default();
-    let asked: Vec<_> = RECEIVER_KINDS
+    let search_text = context.query.get("q").unwrap_or_default();
+    let searched_kinds: Vec<_> = RECEIVER_KINDS
         .iter()
         .filter(|info| kind.is_none_or(|kind| kind == info.noun))
         .map(|info| info.receivers)
         .collect();
-    if asked.is_empty() {
+    if searched_kinds.is_empty() {
         return Err(PageError::MalformedField("kind"));
     }
 
@@ -41,13 +41,14 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         None => None,
     };
 
-    let mut found = receivers::search(&asked, &mut connection, text, after.as_ref(), PAGE_SIZE + 1).await?;
+    let mut found =
+        receivers::search(&searched_kinds, &mut connection, search_text, after.as_ref(), PAGE_SIZE + 1).await?;
     let has_more = found.len() > PAGE_SIZE as usize;
     found.truncate(PAGE_SIZE as usize);
     let owners: Vec<_> = found.iter().map(|receiver| (receiver.channel.as_str(), receiver.id.as_str())).collect();
     let backlogs = queue::backlogs(&mut connection, &owners, MAX_BACKLOG_COUNT).await?;
 
-    let row = |(receiver, backlog): (&Receiver, &Backlog)| {
+    let row_view = |(receiver, backlog): (&Receiver, &Backlog)| {
         let error = backlog.retried_for.as_deref().or(backlog.failed_for.as_deref());
         json!({
             "name": context.mask(&receiver.name),
@@ -66,19 +67,20 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     };
 
     let fields = context.query.only(&["kind", "q", "addresses"]);
-    let searched = context.query.only(&["q", "addresses"]);
-    let all = json!({ "name": "All", "chosen": kind.is_none(), "query": build_query(&searched, &[]) });
-    let kinds = RECEIVER_KINDS.iter().map(|info| {
-        json!({ "name": info.title, "chosen": kind == Some(info.noun), "query": build_query(&searched, &[("kind", info.noun)]) })
+    let search_fields = context.query.only(&["q", "addresses"]);
+    let all_tab = json!({ "name": "All", "chosen": kind.is_none(), "query": build_query(&search_fields, &[]) });
+    let kind_tabs = RECEIVER_KINDS.iter().map(|info| {
+        let query = build_query(&search_fields, &[("kind", info.noun)]);
+        json!({ "name": info.title, "chosen": kind == Some(info.noun), "query": query })
     });
 
     let next = found.last().filter(|_| has_more).map(|last| format!("{} {}", last.channel, last.id));
     Ok(json!({
-        "rows": found.iter().zip(&backlogs).map(row).collect::<Value>(),
+        "rows": found.iter().zip(&backlogs).map(row_view).collect::<Value>(),
         "removed": context.query.get("done") == Some("removed"),
         "kind": kind,
-        "text": text,
-        "kinds": std::iter::once(all).chain(kinds).collect::<Value>(),
+        "text": search_text,
+        "kinds": std::iter::once(all_tab).chain(kind_tabs).collect::<Value>(),
         "first": after.is_none(),
         "start": build_query(&fields, &[]),
         "next": next.map(|next| build_query(&fields, &[("after", &next)])),

@@ -97,7 +97,10 @@ fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
         json!({ "channel": channel, "idle": idle, "actors": actors })
     };
     let channels = replica.channels.iter().map(|(name, idle)| branch(Some(name), idle.as_deref()));
-    let upkeep = (!children.is_empty()).then(|| branch(None, None));
+    // The upkeep actors belong to no channel.
+    let no_channel = None;
+    let not_idle = None;
+    let upkeep = (!children.is_empty()).then(|| branch(no_channel, not_idle));
 
     json!({
         "id": replica.id,

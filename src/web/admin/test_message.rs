@@ -24,29 +24,28 @@ pub(super) async fn send(
     kind: &dyn Receivers,
     receiver: &Receiver,
 ) -> Result<DeliveryId, PageError> {
-    let until = Instant::now() + FIRST_ATTEMPT_TIMEOUT;
+    let deadline = Instant::now() + FIRST_ATTEMPT_TIMEOUT;
     let channel = receiver.channel.as_str();
 
     let mut connection = request.context.connection().await?;
     let mut transaction = connection.begin().await?;
     let delivery = receivers::test(kind, &mut transaction, receiver).await?;
-    let action = json!({ "receiver": kind_for_channel(channel).map(|kind| kind.noun), "owner": receiver.id, "by": request.operator().name() });
+    let noun = kind_for_channel(channel).map(|kind| kind.noun);
+    let action = json!({ "receiver": noun, "owner": receiver.id, "by": request.operator().name() });
     queue::log_action(&mut transaction, "receiver_tested", &action).await?;
     let is_served = queue::replicas(&mut transaction).await?.why_unserved(channel).is_none();
     transaction.commit().await?;
 
-    // It waits without a connection, so that slow receivers cannot use up the pool.
+    // Wait without a connection, so that slow receivers cannot use up the pool.
     drop(connection);
 
-    // The message is committed, so no error may count as a lock, which would repeat the request.
-    while is_served && receiver.url.is_some() && Instant::now() < until {
+    // The message is committed, so each error becomes `PageError::Database`: a lock error would repeat the request.
+    while is_served && receiver.url.is_some() && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
         let mut connection = request.context.connection().await?;
-        if last_attempt(&mut connection, delivery)
-            .await
-            .map_err(PageError::Database)?
-            .is_some_and(|last| last.outcome != AttemptOutcome::Deferred)
-        {
+        let attempt = last_attempt(&mut connection, delivery).await.map_err(PageError::Database)?;
+        if attempt.is_some_and(|last| last.outcome != AttemptOutcome::Deferred) {
+            // This cancels the message unless it was accepted.
             receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await.map_err(PageError::Database)?;
             break;
         }

@@ -102,16 +102,18 @@ async fn add(context: ApiContext, Json(new): Json<NewToken>) -> Result<(StatusCo
         )));
     }
 
-    let of_customer =
+    let label_from_customer =
         || new.customer.chars().filter(|character| !character.is_control()).take(MAX_LABEL_CHARS).collect();
-    let label: String = new.label.unwrap_or_else(of_customer);
+    let label: String = new.label.unwrap_or_else(label_from_customer);
     if label.chars().count() > MAX_LABEL_CHARS {
         return Err(ApiError::invalid(format!("label has more than {MAX_LABEL_CHARS} characters; shorten it")));
     }
 
     // The id ends in random digits, so a portal can use one label for all of a user's sessions.
     let id = Uuid::now_v7();
-    let name = format!("{label}-{}", &id.to_string()[24..]);
+    let id_text = id.to_string();
+    let random_digits = &id_text[24..];
+    let name = format!("{label}-{random_digits}");
     let scope = Scope {
         customer: Some(new.customer),
         is_read_only: new.is_read_only.unwrap_or_default(),

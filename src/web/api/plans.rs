@@ -166,18 +166,18 @@ async fn add(
         PlanAction::Cancel => BulkAction::Cancel,
     };
 
-    let doubtful = |kind| match kind {
+    let doubtful_to_risk = |kind| match kind {
         DoubtfulDeliveries::Expired => RetryRisk::Expired,
         DoubtfulDeliveries::Bounced => RetryRisk::Bounced,
     };
-    let obsolete = |kind| match kind {
+    let obsolete_to_risk = |kind| match kind {
         ObsoleteDeliveries::Replaced => RetryRisk::Replaced,
         ObsoleteDeliveries::Ended => RetryRisk::Ended,
     };
-    let left_out: Vec<RetryRisk> = new.leave_out.into_iter().flatten().map(obsolete).collect();
+    let left_out: Vec<RetryRisk> = new.leave_out.into_iter().flatten().map(obsolete_to_risk).collect();
     // Clients of earlier releases retry these two kinds without naming them.
     let include = [RetryRisk::Replaced, RetryRisk::Ended].into_iter().filter(|kind| !left_out.contains(kind));
-    let include: Vec<RetryRisk> = include.chain(new.include.into_iter().flatten().map(doubtful)).collect();
+    let include: Vec<RetryRisk> = include.chain(new.include.into_iter().flatten().map(doubtful_to_risk)).collect();
 
     let plan_request = PlanRequest { action, include: &include, time_budget: REQUEST_TIME_BUDGET };
     let mut connection = context.connect().await?;
@@ -192,14 +192,14 @@ async fn add(
         None => {
             let criteria = build_criteria(&context, &mut connection, scope, filters).await?;
             action.check(criteria.filter.status).map_err(ApiError::invalid)?;
-            if let Some(empty) = empty_period_warning(&mut connection, criteria.period).await? {
-                return Err(ApiError::new(StatusCode::BAD_REQUEST, empty));
+            if let Some(warning) = empty_period_warning(&mut connection, criteria.period).await? {
+                return Err(ApiError::new(StatusCode::BAD_REQUEST, warning));
             }
             plan_request.plan_matches(&mut connection, &criteria).await?
         }
     };
 
-    let part = |part: &queue::PlanPart| PlanPart {
+    let to_response_part = |part: &queue::PlanPart| PlanPart {
         channel: part.channel.clone(),
         status: part.status.as_str(),
         deliveries: part.count,
@@ -209,7 +209,7 @@ async fn add(
         action: new.action,
         deliveries: plan.ids.len(),
         more: plan.more,
-        parts: plan.parts.iter().map(part).collect(),
+        parts: plan.parts.iter().map(to_response_part).collect(),
         warnings: plan.warnings.iter().map(PlanRemark::from).collect(),
         left_out: plan.left_out.iter().map(PlanRemark::from).collect(),
     };

@@ -22,17 +22,23 @@ use crate::receivers::{self, Change, Listed, Tested};
 
 pub(super) fn routes<K: ReceiverResource>() -> Vec<UtoipaMethodRouter> {
     let noun = K::NOUN;
-    let all = format!("/{}s", K::NOUN);
-    let item_route = |method, end: &str, verb: &str, summary: &str| {
-        RouteBuilder::new(method, &format!("{all}/{{id}}{end}"), &format!("{verb}_{noun}"), &summary.replace('%', noun))
+    let collection_path = format!("/{}s", K::NOUN);
+    // A `%` in the summary stands for the noun.
+    let item_route = |method, path_suffix: &str, verb: &str, summary: &str| {
+        RouteBuilder::new(
+            method,
+            &format!("{collection_path}/{{id}}{path_suffix}"),
+            &format!("{verb}_{noun}"),
+            &summary.replace('%', noun),
+        )
     };
 
     vec![
-        RouteBuilder::new(Get, &all, &format!("list_{noun}s"), &format!("List {noun}s by id"))
+        RouteBuilder::new(Get, &collection_path, &format!("list_{noun}s"), &format!("List {noun}s by id"))
             .query::<NameFilter>()
             .paged_response::<K::ResponseBody>()
             .handler(list::<K>),
-        RouteBuilder::new(Post, &all, &format!("add_{noun}"), &format!("Add one {noun}"))
+        RouteBuilder::new(Post, &collection_path, &format!("add_{noun}"), &format!("Add one {noun}"))
             .idempotent()
             .creation_body::<K::RequestBody, K::ResponseBody>(K::REQUIRED)
             .response::<K::ResponseBody>(201)

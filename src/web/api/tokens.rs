@@ -178,7 +178,8 @@ pub async fn add(
     Ok(issue(connection, Uuid::now_v7(), name, scope, None, by).await?.1)
 }
 
-/// Adds a token that expires at `latest` if not sooner, and returns it with its text.
+/// Adds a token, and returns it with its secret text. It expires after `scope.expires_in` (`$8`) or at `latest` (`$9`),
+/// whichever comes first.
 pub(super) async fn issue(
     connection: &mut PgConnection,
     id: Uuid,
@@ -191,8 +192,8 @@ pub(super) async fn issue(
 
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
-    let mark = if scope.is_send_only { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
-    let text = [PREFIX, mark.unwrap_or_default(), &hex(&random)].concat();
+    let marker = if scope.is_send_only { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
+    let token_text = [PREFIX, marker.unwrap_or_default(), &hex(&random)].concat();
 
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;
@@ -206,7 +207,7 @@ pub(super) async fn issue(
     ))
     .bind(id)
     .bind(name)
-    .bind(TokenDigest::of_text(&text).0)
+    .bind(TokenDigest::of_text(&token_text).0)
     .bind(&scope.customer)
     .bind(scope.is_read_only)
     .bind(by.name())
@@ -219,13 +220,13 @@ pub(super) async fn issue(
     let token = Token::from(added.ok_or(TokenError::Taken)?);
 
     let Token { customer, is_read_only, expires_at, permissions, is_send_only, .. } = &token;
-    let what = json!({
+    let action = json!({
         "name": name, "customer": customer, "is_read_only": is_read_only, "expires_at": expires_at,
         "permissions": permissions, "is_send_only": is_send_only, "by": by.name(),
     });
-    log_action(&mut transaction, "token_added", &what).await?;
+    log_action(&mut transaction, "token_added", &action).await?;
     transaction.commit().await?;
-    Ok((token, text))
+    Ok((token, token_text))
 }
 
 fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {

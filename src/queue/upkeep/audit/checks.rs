@@ -10,6 +10,9 @@ use crate::queue::upkeep::audit::{EXAMPLES, FindingRow};
 
 /// Finds deliveries that have long been due but not claimed. An ordered delivery has waited for a claim only since the
 /// one before it ended, and not while its key waits for the end of a lease.
+///
+/// `$1` and `$2` are the channels and their maximum ages. `$3` is how long a delivery may be due, `$4` the row limit of
+/// each channel, `$5` the number of examples, and `$6` the channel of bulk mail.
 pub(super) async fn find_overdue(
     connection: &mut PgConnection,
     policy: &AuditPolicy,
@@ -17,8 +20,8 @@ pub(super) async fn find_overdue(
 ) -> Result<Vec<FindingRow>, sqlx::Error> {
     let max_ages: Vec<_> = channels
         .iter()
-        .map(|name| policy.channels.iter().find(|known| known.name.as_str() == name))
-        .map(|known| known.map(|channel| interval(channel.max_age)))
+        .map(|name| policy.channels.iter().find(|registered| registered.name.as_str() == name))
+        .map(|registered| registered.map(|channel| interval(channel.max_age)))
         .collect();
 
     sqlx::query_as(concat!(

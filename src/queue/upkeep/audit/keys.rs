@@ -47,6 +47,8 @@ pub(super) const CHECK_HEADS_SQL: &str = "
      group by judged.channel, judged.kind";
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries.
+///
+/// `$1` limits the keys, `$2` the deliveries counted for each key, and `$3` the examples.
 pub(super) async fn check_counters(
     connection: &mut PgConnection,
     policy: &AuditPolicy,

@@ -113,28 +113,30 @@ async fn audit_in_transaction(
     let mut progress =
         AuditProgress { row_limit: i64::from(policy.rows.get()), findings: Vec::new(), looked: Vec::new() };
 
-    let late = checks::find_overdue(&mut transaction, policy, &channels).await?;
-    progress.add_check_result("deliveries past their time", true, late);
+    let limited_by_channel = true;
+    let overdue = checks::find_overdue(&mut transaction, policy, &channels).await?;
+    progress.add_check_result("deliveries past their time", limited_by_channel, overdue);
     progress.add_check_result(
         "deliveries that can be claimed",
-        true,
+        limited_by_channel,
         run_check(&mut transaction, checks::CLAIMABLE_OUT_OF_ORDER_SQL, policy, &channels).await?,
     );
     progress.add_check_result(
         "deliveries that succeeded",
-        true,
+        limited_by_channel,
         run_check(&mut transaction, checks::SUCCEEDED_OUT_OF_ORDER_SQL, policy, &channels).await?,
     );
 
+    let limited_by_channel = false;
     progress.add_check_result(
         "keys with unfinished deliveries",
-        false,
+        limited_by_channel,
         run_check(&mut transaction, keys::CHECK_HEADS_SQL, policy, &channels).await?,
     );
-    progress.add_check_result("keys", false, keys::check_counters(&mut transaction, policy).await?);
+    progress.add_check_result("keys", limited_by_channel, keys::check_counters(&mut transaction, policy).await?);
     progress.add_check_result(
         "postponed releases",
-        false,
+        limited_by_channel,
         keys::find_stalled_unblocks(&mut transaction, policy).await?,
     );
 

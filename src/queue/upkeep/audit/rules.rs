@@ -36,7 +36,7 @@ const REQUIRED_INDEXES: [&str; 15] = [
 ];
 
 pub(super) async fn find_missing_schema_objects(connection: &mut PgConnection) -> Result<Option<Finding>, sqlx::Error> {
-    let mut rules: Vec<String> = sqlx::query_scalar(
+    let mut missing: Vec<String> = sqlx::query_scalar(
         "select rule.name
            from pg_catalog.unnest($1::text[]) as rule (name)
           where not exists (select from pg_catalog.pg_constraint c
@@ -55,16 +55,16 @@ pub(super) async fn find_missing_schema_objects(connection: &mut PgConnection) -
     .bind(REQUIRED_INDEXES.map(str::to_owned))
     .fetch_all(connection)
     .await?;
-    rules.sort();
-    rules.dedup();
+    missing.sort();
+    missing.dedup();
 
     let kind = FindingKind::RuleMissing;
-    Ok((!rules.is_empty()).then(|| Finding {
+    Ok((!missing.is_empty()).then(|| Finding {
         kind,
         channel: None,
-        found: rules.len() as u64,
+        found: missing.len() as u64,
         more: false,
         examples: Vec::new(),
-        rules,
+        rules: missing,
     }))
 }

@@ -99,27 +99,28 @@ async fn serve_connection(
     closing: CancellationToken,
     idle: Arc<IdleHttpConnections>,
 ) {
-    let (phase, mut phases) = watch::channel(ConnectionPhase::ReadingHead(Instant::now() + limits.head_timeout));
-    let phase = Arc::new(phase);
-    let stream = track_request_start(stream, Arc::clone(&phase), limits.head_timeout);
-    let service = service_fn(|request| handle_request(router.clone(), request, limits, Arc::clone(&phase)));
+    let (phase_sender, mut phase_changes) =
+        watch::channel(ConnectionPhase::ReadingHead(Instant::now() + limits.head_timeout));
+    let phase_sender = Arc::new(phase_sender);
+    let stream = track_request_start(stream, Arc::clone(&phase_sender), limits.head_timeout);
+    let service = service_fn(|request| handle_request(router.clone(), request, limits, Arc::clone(&phase_sender)));
     let serving = http1::Builder::new().header_read_timeout(None).serve_connection(TokioIo::new(stream), service);
     let mut serving = pin!(serving);
 
     let mut is_closing = false;
     loop {
-        let phase = *phases.borrow_and_update();
-        let (until, _idle_guard) = match phase {
+        let phase = *phase_changes.borrow_and_update();
+        let (deadline, _idle_guard) = match phase {
             ConnectionPhase::Responding => (None, None),
-            ConnectionPhase::ReadingHead(until) | ConnectionPhase::Idle(until) => {
-                (Some(until), Some(idle.register(&closing)))
+            ConnectionPhase::ReadingHead(deadline) | ConnectionPhase::Idle(deadline) => {
+                (Some(deadline), Some(idle.register(&closing)))
             }
         };
         tokio::select! {
             biased; // a request that has just arrived wins over its timeout
             _ = serving.as_mut() => return,
-            _ = phases.changed() => {}
-            () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return,
+            _ = phase_changes.changed() => {}
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => return,
             () = closing.cancelled(), if !is_closing => {
                 if matches!(phase, ConnectionPhase::ReadingHead(_)) {
                     return;

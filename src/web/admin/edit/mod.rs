@@ -212,20 +212,21 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
     }
     let done = changed.map_or("unchanged", |changed| if changed.redirected > 0 { "redirected" } else { "saved" });
 
-    let mut tested = None;
+    let mut test_delivery_id = None;
     if request.form.get("act") == Some("test") {
         match test_message::send(&request, &K::default(), &receiver).await {
-            Ok(delivery) => tested = Some(delivery.to_string()),
+            Ok(delivery) => test_delivery_id = Some(delivery.to_string()),
             Err(problem) => return context.error_page(&PageError::NotTested(problem.summary())),
         }
     }
 
-    let fields: Vec<_> = [("done", done)].into_iter().chain(tested.as_deref().map(|id| ("tested", id))).collect();
+    let fields: Vec<_> =
+        [("done", done)].into_iter().chain(test_delivery_id.as_deref().map(|id| ("tested", id))).collect();
     context.redirect(Ok(page_path(&receiver, &fields)))
 }
 
-/// Adds or changes the receiver in one transaction, and returns it as it is afterwards. Returns no effects if nothing
-/// differs.
+/// Adds or changes the receiver in one transaction, and returns it as it is afterwards. The `Changed` is `None` if
+/// the receiver is new or nothing differs.
 async fn save_receiver<K: EditableReceiver>(
     request: &ActionRequest,
     form: &ReceiverForm,

@@ -191,16 +191,18 @@ pub(super) async fn record(
     let key = context.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
     let lacks_key = new.seal == Some(true) && key.is_none();
 
-    // Megabytes take a while, so no transaction is open yet. A repeat gets its earlier response, whatever this replica
-    // finds.
-    let own_key = key.cloned();
-    let bytes = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
+    // Encode before the transaction begins, because a large mail takes a while. Errors are returned only further down,
+    // so that a repeated request gets its stored response even if this replica would refuse the mail.
+    let owned_key = key.cloned();
+    let content_length = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let encode = move || {
-        let fits = new.fields.iter().try_for_each(|fields| fields.check_size(own_key.is_some()));
-        fits.and_then(|()| new.into_mail())
-            .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(own_key.as_ref()))
+        let size_check = new.fields.iter().try_for_each(|fields| fields.check_size(owned_key.is_some()));
+        size_check
+            .and_then(|()| new.into_mail())
+            .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(owned_key.as_ref()))
     };
-    let mail = if bytes.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
+    let mail =
+        if content_length.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
 
     let mut recording = RecordTransaction::begin(&context).await?;
     if let Some(response) = recording.stored_response().await? {
