@@ -103,9 +103,9 @@ pub(super) async fn find_primary(
     (0..url.hosts().len()).for_each(|index| spawn_probe(&mut probes, index, Duration::ZERO));
 
     let head_start_ends = Instant::now() + PREFERRED_HOST_TIMEOUT;
-    let mut first_primary = None::<usize>;
+    let mut first_listed_primary = None::<usize>;
     loop {
-        let result = match first_primary {
+        let result = match first_listed_primary {
             None => probes.join_next().await,
             Some(index) if no_primary.rules_out_preferred_hosts(index, current) => return index,
             Some(index) => match timeout_at(head_start_ends, probes.join_next()).await {
@@ -116,7 +116,9 @@ pub(super) async fn find_primary(
 
         match result {
             Some(Ok((index, Ok(())))) if Some(index) == current => return index,
-            Some(Ok((index, Ok(())))) => first_primary = Some(first_primary.map_or(index, |first| first.min(index))),
+            Some(Ok((index, Ok(())))) => {
+                first_listed_primary = Some(first_listed_primary.map_or(index, |first| first.min(index)))
+            }
             Some(Ok((index, Err(error)))) => {
                 no_primary.hosts[index].1 = Some(error);
                 report(&no_primary);

@@ -119,6 +119,7 @@ pub(super) async fn with_locking_session<T>(
     with_session(Limits { command: timeout, idle_in_transaction: LONGEST_SILENCE }, global, hint, work).await
 }
 
+/// Connects, does `work` within the time limit, and closes everything. `hint` is the advice after a timeout.
 async fn with_session<T>(
     timeouts: Limits,
     global: &GlobalArguments,
@@ -129,19 +130,7 @@ async fn with_session<T>(
     let result = match connect_with_timeouts(&database, ConnectAttempts::Once, timeouts).await {
         Ok(connection) => {
             let mut session = ReconnectingSession { connection, database: &database, timeouts };
-            let checked_work = async {
-                let schema_check = check_schema(&mut session.connection).await;
-                schema_check.map_err(|error| schema_failure(&database, &error))?;
-                match work(&mut session).await {
-                    Err(failure)
-                        if mentions_identity_schema(&failure)
-                            && matches!(has_identity_schema(&mut session.connection).await, Ok(false)) =>
-                    {
-                        Err(missing_identity_schema_failure(&database, "this command"))
-                    }
-                    result => result,
-                }
-            };
+            let checked_work = work_with_schema_checks(&database, &mut session, work);
 
             let timeout_failure = || database.timeout_failure(timeouts.command).advise(hint);
             let result =
@@ -153,6 +142,24 @@ async fn with_session<T>(
         Err(failure) => Err(failure),
     };
     database.close().await?;
+    result
+}
+
+/// Checks the schema before `work`. If `work` fails for lack of the identity schema, the failure says so.
+async fn work_with_schema_checks<T>(
+    database: &CommandDatabase,
+    session: &mut ReconnectingSession<'_>,
+    work: impl AsyncFnOnce(&mut ReconnectingSession<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    check_schema(&mut session.connection).await.map_err(|error| schema_failure(database, &error))?;
+
+    let result = work(&mut *session).await;
+    if let Err(failure) = &result
+        && mentions_identity_schema(failure)
+        && matches!(has_identity_schema(&mut session.connection).await, Ok(false))
+    {
+        return Err(missing_identity_schema_failure(database, "this command"));
+    }
     result
 }
 

@@ -220,13 +220,13 @@ async fn prepare_announcement(transport: &MailTransport, lease: &Lease) -> Resul
 
     // Even a short text takes most of a millisecond to render, and announcements come by thousands. So
     // count every text as large enough to be built on another thread.
-    let estimated_bytes = mail.text.len().max(super::mailer::MIN_THREADED_BUILD_BYTES);
+    let counted_bytes = mail.text.len().max(super::mailer::MIN_THREADED_BUILD_BYTES);
     let content =
         content::Announcement { handle: mail.handle, subject: mail.subject, text: mail.text, page, unsubscribe };
     let letter = Letter { to: mail.address, content: content.into(), unsubscribe: one_click };
     let language = language.filter(|_| transport.mailer.renderer.has_languages()).unwrap_or_default();
     let delivery = lease.delivery.id;
-    let message = transport.mailer.build_or_offload(estimated_bytes, move |mailer| {
+    let message = transport.mailer.build_or_offload(counted_bytes, move |mailer| {
         Ok(mailer.build_message(delivery, Duration::ZERO, &letter, &language)?)
     });
     Ok(PreparedMail::Message(message.await))

@@ -42,14 +42,17 @@ impl Backlog {
                     exists (select from postrider.delivery_orderings o
                              where o.channel = 'scim' and o.ordering_key = $4
                                and o.released_at > (select own.created_at from own))
+                    -- A delivery has ended, but the release of its key was postponed, so `released_at` lags behind.
                     or exists (select from postrider.delivery_releases r
                                 where r.channel = 'scim' and r.ordering_key = $4 and r.due_at = '-infinity')
                         as has_waited,
-                    -- A removal carries the host's id, and a mark names the directory. The last of each kind stays.
+                    -- Only a later delivery with the same payload and directory replaces one. The payload matters
+                    -- because that of a removal carries the host's id.
                     array(select n.id
                             from (select id, lead(id) over (partition by payload, directory order by ordinal) as later
                                     from newer) n
                            where n.later is not null) as replaced,
+                    -- A failed revocation has left its ordering key, so it has no ordinal.
                     array(select d.id from postrider.deliveries d
                            where d.channel = 'scim' and d.owner = $2 and d.subject = $3 and d.status = 'failed'
                              and d.ordinal is null) as failures",

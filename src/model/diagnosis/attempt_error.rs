@@ -195,45 +195,29 @@ impl AttemptError {
         })
     }
 
+    /// Says in the words of `channel` what went wrong, what to do about it, and who is at fault.
     pub(super) fn explain(&self, channel: &str) -> ErrorExplanation {
-        let peer = Party::peer_of(channel);
         let code = self.error.parse::<u16>().ok();
-        let is_mail = peer == Party::Relay;
+        let is_mail = Party::peer_of(channel) == Party::Relay;
+        let smtp_code = code.filter(|_| is_mail);
 
         // These codes are about the login or the session at any step (RFC 4954 6, RFC 5321 3.8).
-        let cause_of_smtp_code = match code.filter(|_| is_mail) {
+        let cause_of_smtp_code = match smtp_code {
             Some(530 | 534 | 535) => Some(ErrorCause::LoginRefused),
             Some(421) => Some(ErrorCause::SessionRefused),
             _ => None,
         };
         let cause = self.cause.as_deref().and_then(ErrorCause::from_code).or(cause_of_smtp_code);
 
-        let cause_message_for_mail = cause.filter(|_| is_mail).map(ErrorCause::message_for_mail);
-        let kind_row = KindRow::find(&self.error);
-        let party_of_kind = match kind_row.map(|kind_row| kind_row.at_fault) {
-            None | Some(AtFault::Peer) => peer,
-            Some(AtFault::Person) => Party::Person,
-            Some(AtFault::Service) => Party::Service,
-            Some(AtFault::Operator) => Party::Operator,
-        };
-        let (message, party) = match (cause, self.error.parse::<Reason>(), code) {
-            (Some(cause @ ErrorCause::NoIpv6Route), ..) => (cause.message(), Party::Service),
-            (Some(cause), ..) => (cause_message_for_mail.as_deref().unwrap_or(cause.message()), peer),
-            (None, _, Some(500..)) if is_mail => ("the recipient or the message was refused for good", Party::Person),
-            (None, _, Some(_)) if is_mail => ("the recipient or the message was refused for now", Party::Person),
-            (None, Ok(Reason::RefusedDestination), _) if channel == names::WEBHOOK => (REFUSED_ENDPOINT_MESSAGE, peer),
-            (None, Ok(Reason::InvalidAddress), _) if is_custom_channel(channel) => {
-                (CUSTOM_CHANNEL_BOUNCE_MESSAGE, Party::Person)
-            }
-            (None, Ok(reason), _) => {
-                let kind_message_for_mail = kind_row.and_then(|kind_row| kind_row.for_mail).filter(|_| is_mail);
-                (kind_message_for_mail.unwrap_or(reason_meaning(reason)), party_of_kind)
-            }
-            (None, Err(_), _) => {
-                // A replica of an earlier release does not declare these kinds.
-                let meaning = self.meaning.as_deref().or_else(|| KindTrait::NotSent.meaning_of(&self.error));
-                let meaning = meaning.or_else(|| KindTrait::OtherDirectory.meaning_of(&self.error));
-                (meaning.unwrap_or(&self.error), party_of_kind)
+        let (message, party) = match (cause, smtp_code) {
+            (Some(cause @ ErrorCause::NoIpv6Route), _) => (cause.message().to_owned(), Party::Service),
+            (Some(cause), _) if is_mail => (cause.message_for_mail(), Party::Relay),
+            (Some(cause), _) => (cause.message().to_owned(), Party::peer_of(channel)),
+            (None, Some(500..)) => ("the recipient or the message was refused for good".to_owned(), Party::Person),
+            (None, Some(_)) => ("the recipient or the message was refused for now".to_owned(), Party::Person),
+            (None, None) => {
+                let (message, party) = self.message_and_party_of_kind(channel);
+                (message.to_owned(), party)
             }
         };
 
@@ -241,10 +225,39 @@ impl AttemptError {
         let (clause, advice) = split_advice(&message);
         let clause = match code {
             Some(code) if is_mail || cause.is_some() => format!("{clause} ({code})"),
+            // The meaning of a bare status code is the start of a clause, which the code completes.
             Some(code) => format!("{clause} {code}"),
             None => clause.to_owned(),
         };
-        ErrorExplanation { clause, advice: advice.or_else(|| kind_row?.advice).map(str::to_owned), party }
+        let advice = advice.or_else(|| KindRow::find(&self.error)?.advice);
+        ErrorExplanation { clause, advice: advice.map(str::to_owned), party }
+    }
+
+    /// For an error that has neither a cause nor an SMTP code.
+    fn message_and_party_of_kind(&self, channel: &str) -> (&str, Party) {
+        let peer = Party::peer_of(channel);
+        let is_mail = peer == Party::Relay;
+        let kind_row = KindRow::find(&self.error);
+        let party_of_kind = match kind_row.map(|kind_row| kind_row.at_fault) {
+            None | Some(AtFault::Peer) => peer,
+            Some(AtFault::Person) => Party::Person,
+            Some(AtFault::Service) => Party::Service,
+            Some(AtFault::Operator) => Party::Operator,
+        };
+        match self.error.parse::<Reason>() {
+            Ok(Reason::RefusedDestination) if channel == names::WEBHOOK => (REFUSED_ENDPOINT_MESSAGE, peer),
+            Ok(Reason::InvalidAddress) if is_custom_channel(channel) => (CUSTOM_CHANNEL_BOUNCE_MESSAGE, Party::Person),
+            Ok(reason) => {
+                let kind_message_for_mail = kind_row.and_then(|kind_row| kind_row.for_mail).filter(|_| is_mail);
+                (kind_message_for_mail.unwrap_or(reason_meaning(reason)), party_of_kind)
+            }
+            Err(_) => {
+                // No meaning is stored for these kinds if a replica of an earlier release has declared the channel.
+                let meaning = self.meaning.as_deref().or_else(|| KindTrait::NotSent.meaning_of(&self.error));
+                let meaning = meaning.or_else(|| KindTrait::OtherDirectory.meaning_of(&self.error));
+                (meaning.unwrap_or(&self.error), party_of_kind)
+            }
+        }
     }
 }
 

@@ -308,12 +308,12 @@ pub(in crate::queue) async fn store_with_effect(
     outcomes: &[&Ended<Effect>],
     effect: &Effect,
 ) -> Result<(Vec<Settled>, usize), sqlx::Error> {
-    let none_stored = |reason| (vec![reason; outcomes.len()], 0);
+    let none_stored = |settled| (vec![settled; outcomes.len()], 0);
     let limits = if effect.is_built_in { "set local statement_timeout = '2s'" } else { EXTEND_IDLE_TIMEOUT_SQL };
     let begin = format!("begin; set local lock_timeout = '100ms'; {limits}");
     let mut transaction = connection.begin_with(AssertSqlSafe(begin)).await?;
 
-    // Ordering keys are unblocked only after the effect, because that locks their rows, for which hosts wait.
+    // Ordering keys are unblocked only after the effect, because unblocking locks their rows, for which hosts wait.
     let no_handover = None;
     let written = match write_outcomes(&mut transaction, channel, outcomes, queue, no_handover).await {
         Err(error) if is_lock_timeout(&error) => {

@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use crate::queue::rows::interval;
 use crate::queue::sql::is_ready;
 
-/// The most deliveries that one call fails.
+/// The most deliveries of each owner that one call fails.
 const BATCH_SIZE: i64 = 1000;
 
 /// Fails the expired deliveries of `owners` without an attempt, the longest ready first, and returns their ids.

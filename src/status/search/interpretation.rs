@@ -68,13 +68,16 @@ pub fn interpret<'a>(
             return Ok(found);
         }
 
-        // A search without an index has seen only the latest deliveries, so an interpretation without a match may be
-        // right.
+        // Nothing matched, so offer the most likely meaning. It may still be right, because a search without an index
+        // has seen only the latest deliveries.
         if found.is_empty() {
-            found.push(not_found.remove(0));
-            let has_several_filters = found[0].0.len() > 1;
-            let guesses = single_filter_interpretations(guess_filters(text));
-            found.extend(guesses.into_iter().take(usize::from(has_several_filters)));
+            let most_likely = not_found.remove(0); // `try_guesses` has tried at least one
+            let has_several_filters = most_likely.0.len() > 1;
+            found.push(most_likely);
+            if has_several_filters {
+                let best_guess_for_whole_text = single_filter_interpretations(guess_filters(text)).into_iter().next();
+                found.extend(best_guess_for_whole_text);
+            }
         }
 
         let others: Vec<Interpretation> =

@@ -152,8 +152,8 @@ impl Criteria {
         gone: Vec<String>,
     ) -> Result<DeliverySearch, sqlx::Error> {
         let mut search = DeliverySearch::new(self.filter.clone(), self.period);
-        // A customer's search reads only the indexes of its own endpoints. A search that stops early reports how far it
-        // got, which would reveal how many deliveries another receiver or a recipient gets.
+        // A customer's search must not read the index of another receiver or of a recipient. A search that stops early
+        // reports how far it got, which would reveal how many deliveries those get.
         let customer_endpoints = match self.texts.get(&Criterion::Customer) {
             Some(customer) => Some([customer_endpoint_ids(connection, customer).await?, gone.clone()].concat()),
             None => None,

@@ -39,18 +39,24 @@ pub(super) async fn send(
     // Wait without a connection, so that slow receivers cannot use up the pool.
     drop(connection);
 
-    // The message is committed, so each error becomes `PageError::Database`: a lock error would repeat the request.
-    while is_served && receiver.url.is_some() && Instant::now() < deadline {
+    let can_be_attempted = is_served && receiver.url.is_some();
+    while can_be_attempted && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
         let mut connection = request.context.connection().await?;
+        // The message is committed, so these statements must not give `PageError::Locked`, which repeats the request.
         let attempt = last_attempt(&mut connection, delivery).await.map_err(PageError::Database)?;
         if attempt.is_some_and(|last| last.outcome != AttemptOutcome::Deferred) {
-            // This cancels the message unless it was accepted.
-            receivers::first_attempt(&mut connection, delivery, Duration::ZERO).await.map_err(PageError::Database)?;
+            cancel_unless_accepted(&mut connection, delivery).await.map_err(PageError::Database)?;
             break;
         }
     }
     Ok(delivery)
+}
+
+/// For a test message whose attempt has ended. `first_attempt` then has nothing to wait for, and cancels a refused one.
+async fn cancel_unless_accepted(connection: &mut PgConnection, delivery: DeliveryId) -> Result<(), sqlx::Error> {
+    receivers::first_attempt(connection, delivery, Duration::ZERO).await?;
+    Ok(())
 }
 
 /// The result of a test message to `owner`. It is null if the delivery is another owner's, or was deleted.

@@ -162,7 +162,7 @@ impl Smtp {
         }
 
         let deadline = AttemptDeadline::start(context, self.total_timeout);
-        // Bulk mail may borrow a connection of urgent mail, which frees its slot for the next mail.
+        // Bulk mail may borrow a connection that urgent mail leaves idle. It then gives its own slot to the next mail.
         let loan_role = LoanRole::begin(self, message.bytes().len(), context);
         let result = tokio::select! {
             biased;

@@ -204,15 +204,19 @@ impl Problem {
         self.is_old && self.blocked == 0 && self.diagnosis.severity != Severity::Critical
     }
 
-    /// Adds up `parts`. The sum has the state and the message of the most urgent one. But it advises a cancel only if
-    /// no part can be retried and all were read, because the command would take all of them.
+    /// Adds up `parts`. The sum has the state and the message of the most urgent one.
+    ///
+    /// A cancel would take the deliveries of all parts, so the sum advises one only if none can be retried. An obsolete
+    /// part is therefore the least urgent. And if some failures were not read, the advice is to retry first.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
+        // The order: not obsolete first, then the most severe, then one with an error, then the largest.
         let most_urgent = *parts.iter().min_by_key(|part| {
             (part.diagnosis.obsolete, part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries))
         })?;
         let mut diagnosis = most_urgent.diagnosis.clone();
-        diagnosis.severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+        let worst_severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
+        diagnosis.severity = worst_severity;
 
         let is_truncated = parts.iter().any(|part| part.is_truncated);
         if is_truncated && diagnosis.remedy == Some(Remedy::Cancel) {

@@ -79,10 +79,7 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     for (has_recovered, after_severity) in [(true, Severity::Warning), (false, Severity::Critical)] {
         let position = 1 + status.incidents.partition_point(|incident| incident.severity <= after_severity);
         let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);
-        blocks.splice(
-            position..position,
-            replicas.map(|(short_name, replica)| render_replica(Some(short_name), replica)),
-        );
+        blocks.splice(position..position, replicas.map(|(sentence, replica)| render_replica(Some(sentence), replica)));
     }
     // Only an outage is more urgent than access that remains.
     let position = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);

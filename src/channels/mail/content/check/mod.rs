@@ -69,7 +69,8 @@ pub(super) fn check_custom_template(
     partials: &Partials,
 ) -> Result<BTreeSet<String>, TemplateError> {
     const LINK_FIELD: &str = "link";
-    const STEPS_FIELD: &str = "done";
+    /// What was done to secure an account. Postrider fills it with English sentences.
+    const ENGLISH_STEPS_FIELD: &str = "done";
 
     let needs_link = match fields {
         AvailableFields::BuiltIn(variables) => variables.iter().any(|variable| variable.name == LINK_FIELD),
@@ -87,8 +88,8 @@ pub(super) fn check_custom_template(
 
     let mut walker = TemplateWalker::new(format, partials).for_custom_mail(mail, schema);
     templates.iter().try_for_each(|template| walker.walk_template(template, &scope))?;
-    if is_built_in && walker.used.in_text.contains(STEPS_FIELD) {
-        walker.translatable.insert(format!("the field {STEPS_FIELD}"));
+    if is_built_in && walker.used.in_text.contains(ENGLISH_STEPS_FIELD) {
+        walker.translatable.insert(format!("the field {ENGLISH_STEPS_FIELD}"));
     }
 
     let uses_link = walker.used.in_text.contains(LINK_FIELD) || walker.used.in_href.contains(LINK_FIELD);
