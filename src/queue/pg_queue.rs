@@ -38,6 +38,8 @@ use crate::primary::Primary;
 use crate::telemetry::metrics::{DatabaseCall, QueueMeters};
 use crate::telemetry::observers::ObserverQueues;
 
+/// Operators' filters may name the target that these lines have always had.
+const LOG_TARGET: &str = "postrider::queue";
 /// Applies to each statement of the actors' audit. One call runs several.
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCKED_OUTCOMES_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -230,7 +232,7 @@ impl PgQueue {
     pub(in crate::queue) async fn flush_activity(&self, connection: &mut PgConnection) {
         let activity = self.meters.take_activity();
         if let Err(error) = add_activity(connection, &activity).await {
-            tracing::debug!(%error, "cannot write the attempts for the charts yet");
+            tracing::debug!(target: LOG_TARGET, %error, "cannot write the attempts for the charts yet");
             self.meters.restore_activity(&activity);
         }
     }
@@ -269,7 +271,7 @@ impl Queue for PgQueue {
         if state.with_scheduler(|scheduler, now| scheduler.renew_promise_if_due(now))
             && let Err(error) = claim::promise::write_polling_promise(self, channel).await
         {
-            tracing::debug!(%error, %channel, "cannot tell hosts that they need not notify");
+            tracing::debug!(target: LOG_TARGET, %error, %channel, "cannot tell hosts that they need not notify");
         }
         let context = ClaimContext { queue: self, channel, state, lease, search, server_started_at: OnceLock::new() };
         let leases = self.meters.time_call(DatabaseCall::Claim, retry_on_deadlock(|| context.claim(slots))).await?;
@@ -342,7 +344,7 @@ impl Queue for PgQueue {
                 // the critical alert without its gauge.
                 match self.watch.refresh(connection, channels, problem_gauges).await {
                     Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(error = %error, "cannot look for receivers that do not accept deliveries")
+                        tracing::warn!(target: LOG_TARGET, error = %error, "cannot look for receivers that do not accept deliveries")
                     }
                     refreshed => refreshed?,
                 }
@@ -351,7 +353,7 @@ impl Queue for PgQueue {
                 match self.unregistered.refresh(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
                     Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(
+                        tracing::warn!(target: LOG_TARGET,
                             error = %error,
                             "cannot count the deliveries of channels that are not registered here"
                         )
