@@ -43,7 +43,7 @@ deb() {
     "$program" completions bash >"$share/bash-completion/completions/postrider"
     "$program" completions zsh >"$share/zsh/vendor-completions/_postrider"
     "$program" completions fish >"$share/fish/vendor_completions.d/postrider.fish"
-    gzip -9nc CHANGELOG.md >"$share/doc/postrider/changelog.gz"
+    cat CHANGELOG.md CHANGELOG-older.md | gzip -9n >"$share/doc/postrider/changelog.gz"
     licences >"$share/doc/postrider/copyright"
 
     mkdir -p "$root/usr/lib/systemd/system"
