@@ -7,7 +7,7 @@
 //! * A block of `json` is the last message that the receiver got, or the inbox of `dev`.
 //! * A comment, such as `<!-- the receiver answers 503 -->`, changes the receiver or the [`Scene`]. One that begins with `$`
 //!   runs a command that the guide's reader ran long ago, or starts `serve` in place of the reader's own service.
-//! * Nothing after `<!-- the transcript ends -->` is followed.
+//! * Nothing before `<!-- the transcript begins -->` or after `<!-- the transcript ends -->` is followed.
 
 mod reset_mail;
 mod scene;
@@ -210,6 +210,7 @@ impl Reader {
 
 async fn follow(page: &str, scene: Scene, outside: Outside) {
     let text = std::fs::read_to_string(support::repository("docs").join(page)).unwrap().replace("\\\n", " ");
+    let text = text.split_once("<!-- the transcript begins -->\n").map_or(text.as_str(), |(_, transcript)| transcript);
     let (scratch, exports, ids) = (temp_dir(), String::new(), Ids::new());
     let mut reader = Reader { serve: None, beside: None, is_dev: false, scratch, scene, outside, exports, ids };
     let (mut lines, mut compared) = (text.lines().take_while(|line| *line != "<!-- the transcript ends -->"), 0);
@@ -253,19 +254,19 @@ async fn follow_in_an_empty_database(page: &str) {
 
 #[tokio::test]
 async fn the_first_mail_in_sql_arrives_as_shown() {
-    follow_in_an_empty_database("first-mail-sql.md").await;
+    follow_in_an_empty_database("sql.md").await;
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_first_mail_in_rust_arrives_as_shown() {
-    follow_in_an_empty_database("rust-drivers.md").await;
+    follow_in_an_empty_database("rust-tasks.md").await;
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn mail_in_production_works_as_shown() {
-    follow_in_an_empty_database("mail-in-production.md").await;
+    follow_in_an_empty_database("platforms.md").await;
 }
 
 #[tokio::test]
@@ -283,13 +284,14 @@ async fn webhooks_for_customers_work_as_shown() {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_night_with_a_dead_receiver_goes_as_shown() {
-    follow_in_an_empty_database("dead-receiver.md").await;
+    follow_in_an_empty_database("operations.md").await;
 }
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn a_failover_goes_as_shown() {
-    follow("failover.md", Scene::with_a_standby().await, Outside::new().await).await;
+    follow("../tests/program/manual/transcripts/failover.md", Scene::with_a_standby().await, Outside::new().await)
+        .await;
 }
 
 #[tokio::test]
