@@ -1,4 +1,7 @@
 //! Collects the [outages](crate::model::outage) that have ended, until their retries are brought forward.
+//!
+//! Only the backoff is skipped: Retry-After, holds, delays, deferrals, rate limits and ordering still apply. The end of
+//! an outage goes unnoticed if the replica has just started, or if the database fails at that moment.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,11 @@
 //! Decides how many attempts a receiver gets at once, by its responses, as TCP sizes its congestion window (RFC 5681).
+//!
+//! Known limits:
+//!
+//! - A receiver can stay overloaded if it turns from fast to very slow between two requests, or if even one request
+//!   from each replica is too much. Only a fixed limit for the owner helps then.
+//! - A slow receiver with many workers counts as overloaded if its requests often time out. It then gets fewer requests
+//!   than it could handle.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,18 @@
 //! The history of actions as people read it, with the names of receivers in place of their ids.
+//!
+//! Each action is a row of `postrider.events`, and has one of these kinds among others:
+//!
+//! - `delivery_retried`, `delivery_cancelled`, `deliveries_retried` and `deliveries_cancelled` have the ids of the
+//!   deliveries and their `receivers`. A bulk action also has its `filter`, and the numbers `planned`, `left_out`,
+//!   `count` (changed) and `under_way`.
+//! - `delivery_made_due`, `deliveries_made_due` and `deliveries_moved` have the delivery, or the channels and the
+//!   `count`.
+//! - `owner_held`, `owner_released`, `channel_held` and `channel_released` have the channel, the `owner` and its
+//!   `owner_name`.
+//! - `receiver_added`, `receiver_changed` and `receiver_removed` have each setting that differs, with its old and new
+//!   value.
+//!
+//! Reading a secret, a SCIM sync without a takeover, and a test message from the command line leave no entry.
 
 mod actions;
 

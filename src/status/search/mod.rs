@@ -1,5 +1,22 @@
-//! Turns the filters of the admin page, the API and the command line into a search of the queue. docs/search.md says
+//! Turns the filters of the admin page, the API and the command line into a search of the queue. [`Criterion`] says
 //! what each one matches.
+//!
+//! Event types, templates, domains, subjects and destinations have no index, because each index would slow down
+//! recording. A search for one of them scans the deliveries that match the other filters, and may stop early.
+//!
+//! Known limits:
+//!
+//! - A search that is continued with `--until` misses a delivery that was recorded before that time and changed its
+//!   status afterwards. A cursor does not.
+//! - A `Message-ID` is not found in sealed content, or beyond the first 6 KiB of a caller's MIME message.
+//! - A removed receiver is found only by its id or URL if it was deleted in SQL, or if cleanup has deleted its entry in
+//!   the history.
+//! - An endpoint that moves to another customer takes its deliveries along. Their subject is still the former customer.
+//! - A search by receiver or customer reads all its pending, failed and cancelled deliveries, so a large backlog slows
+//!   it down.
+//! - Letter case follows the database's locale. With the locale `C`, `a` matches `A`, but `ä` does not match `Ä`.
+//! - The ids of a Rust host contain its time. If its clock is over a minute ahead of the database's, a search can miss
+//!   some of its deliveries.
 
 mod audit;
 mod candidates;

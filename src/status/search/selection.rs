@@ -31,6 +31,9 @@ const CANCELLED_WITH_ORDERING_KEY: Rule = Rule {
 /// `replace` cancels only mail that still waits. Mail that had failed or was cancelled by then shows no trace of its
 /// successor, so the check looks for later mail with the same key. A key includes the address, so
 /// `deliveries_period_address` finds it.
+///
+/// The check misses a successor that is recorded after the plan was made, or that cleanup has deleted. It also misses
+/// one if either mail was moved to another channel, or has lost its dedup key in a retry by an older release.
 const REPLACED: Rule = Rule {
     name: "replaced",
     title: "Replaced",

@@ -1,4 +1,7 @@
 //! Reads the filters of the list from a query, a form or the search box.
+//!
+//! The box takes each filter as `name:value`. It also has `owner`, `subject`, `key` (the ordering key), `cause`, `age`
+//! (the time in the present status) and `text`. A value that looks like a filter needs quotes, as in `"customer:42"`.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
