@@ -77,6 +77,19 @@ impl Renderer {
     /// Uses the templates in `folder` too, which replace built-in ones and add e-mails and languages. docs/templates.md
     /// describes the folder. Logs a warning for each ignored file and untranslated part. Blocks while it reads.
     ///
+    /// A mail gets the closest language that has its template: `es-MX` looks in `es-MX/`, `es-419/` and `es/`, and
+    /// `zh-TW` in `zh-TW/`, `zh-Hant/` and `zh/`. Other regions with the same script come next, and the default
+    /// templates last. English is an exception: `en-US` gets the default templates even if there is `en-GB/`. Letter
+    /// case and `_` or `-` do not matter. A language inherits partials in the same way.
+    ///
+    /// A call must pass each member of an object that the template shows, unless it is shown only under a condition on
+    /// the same object. With `{{#each bills}}{{#if paid}}{{date}}{{/if}}{{/each}}`, an unpaid bill needs no `date`.
+    /// While replicas have different versions of a template, the fields must fit one of them.
+    ///
+    /// In a condition, null, `false`, 0, and an empty text, list or object are false. `@first` and `@last` work only as
+    /// conditions. HTML also has `{{letter.subject}}`. A value in a link's query is not percent-encoded a second time.
+    /// Your versions of the built-in templates get times as `2026-01-31 09:30 UTC`.
+    ///
     /// # Errors
     /// The first file found that cannot be read or does not fit its e-mail.
     pub fn from_folder(letterhead: &Letterhead, folder: &Path) -> Result<Self, TemplateError> {

@@ -176,6 +176,9 @@ impl<'a> Mail<'a> {
 
     /// Adds a header, such as `X-Tenant` or `List-Id`.
     ///
+    /// SendGrid's `X-SMTPAPI` must be a JSON object in ASCII. Its keys `to`, `cc` and `bcc` are refused at any depth,
+    /// because they add recipients.
+    ///
     /// ```
     /// use postrider::Mail;
     ///
@@ -188,6 +191,9 @@ impl<'a> Mail<'a> {
     }
 
     /// Adds a file. The whole mail may have 16 MiB. Files count in base64, which adds a third.
+    ///
+    /// A `text/*` file gets its `charset` if it is in UTF-8, or in UTF-16 with a byte order mark. Name any other in the
+    /// file's type, as in `text/csv; charset=windows-1252`.
     ///
     /// ```
     /// use postrider::{Attachment, Mail};
