@@ -15,6 +15,15 @@
 //! - A limit may let single messages through. So for two minutes after three refused messages in a row, a refused
 //!   message is retried even after a success. So is a recipient who is refused in unknown words, if the relay had
 //!   refused all new mail for a minute.
+//!
+//! These wrong guesses remain:
+//!
+//! - Three spam messages in a row look like a suspended account, so a burst of spam reaches the spare.
+//! - A bare 550 may mean a dead address, or a server that has stopped relaying. Refused mail goes to the spare after
+//!   two minutes without a success. On a quiet night, or if all users share one domain, dead addresses get there too.
+//! - A server that has stopped relaying looks healthy if it accepts two domains of its own. Mail to other domains may
+//!   then fail without being offered to the spare.
+//! - A spare that is set up wrongly can keep mail from later spares.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

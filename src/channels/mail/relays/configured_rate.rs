@@ -1,4 +1,9 @@
 //! Turns the rate that an operator has configured for a relay into the time between two messages.
+//!
+//! A configured rate beats a learned one if another program shares the account, if the rate is below about 10 a second,
+//! or if the relay allows no bursts. Learning then causes many refusals, or reaches about half of the allowed rate.
+//!
+//! Below one message a second, the poll interval must stay below 5 s. Otherwise bulk mail can take the turn of a reset.
 
 use std::num::NonZeroU32;
 use std::time::Duration;

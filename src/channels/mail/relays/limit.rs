@@ -3,6 +3,10 @@
 //! A reply code alone does not identify a limit: SES answers 454 for its rate limit, for its quota and for a fault. So
 //! the text of a reply is compared with known phrases, and then discarded. tests/data/smtp_limits.csv has the replies
 //! and their sources.
+//!
+//! A reply about a recipient's own quota can look like the relay's limit. If urgent messages to two people keep getting
+//! one, they can stop bulk mail for over an hour, unless an operator cancels them. A run of unknown 4xx replies stops
+//! bulk mail too, so a list that is sorted by domain can stall behind one domain.
 
 use postrider_actors::ErrorKind;
 

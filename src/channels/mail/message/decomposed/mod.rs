@@ -3,6 +3,21 @@
 //! Such an API builds a new message. So a message is refused here if its reader would see something else afterwards.
 //! The crate mail-parser reads only the headers, because it would convert attached texts to UTF-8, and guess at
 //! malformed parts.
+//!
+//! Texts are converted to UTF-8, and flowed lines are joined. A file among the alternatives becomes an ordinary file,
+//! and a file without a name gets one such as `attachment.pdf`. The bytes of a file never change.
+//!
+//! | a message is refused if it has | because |
+//! | --- | --- |
+//! | content that is signed or encrypted with S/MIME or PGP | a new message loses that structure |
+//! | a body or an alternative such as a calendar invitation or AMP | the API has fields for only a text and HTML |
+//! | a second text or HTML in a row that is no attachment | the API has one body |
+//! | a multipart other than `mixed`, `alternative` and `related` | the provider chooses the structure |
+//! | a file with a `Content-Location` and no `Content-ID` | a file has no field for its location |
+//! | a `Sender` that differs from `From` | the API has a field for only one sender |
+//! | a malformed part or header, an unknown encoding or charset, or over 20 levels | its content would be a guess |
+//!
+//! The files of Resend and Postmark in `relays/api` add the limits of each provider.
 
 mod content;
 mod file;

@@ -2,6 +2,9 @@
 //!
 //! Each provider's file builds the requests and reads the responses. `refusal` translates a refusal for the rules, and
 //! `connection` does all I/O.
+//!
+//! A 429 slows mail down as any limit does, and its `Retry-After` is not read. A 503 moves mail to the spare at once,
+//! and any other 5xx at the third message in a row. Headers that steer a provider's SMTP relay may have no effect here.
 
 mod connection;
 mod mailgun;

@@ -1,4 +1,6 @@
 //! Postmark takes a mail as fields: postmarkapp.com/developer/api/email-api.
+//!
+//! Postmark replaces `Date`, adds its unsubscribe link to bulk mail, and refuses an address on its suppression list.
 
 use serde::Serialize;
 

@@ -1,4 +1,7 @@
 //! Resend takes a mail as fields: resend.com/docs/api-reference/emails/send-email.
+//!
+//! Resend requires a subject, and takes one value for each header. So repeated lists are joined, an exact repeat is
+//! dropped, and any other repeated header is refused. A file's name gets the extension of its type if it has none.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

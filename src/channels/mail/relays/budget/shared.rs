@@ -1,6 +1,8 @@
 //! The part of a relay's budget that all replicas share: a row of `postrider.relay_budgets`.
 //!
 //! Each statement commits by itself, and no host touches the table.
+//!
+//! Replicas share a row only if their URLs have the same scheme, host and port.
 
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -6,7 +6,7 @@
 //! | `files` | each has a `name`, a `type`, `bytes` or a `text`, and a `cid` if inline. `resend` has what changes there |
 //! | `flat` | all parts stand in one multipart of this subtype |
 //! | `only` | the libraries that can write this shape, if not all can |
-//! | `refused` | the providers whose fields cannot express it. docs/mail-apis.md gives the reasons |
+//! | `refused` | the providers whose fields cannot express it. `message::decomposed` gives the reasons |
 
 mod with_lettre;
 
