@@ -1,4 +1,11 @@
 //! Writes the work of `migrate` as one text of SQL, for a host's own migration tool.
+//!
+//! The text does not deadlock with logins. It waits for a busy table for up to five minutes, and changes nothing if it
+//! fails. It fails at once in these cases:
+//!
+//! - A login that uses these tables waits for a lock that the tool's transaction took earlier.
+//! - `postrider migrate` is building an index and waits for that transaction.
+//! - `postrider migrate` was interrupted while it built an index.
 
 use serde_json::Value;
 

@@ -1,5 +1,20 @@
 //! Reads a database URL as libpq does. The URL may hold a password, so a message repeats nothing of it but the name of
 //! a parameter.
+//!
+//! These are the differences from libpq:
+//!
+//! - Without a host, it uses the port's socket. It uses TCP to `localhost` if there is none, or if the role is not the
+//!   system's user and the default port has no socket.
+//! - It refuses a parameter about security that it cannot honour, such as `channel_binding=require`, and `service`. It
+//!   ignores other unsupported parameters and `PGSERVICE`, with a warning. `application_name` is always `postrider`.
+//! - In the password file, a line for the `hostaddr` counts before one for the `host`. A line for the default host
+//!   counts before one for a socket's folder. It warns if the two passwords differ.
+//! - `PGHOSTADDR` applies only if the URL names no host, and `PGPORT` applies to every host without a port.
+//! - `+` means a space in every parameter except `password`. An `@` in a database's name must be written as `%40`.
+//! - It trusts the public certificate authorities in addition to `sslrootcert`, and warns of that with `verify-ca`.
+//! - It verifies a server's certificate only if that is of X.509 version 3 and does not have `CA:TRUE`.
+//! - `target_session_attrs=any` takes no standby, because nothing can be sent from one. Values that ask for a standby
+//!   are refused.
 
 mod defaults;
 mod error;
