@@ -3,6 +3,9 @@
 //! The functions run with their owner's privileges, so a table of another role would fail a host's call. Each
 //! transaction therefore transfers what it has created. `set role` would not do: the owner may lack `create`, and
 //! releases up to 0.3.0 have left objects with the administrator who migrated.
+//!
+//! A host's own objects in Postrider's schemas keep their owners, except for a function that has the name of one of
+//! Postrider's.
 
 use std::sync::LazyLock;
 

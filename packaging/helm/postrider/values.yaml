@@ -42,7 +42,9 @@ resources:
   limits: { memory: 512Mi }
 
 migration:
-  # Runs `postrider migrate` before each installation and upgrade.
+  # Runs `postrider migrate` before each installation and upgrade. The Job gets `settings` and `env`, but not `secrets`.
+  # If `env` is set, it also mounts `volumes`. It runs before Helm creates the release's other objects, so at the first
+  # installation it mounts a persistent volume claim only if `env` names a path in that claim.
   enabled: true
   # Kubernetes ends the Job after this time. The next one goes on where it stopped.
   activeDeadlineSeconds: 7200
@@ -64,6 +66,9 @@ ingress:
   tlsSecret: ""
 
 # Needs the recording rules and an adapter for external metrics. It replaces `replicas`.
+# The backlog is the queue depth of the channels where half of the attempts start more than 5 s late. Deliveries that
+# are held or wait for a retry do not make a channel late. When you switch autoscaling on, a Deployment falls to one
+# replica until the autoscaler has raised it to minReplicas.
 # It does not help a backlog for one slow receiver: see docs/kubernetes.md.
 autoscaling:
   enabled: false
@@ -75,6 +80,8 @@ autoscaling:
 # Needs the Prometheus Operator.
 prometheus:
   podMonitor: false
+  # The rules cover all of Postrider's metrics in that Prometheus. If it scrapes several releases of the chart, switch
+  # them on in one, and use each database's name only once.
   rules: false
   # The labels by which your Prometheus selects both.
   labels: {}
