@@ -237,7 +237,7 @@ class Scenario:
         eu.execute("tokens", "add", "portal", "--customer", "eu")
         self.await_empty_queue("eu")
         variables = {"PATH": os.environ["PATH"], "OLD": url("eu"), "NEW": url("us"), "CUSTOMER": "eu"}
-        run(["bash", "-ec", example("databases.md", "Move a tenant", "sh")], variables, self.folder)
+        run(["bash", "-ec", example("failover.md", "Move a tenant", "sh")], variables, self.folder)
         request = self.send_webhook("us", "eu")
         assert request.is_signed_with(self.secrets["eu"])
         assert request.headers["authorization"] == "Bearer token-of-the-customer"
