@@ -39,6 +39,37 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 ///
 /// A change that a destination refuses holds back later changes of the same account or group until an operator retries
 /// or cancels it. It holds back nothing else. A refused change that takes access away holds back nothing at all.
+///
+/// A host that calls the SQL function `put_account` records nothing else. If you change accounts with
+/// [`identity`](crate::identity), call [`account_changed`](crate::identity::account_changed) in the transaction that
+/// creates an account, or changes its handle, state or verified addresses:
+///
+/// ```no_run
+/// use std::sync::Arc;
+/// use postrider::channels::Scim;
+/// use postrider::identity::{AccountId, AccountState, ReferenceDirectory, account_changed, set_state};
+/// use postrider::outbound::{HttpsClient, HttpsConfig};
+/// use postrider::keys::secrets::LocalSecrets;
+/// use postrider::{Channels, Recorder};
+///
+/// async fn disable(pool: sqlx::PgPool, account: AccountId) -> Result<(), Box<dyn std::error::Error>> {
+///     // Once, at start; with others in the same `Channels`.
+///     let secrets = Arc::new(LocalSecrets::new(Some("/etc/idp/secrets".into())));
+///     let scim = Scim::new(Arc::new(ReferenceDirectory), HttpsClient::new(HttpsConfig::default())?, secrets);
+///     let recorder = Recorder::new(Channels::new(vec![Arc::new(scim)])?);
+///
+///     let mut transaction = pool.begin().await?;
+///     set_state(&mut transaction, account, AccountState::Disabled).await?;
+///     let changed = account_changed(&mut transaction, &recorder, account).await?;
+///     transaction.commit().await?;
+///     changed.committed();
+///     Ok(())
+/// }
+/// ```
+///
+/// `delete_account` and the group functions, such as `join_group`, record their own changes. With your own tables,
+/// record [`AccountChanged`], [`AccountPurged`] and [`GroupChanged`], and implement [`ProvisioningDirectory`], which
+/// also chooses each destination's accounts.
 pub struct Scim {
     pub(super) directory: Arc<dyn ProvisioningDirectory>,
     pub(super) sender: Option<Arc<ScimSender>>,

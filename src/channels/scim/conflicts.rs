@@ -3,6 +3,9 @@
 //! Each request sends the state at its time, and accounts are sent side by side. So a name that passes from one subject
 //! to another may be requested for the new one while the old one still has it at the destination. Many
 //! destinations keep addresses unique too.
+//!
+//! If such a destination cannot search by `emails.value`, the holder stays unknown, and the delivery fails after a few
+//! retries.
 
 use std::time::Duration;
 

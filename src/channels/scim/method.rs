@@ -2,6 +2,9 @@
 //!
 //! PUT erases the attributes of other clients, so PATCH is better. But a destination may refuse the method that it
 //! declares. An attempt then switches to the other one, once, and stores it if it works.
+//!
+//! `scim list --json` shows a stored PUT as `"method": "auto"` with `"patches": false`. PATCH still gets a trial every
+//! ten minutes if the destination declares it. An operator clears the stored method with `scim hold` and `release`.
 
 use postrider_actors::{Outcome, Reason};
 

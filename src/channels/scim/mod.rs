@@ -15,10 +15,6 @@
 #[doc = include_str!("../../../docs/scim.md")]
 struct Guide;
 
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/scim-sync.md")]
-struct SyncGuide;
-
 mod attempt;
 mod attempt_report;
 mod authorization;

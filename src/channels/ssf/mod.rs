@@ -8,6 +8,20 @@
 //!
 //! Streams belong to the host: see [`StreamDirectory`](crate::identity::directory::StreamDirectory), and
 //! [`add_stream`](crate::identity::add_stream) of the reference domain.
+//!
+//! Any host can record an event with the SQL function `tell_streams`. For accounts in Postrider's tables, Rust records
+//! them like this. With your own tables, these events need a `StreamDirectory` of yours, or the token's `sub` is the
+//! UUID of the `AccountId`.
+//!
+//! | event | recorded by |
+//! | --- | --- |
+//! | `session-revoked` | `revoke_sessions` |
+//! | `credential-change` | notices about passkeys; record `CredentialChanged` for other credentials |
+//! | `account-disabled`, `account-enabled`, `account-purged` | `disable_account`, `enable_account`, `delete_account` |
+//! | `recovery-activated` | `request_recovery` |
+//! | `recovery-information-changed` | the event `RecoveryInformationChanged` |
+//! | `account-credential-change-required` | the event `CredentialChangeRequired` |
+//! | `verification`, `stream-updated` | `request_stream_verification`, `set_stream_status` |
 
 mod fan_out;
 #[cfg(feature = "http")]

@@ -3,6 +3,9 @@
 //! If the members cannot be read, the link may be wrong about them: earlier releases trusted the answer to a whole
 //! list, which some destinations ignore. A repair then adds each member and removes each other linked user, all by
 //! name.
+//!
+//! Such a repair cannot remove unmanaged users. It takes a plain 400 for "no member", so it removes no one at a
+//! destination that answers every removal by filter like that.
 
 use std::collections::HashMap;
 

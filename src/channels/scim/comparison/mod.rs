@@ -35,6 +35,34 @@ impl Scim {
     /// destination asks. Pass a `connection` that is in no transaction, because this can take minutes. `progress` is
     /// called after each page and each group.
     ///
+    /// Reading takes about one request for each 100 users, and one for each group. If the destination shows no members,
+    /// each group takes at least three. The requests of deliveries come on top of that.
+    ///
+    /// Only the attributes that Postrider sends are compared, without regard to the case of user names and addresses or
+    /// the order of lists. A value that the destination rewrites, such as a name that it shortens, differs every time.
+    ///
+    /// ```no_run
+    /// use postrider::Recorder;
+    /// use postrider::channels::Scim;
+    /// use postrider::channels::scim::{Action, CompareError};
+    /// use postrider::identity::DestinationId;
+    ///
+    /// async fn check(
+    ///     scim: &Scim,
+    ///     recorder: &Recorder,
+    ///     connection: &mut sqlx::PgConnection,
+    ///     id: DestinationId,
+    /// ) -> Result<(), CompareError> {
+    ///     // Pass an operator instead of `None` to plan a takeover.
+    ///     let comparison =
+    ///         scim.compare(connection, id, None, &mut |progress| println!("{} read", progress.read)).await?;
+    ///     println!("{} unmanaged, {} not compared", comparison.count(Action::Unmanaged), comparison.gaps.len());
+    ///     let repaired = scim.repair(connection, recorder, &comparison, &mut |_| ()).await?;
+    ///     println!("{} changes to send", repaired.recorded);
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
     /// # Errors
     /// See [`CompareError`].
     pub async fn compare(

@@ -123,7 +123,7 @@ impl World {
         self.add_strangers();
     }
 
-    /// The steps of "After a restore of the destination" in docs/scim-sync.md.
+    /// The steps of "After a restore of the destination" in docs/scim.md.
     async fn restore_by_the_manual(&mut self) {
         // A story that was shrunk may have lost its backup.
         if self.backup.is_none() {
