@@ -1,6 +1,9 @@
 # Rules for the alerts, and for your own queries. The label `database` comes from the scrape configuration, and a single
 # database needs none: see docs/monitoring.md. Every replica of a database reports the same queue gauges, so the rules take
 # the largest within a database. alerts.yml explains the window of 2m10s.
+#
+# A rule's name begins with its labels: `database_channel:…` has a series for each database and channel, and `channel:…`
+# covers all databases. A replica omits the gauges of a count or an audit that has failed.
 groups:
   - name: postrider-recording
     rules:

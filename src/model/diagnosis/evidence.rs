@@ -8,6 +8,18 @@
 //! stall after five minutes. A channel whose senders have stopped needs no witness. A small site may have only one
 //! witness for hours, so one mail is enough unless its fault may be its own ([`FaultScope`]).
 //!
+//! # Known mistakes
+//!
+//! - Two faults of one recipient look like the account's, and count as an outage until another mail is accepted: an
+//!   unverified recipient in the sandbox of Amazon SES, and a recipient's quota that the relay does not call a full
+//!   mailbox.
+//! - A mail that the relay has deferred for its recipient, as in greylisting, shows a later outage only after two more
+//!   attempts. That can take an hour. A wait for our own database counts as one of them.
+//! - The error of a reset that has ended unsent counts until another mail is delivered, so a cancel may not end an
+//!   outage.
+//! - A channel without a stored success is judged by its last day. So its outage ends after a day without new messages,
+//!   although the fault remains.
+//!
 //! # Examples
 //!
 //! In each row, `main` got the channel's last success two hours ago. Since then, each of the named owners got one

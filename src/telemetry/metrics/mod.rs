@@ -2,7 +2,19 @@
 //! destination, client or user.
 //!
 //! Postrider installs no metrics recorder. The metrics go to the one that the host installed, or nowhere if there is
-//! none. docs/metrics.md describes each metric.
+//! none. docs/monitoring.md describes each metric.
+//!
+//! These metrics have a match in OpenTelemetry's semantic conventions:
+//!
+//! | after `postrider_` | OpenTelemetry |
+//! | --- | --- |
+//! | `deliveries_attempts_total` | `messaging.client.sent.messages`, by `messaging.destination.name` and `error.type` |
+//! | `deliveries_send_duration_seconds` | `messaging.client.operation.duration` of the operation `send` |
+//! | `claim_deliveries` | `messaging.client.consumed.messages` |
+//! | `database_call_duration_seconds` | `db.client.operation.duration` |
+//! | `database_errors_total` | the count of `db.client.operation.duration`, by `error.type` |
+//! | `database_connections` | `db.client.connection.count`, with the states `used` and `idle` |
+//! | `database_connections_max` | `db.client.connection.max` |
 
 mod activity;
 mod errors;

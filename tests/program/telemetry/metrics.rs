@@ -222,8 +222,8 @@ async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_
     assert!(firing.is_empty(), "{firing:#?}");
 
     let published: BTreeSet<String> = kinds(&serve.get("/metrics").await.2).into_keys().collect();
-    let table: String = read("docs/metrics.md").lines().filter(|line| line.starts_with("| `postrider_")).collect();
-    assert_eq!(named(&table), published, "docs/metrics.md");
+    let table: String = read("docs/monitoring.md").lines().filter(|line| line.starts_with("| `postrider_")).collect();
+    assert_eq!(named(&table), published, "docs/monitoring.md");
     serve.terminate().await;
 }
 
