@@ -56,6 +56,7 @@ groups:
           runbook_url: docs/runbooks/no-progress.md
 
       # Mail waits for a fault of the relay, for example. PostriderNoProgress covers a channel without a replica.
+      # src/model/diagnosis/evidence.rs decides when a channel is down. For webhooks, it takes three deliveries of two customers.
       - alert: PostriderChannelDown
         expr: |
           max by (database, channel) (last_over_time(postrider_channel_down[2m10s])) > 0
@@ -69,7 +70,8 @@ groups:
           description: Deliveries are due, and none arrives. `postrider deliveries summary` names the fault and the next step.
           runbook_url: docs/runbooks/channel-down.md
 
-      # The other built-in channels have alerts for single receivers.
+      # The gauge is 1 if over 10 % of the last hour's mail is missing, or 20 % has bounced. It is 0 while the channel is
+      # down or held. The other built-in channels have alerts for single receivers.
       - alert: PostriderMailMissing
         expr: max by (database, channel) (last_over_time(postrider_channel_degraded{channel="email"}[2m10s])) > 0
         for: 10m
@@ -81,6 +83,7 @@ groups:
           runbook_url: docs/runbooks/channel-down.md
 
       # A host's own channels may carry sign-in codes. If all of them bounce, no other alert fires.
+      # It takes ten bounces in an hour, or other errors for three people.
       - alert: PostriderMessagesMissing
         expr: |
           max by (database, channel) (
@@ -95,6 +98,7 @@ groups:
           runbook_url: docs/runbooks/channel-down.md
 
       # A spare hides the fault of the first relay from all other alerts. A session counts once its login has succeeded.
+      # Relays with `bulk=only` do not count. The dashboard's panel "Sessions with relays" shows which relay is in use.
       - alert: PostriderOnSpareRelay
         expr: |
           sum by (database) (increase(postrider_smtp_connections_opened_total{relay!="0"}[1h])) >= 3
@@ -198,6 +202,7 @@ groups:
 
       # A refused mailbox, a mistyped phone number and a customer's webhook need no operator. Nor does yesterday's expired code.
       # The part after `or` supplies a zero if no replica reports obsolete failures with that error.
+      # Of over 10,000 failures, only the latest and a sample are read. The alert ends when all of those are obsolete.
       - alert: PostriderFailed
         expr: |
           max by (database, channel, error) (
@@ -243,6 +248,7 @@ groups:
           runbook_url: docs/runbooks/held.md
 
       # Bulk mail waits for hours at the relay's rate. The audit finds it if it stops.
+      # A dead endpoint can raise this if it gets most of the channel's attempts.
       - alert: PostriderBehind
         expr: database_channel:postrider_deliveries_pick_up_delay_seconds:p50_5m{channel!="announcement"} > 60
         for: 10m
