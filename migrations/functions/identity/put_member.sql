@@ -1,4 +1,6 @@
 -- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
+-- Until the commit, it locks the account, and the group with a shared lock. A new member also locks the membership,
+-- and the group itself if there is a SCIM destination.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off

@@ -1,4 +1,5 @@
 -- Removes an account from a group, both by the host's ids. Returns whether it was a member.
+-- Until the commit, it locks the membership, and the group if there is a SCIM destination.
 create or replace function postrider.remove_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off

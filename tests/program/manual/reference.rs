@@ -52,9 +52,10 @@ async fn the_columns_that_users_may_read_exist() {
 
 #[tokio::test]
 async fn the_steps_to_uninstall_find_the_hosts_dependents_and_leave_its_rows() {
-    let (database, page) = (support::database().await, page("uninstall.md"));
+    let (database, page) = (support::database().await, page("install.md"));
+    let steps = page.split("\n## ").find(|section| section.starts_with("Uninstall")).unwrap();
     let blocks =
-        |language: &str| Vec::from_iter(page.split(language).skip(1).map(|rest| rest.split("```").next().unwrap()));
+        |language: &str| Vec::from_iter(steps.split(language).skip(1).map(|rest| rest.split("```").next().unwrap()));
     let ([find, remove], [shown]) = (&blocks("```sql\n")[..], &blocks("```text\n")[..]) else { panic!("other blocks") };
     let host = "
         create table public.invoices (id integer, endpoint uuid references postrider.webhook_endpoints);
