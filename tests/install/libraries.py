@@ -152,10 +152,10 @@ class Python(unittest.TestCase):
         tools = "django 'psycopg[binary]' alembic==1.20.1 pytest==9.2.0 pytest-django==4.14.0"
         project.types(manual("install.md", r"`(pip install \"git.*?)`") + f" {tools}")
         project.types("django-admin startproject shop .")
-        project.saves("shop/settings.py", block("django.md", "INSTALLED_APPS") + WITHOUT_LOOKUP)
-        project.saves("shop/postgres.py", "from .settings import *\n" + block("django.md", "import os"))
+        project.saves("shop/settings.py", block("python.md", "INSTALLED_APPS") + WITHOUT_LOOKUP)
+        project.saves("shop/postgres.py", "from .settings import *\n" + block("python.md", "import os"))
         project.saves("on_sqlite.py", ON_SQLITE)
-        project.saves("on_postgres.py", block("django.md", "from django.core.mail import send_mail"))
+        project.saves("on_postgres.py", block("python.md", "from django.core.mail import send_mail"))
         project.types("python manage.py migrate --settings shop.postgres")
 
     def test_the_library_leaves_the_name_of_the_program_free(self) -> None:

@@ -18,7 +18,11 @@ const REFERENCES = {
 };
 /** How long a hook may keep a transaction of better-auth open, in milliseconds. */
 const LONGEST_WAIT = 250;
-/** Returns hooks that record sealed mail. Without options, it is a short text in English. */
+/**
+ * Returns hooks that record sealed mail. Without options, it is a short text in English. A new code cancels the user's
+ * waiting code of the same type. Before better-auth 1.7.21, a sign-up's mail may be recorded after the response, and a
+ * failure is only a process warning.
+ */
 export function mailHooks(recorder, options = {}) {
     async function send(kind, to, fields, origin, account) {
         const headers = origin?.headers ?? origin?.request?.headers;

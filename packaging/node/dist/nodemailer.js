@@ -1,6 +1,10 @@
 /** A transport for nodemailer. Nodemailer composes the message, and the transport records it. */
 import { SEND_COMPOSED } from "./recorder.js";
-/** Returns a transport that records each message, sealed unless `seal` is false. */
+/**
+ * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
+ * message's property `postrider`. Nodemailer's type refuses that property in a literal argument, so keep the message in
+ * a variable. Options of the SMTP transport, such as `dsn`, have no effect.
+ */
 export function mailTransport(recorder, options = {}) {
     function verify(done) {
         const verified = recorder.results([]).then(() => true);

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Recorder } from "./recorder.js";
 import { RequestTransaction } from "./request-transaction.js";
-/** Shares one transaction between the logouts and your adapter. */
+/** Shares one transaction between the logouts and your adapter. With TypeORM, pass `dataSource.manager`. */
 export class Logouts {
     #pool;
     #requests = new AsyncLocalStorage();

@@ -50,7 +50,11 @@ export interface Transport {
   verify(): Promise<true>;
 }
 
-/** Returns a transport that records each message, sealed unless `seal` is false. */
+/**
+ * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
+ * message's property `postrider`. Nodemailer's type refuses that property in a literal argument, so keep the message in
+ * a variable. Options of the SMTP transport, such as `dsn`, have no effect.
+ */
 export function mailTransport(recorder: Recorder, options: TransportOptions = {}): Transport {
   function verify(done?: (error: Error | null, success: true) => void): Promise<true> {
     const verified = recorder.results([]).then(() => true as const);

@@ -28,7 +28,7 @@ export interface Provider {
 type Logout = (this: Client, sub: string, sid: string) => Promise<void>;
 type Arguments = Parameters<Recorder["logOutClient"]>[0];
 
-/** Shares one transaction between the logouts and your adapter. */
+/** Shares one transaction between the logouts and your adapter. With TypeORM, pass `dataSource.manager`. */
 export class Logouts<C extends Connection> {
   readonly #pool: C;
   readonly #requests = new AsyncLocalStorage<{ transaction?: RequestTransaction<C> }>();

@@ -34,6 +34,11 @@ class Recorder(Calls):
     """Records on a connection of psycopg 3, psycopg2, Django or SQLAlchemy, or on a `Session`. It never commits.
 
     A refused call raises the driver's error. It has recorded nothing and leaves the transaction usable.
+
+    A `scoped_session` works too, and so does a call in an event such as `after_flush`, because a call does not flush.
+    If a session has several engines, pass `session.connection(bind_arguments={"mapper": User})`.
+
+    As `mime`, pass a message of `email` itself. Its `as_bytes()` would encode a long word of a header, and break it.
     """
 
     send_mail = _blocking(Calls._send_mail)

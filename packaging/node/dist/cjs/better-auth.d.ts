@@ -47,6 +47,10 @@ export interface MailHooks {
         url: string;
     }, context?: Origin): Promise<void>;
 }
-/** Returns hooks that record sealed mail. Without options, it is a short text in English. */
+/**
+ * Returns hooks that record sealed mail. Without options, it is a short text in English. A new code cancels the user's
+ * waiting code of the same type. Before better-auth 1.7.21, a sign-up's mail may be recorded after the response, and a
+ * failure is only a process warning.
+ */
 export declare function mailHooks(recorder: Recorder, options?: HookOptions): MailHooks;
 export {};

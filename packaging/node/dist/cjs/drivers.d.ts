@@ -30,7 +30,8 @@ interface Knex {
 }
 /**
  * A pool, client or transaction of pg, postgres.js, Drizzle, Kysely, Knex, TypeORM or Prisma. For another driver, write
- * a `query` like that of pg.
+ * a `query` like that of pg, which returns the rows or `{ rows }`. Each parameter is a string or null. Create that
+ * function once, because each new one costs a statement that tests it.
  */
 export type Connection = Pg | PostgresJs | Prisma | Drizzle | Kysely | Knex;
 type Work<C> = (transaction: C) => Promise<void>;

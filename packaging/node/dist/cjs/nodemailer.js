@@ -3,7 +3,11 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.mailTransport = mailTransport;
 const recorder_js_1 = require("./recorder.js");
-/** Returns a transport that records each message, sealed unless `seal` is false. */
+/**
+ * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
+ * message's property `postrider`. Nodemailer's type refuses that property in a literal argument, so keep the message in
+ * a variable. Options of the SMTP transport, such as `dsn`, have no effect.
+ */
 function mailTransport(recorder, options = {}) {
     function verify(done) {
         const verified = recorder.results([]).then(() => true);

@@ -24,7 +24,7 @@ export interface Provider {
         status: number;
     }, next: () => Promise<unknown>) => Promise<void>): unknown;
 }
-/** Shares one transaction between the logouts and your adapter. */
+/** Shares one transaction between the logouts and your adapter. With TypeORM, pass `dataSource.manager`. */
 export declare class Logouts<C extends Connection> {
     #private;
     constructor(pool: C);

@@ -5,7 +5,7 @@ exports.Logouts = void 0;
 const node_async_hooks_1 = require("node:async_hooks");
 const recorder_js_1 = require("./recorder.js");
 const request_transaction_js_1 = require("./request-transaction.js");
-/** Shares one transaction between the logouts and your adapter. */
+/** Shares one transaction between the logouts and your adapter. With TypeORM, pass `dataSource.manager`. */
 class Logouts {
     #pool;
     #requests = new node_async_hooks_1.AsyncLocalStorage();

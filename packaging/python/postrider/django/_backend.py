@@ -39,6 +39,9 @@ class EmailBackend(BaseEmailBackend):
 
     A message's attribute `postrider` may hold further arguments of `send_mail`, such as `{"max_age": 300}`. Afterwards,
     its attribute `postrider_ids` has the ids of its deliveries. The option `bulk` marks all messages as bulk.
+    Before Django 6.1, pass it as `get_connection(bulk=True)`.
+
+    It works from any thread. With `fail_silently`, it records the messages that it can, and logs the others.
     """
 
     def __init__(self, fail_silently: bool = False, *, bulk: bool = False, **options: Any) -> None:

@@ -1,4 +1,4 @@
-"""The five rules of docs/python.md, for each way to hold a connection. Each has a pool of two.
+"""The rules of docs/guarantees.md, for each way to hold a connection. Each has a pool of two.
 
 A rule is written once, as a coroutine. On a blocking driver it never suspends, so it runs without an event loop.
 """

@@ -87,7 +87,7 @@ class Backend(TestCase):
         self.assertTrue(form.is_valid())
         # The usual text of the mail needs the URLs of a reset.
         text = "registration/password_reset_subject.txt"
-        refusal = printed("docs/mail-in-production.md", "text")[0].strip()
+        [refusal] = [block.strip() for block in printed("docs/platforms.md", "text") if "is not allowed" in block]
         for changed, cause in (({}, refusal), ({"POSTRIDER_SEAL_KEY": None}, "no key to seal")):
             with override_settings(DEBUG=False, **changed), redirect_stderr(StringIO()) as log:
                 form.save("shop.example", email_template_name=text, from_email="post@news.shop.example")
@@ -124,12 +124,12 @@ class Backend(TestCase):
         self.assertEqual((waiting.reference, waiting.channel), ("code 2", "email"))
 
     def test_the_manuals_newsletter_is_bulk_and_its_code_is_not(self) -> None:
-        [example] = [block for block in printed("docs/django.md", "python") if "news.send()" in block]
+        [example] = [block for block in printed("docs/python.md", "python") if "news.send()" in block]
         exec(example, {"readers": ["bob@club.test"]})
         self.assertEqual([mail.channel for mail in recorded_mail(connection, seal_key())], ["announcement", "email"])
 
     def test_the_manuals_urls_give_each_password_reset_a_reference(self) -> None:
-        [example] = [block for block in printed("docs/django.md", "python") if "PasswordResetView" in block]
+        [example] = [block for block in printed("docs/python.md", "python") if "PasswordResetView" in block]
         urls = ModuleType("urls")
         exec(example, vars(urls))
         User.objects.create_user("ada", "ada@club.test", "a password")

@@ -16,13 +16,15 @@ from unittest import mock
 import asyncpg
 import sqlalchemy
 from python_inbox import DIRECT, IS_NEWEST, PLAIN, URL, arrived, committed, new_address
-from stage import ROOT, SEAL_KEY, eventually, printed, run, running
+from stage import ROOT, SEAL_KEY, eventually, example, run, running
+
+PAGE = "docs/python.md"
 
 
 @mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=SEAL_KEY)
 class Guides(unittest.TestCase):
     def test_the_manual_names_the_releases_that_are_tested(self) -> None:
-        page = (ROOT / "docs/python.md").read_text()
+        page = (ROOT / PAGE).read_text()
         rows = re.findall(r"^\| (\w+)[^|]* \| ([\d.]+) to ([\d.]+) \|", page, re.MULTILINE)
         self.assertEqual(len(rows), 5)
         for library, oldest, newest in rows:
@@ -30,15 +32,15 @@ class Guides(unittest.TestCase):
 
     def test_the_quick_start_of_django_sends_a_mail_and_uses_nothing_deprecated(self) -> None:
         address = new_address()
-        for command in printed("docs/django.md", "sh")[1].replace("ada@example.com", address).splitlines()[1:]:
+        for command in example(PAGE, "sh", "sendtestemail").replace("ada@example.com", address).splitlines()[1:]:
             run(sys.executable, "-W", "error", *command.split()[1:])
         self.assertIn("no-reply@example.com", arrived(address, "Test email")["from"])
 
     def test_the_quick_start_of_fastapi_sends_one_mail_for_one_member(self) -> None:
-        (_, start), [requests] = printed("docs/fastapi.md", "sh"), printed("docs/fastapi.md", "console")
+        start, requests = example(PAGE, "sh", "uvicorn main:app"), example(PAGE, "console", "/members")
         path, body = re.match(r"\$ curl http://127.0.0.1:8000(\S+) --json '(.*)'\n", requests).groups()
         uvicorn = (*start.splitlines()[-1].split(), "--port", "0", "--no-access-log")
-        Path("main.py").write_text(printed("docs/fastapi.md", "python")[0])
+        Path("main.py").write_text(example(PAGE, "python", "app = FastAPI"))
         with running(sys.executable, "-m", *uvicorn, log="app.log") as server:
 
             def listens() -> re.Match[str] | None:
@@ -67,7 +69,8 @@ class Guides(unittest.TestCase):
         address = new_address()
         names = {"engine": sqlalchemy.create_engine(sqlalchemy.make_url(URL).set(drivername="postgresql+psycopg"))}
         self.addCleanup(names["engine"].dispose)
-        exec("".join(printed("docs/python.md", "python")[:2]).replace("ada@example.com", address), names)
+        for part in ("with Session(engine)", "def send_code"):
+            exec(example(PAGE, "python", part).replace("ada@example.com", address), names)
         asyncio.run(with_asyncpg())
         self.assertEqual((arrived(address)["subject"], committed(address)), ("Your code", 2))
 
@@ -78,7 +81,7 @@ class Guides(unittest.TestCase):
         def test_the_hook_for_fastapi_users_sends_a_token_that_works_and_needs_its_commit(self) -> None:
             from fastapi_users.db import SQLAlchemyBaseUserTableUUID, SQLAlchemyUserDatabase
 
-            app, hook = printed("docs/fastapi.md", "python")
+            app, hook = example(PAGE, "python", "app = FastAPI"), example(PAGE, "python", "class UserManager")
             names: dict[str, Any] = {"__name__": __name__}
             exec(app, names)
 

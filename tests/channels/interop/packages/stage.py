@@ -50,6 +50,12 @@ def printed(page: str, language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
 
 
+def example(page: str, language: str, part: str) -> str:
+    """The page's only block in this language that contains `part`."""
+    [block] = [block for block in printed(page, language) if part in block]
+    return block
+
+
 def run(*command: str | Path, **variables: str) -> str:
     done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, stdin=subprocess.DEVNULL)
     assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"

@@ -37,11 +37,11 @@ FILES = {
     '"git+$REPO#subdirectory=packaging/python"': '"$DIST"/postrider_client-*manylinux*.whl',
     '"git+$REPO"': '"$DIST"/postrider-*-linux-*.tgz',
 }
-# The page, the heading, and the start of the mail's subject.
+# The reader's folder, the page, the heading, and the start of the mail's subject.
 QUICK_STARTS = [
-    ("django.md", "Quick start", "Test email"),
-    ("fastapi.md", "Quick start", "Welcome"),
-    ("node.md", "Quick start with better-auth", "Verify your e-mail address"),
+    ("django", "python.md", "Django", "Test email"),
+    ("fastapi", "python.md", "FastAPI", "Welcome"),
+    ("node", "node.md", "Quick start with better-auth", "Verify your e-mail address"),
 ]
 # The command that starts a server, its address in the manual, and the line that has its real address.
 SERVERS = [
@@ -186,7 +186,7 @@ def end(shell: subprocess.Popen[bytes]) -> None:
 
 
 def follow(page: str, heading: str, subject: str, reader: Reader) -> None:
-    section = (ROOT / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = (ROOT / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n##")[0]
     assert "The mail appears at <http://127.0.0.1:8642/>" in section, page
     for url, file in {} if IS_FROM_GIT else FILES.items():
         section = section.replace(url, file)
@@ -230,9 +230,9 @@ with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as scra
         reader_in("dist").types("sha256sum --check SHA256SUMS && ! command -v cargo && ! command -v postrider")
     # The lock file stands for the registry's choice of releases.
     shutil.copytree(home / "downloads/project", home / "node")
-    for page, heading, subject in QUICK_STARTS:
+    for folder, page, heading, subject in QUICK_STARTS:
         started = time.monotonic()
-        follow(page, heading, subject, reader_in(page.removesuffix(".md")))
+        follow(page, heading, subject, reader_in(folder))
         print(f"ok: {page}, {heading}, in {time.monotonic() - started:.0f} s", flush=True)
     if not IS_FROM_GIT:
         without_the_program(reader_in("plain"))

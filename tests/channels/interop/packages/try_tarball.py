@@ -71,15 +71,8 @@ def setUpModule() -> None:
     Path("auth-with-templates.ts").write_text(settings.replace(plain, plain + ", { templates: true }"))
     provider = Path("provider.ts")
     provider.write_text(provider.read_text().replace("// The manual's lines follow.\n", logouts))
-    manual = Path("manual.ts")
-    manual.write_text(re.sub("// The manual: (.*)", lambda place: examples(place[1])[0], manual.read_text()))
-    headings = ("Replace the transport", "Send in a transaction", "Newsletters and codes", "Auth.js")
-    blocks = [block for heading in headings for block in examples(heading)]
-    Path("manual-nodemailer.ts").write_text("".join(blocks) + "export const end = () => pool.end();\n")
-    headings = ("The key", "Attachments", "Many recipients", "Codes", "Tests")
-    blocks = [examples(heading)[0] for heading in headings]
-    given = 'const [pdf, readers] = [Buffer.from("%PDF"), ["readers@club.test"]];\n'
-    Path("manual-mail.ts").write_text(given + "".join(blocks) + "await pool.end();\n")
+    for manual in Path().glob("manual*.ts"):
+        manual.write_text(re.sub("// The manual: (.*)", lambda place: examples(place[1])[0], manual.read_text()))
     run(modules / ".bin/tsc")
 
     make_seal_key()
@@ -131,13 +124,13 @@ class Drivers(unittest.TestCase):
 
 class Libraries(unittest.TestCase):
     def test_each_library_keeps_the_contract_and_only_its_committed_mail_arrives(self) -> None:
-        [shown] = examples("Replace the transport", "text")
+        [shown] = examples("Nodemailer", "text")
         for file in ("contract", "nodemailer", "content"):
             cases = {"TEST_VERDICTS": str(VERDICTS), "TEST_REPLICA": REPLICA, "TEST_SHOWN": shown}
             run("node", f"{file}.test.js", POSTRIDER_SEAL_KEY=SEAL_KEY, **cases)
-        shown = "".join(examples("Codes", "text") + examples("Tests", "text"))
+        shown = "cancelled superseded\n" * 2 + "pending null\n" + examples("Tests", "text")[0]
         self.assertEqual(run("node", "manual-mail.js", POSTRIDER_SEAL_KEY=Path(SEAL_KEY).read_text()), shown.strip())
-        # The manual's replaced codes. `deliver` expects every delivery to succeed.
+        # The replaced codes. `deliver` expects every delivery to succeed.
         with psycopg.connect(postrider.url) as connection:
             connection.execute("delete from postrider.deliveries where last_error = 'superseded'")
         Path("own-templates").mkdir()
@@ -183,7 +176,7 @@ class Libraries(unittest.TestCase):
             self.assertIn(f"{name} {oldest} to {installed[name]}.", page)
 
     def test_pg_takes_the_database_url_of_the_production_guide(self) -> None:
-        [url] = re.findall("DATABASE_URL='(.*)'", (ROOT / "docs/mail-in-production.md").read_text())
+        [url] = re.findall("DATABASE_URL='(.*)'", (ROOT / "docs/platforms.md").read_text())
         # A client connects only when it is asked to.
         has_tls = "Boolean(new (require('pg').Client)(process.argv[1]).ssl)"
         self.assertEqual(run("node", "--print", has_tls, url), "true")
@@ -239,7 +232,7 @@ class BetterAuth(unittest.TestCase):
         self.assertEqual(subjects, {"ada@club.test": english})
 
     def test_the_lines_for_drizzle_mail_a_link_and_all_flows_work_on_one_connection(self) -> None:
-        [settings] = examples("better-auth on Drizzle", "js")
+        settings = Path("drizzle-auth.mjs").read_text()
         Path("auth.mjs").write_text(settings)
         # The other tests have their own tables and users, whether they run before or after this one.
         self.addCleanup(drop_tables_of_better_auth)

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from stage import HERE, PROGRAM, ROOT, build, eventually, printed, run, running  # noqa: E402
+from stage import HERE, PROGRAM, ROOT, build, eventually, example, run, running  # noqa: E402
 
 # The settings of a project with allauth before it uses Postrider.
 PROJECT = """
@@ -39,16 +39,17 @@ urlpatterns = [path("accounts/", include("allauth.urls")), path("invitation", in
 
 
 def make_project(python: Path, has_mailers: bool) -> None:
-    _, settings, without_mailers, _, _, view, example = printed("docs/django.md", "python")
+    parts = ("INSTALLED_APPS", "EMAIL_BACKEND", "async def invitation", "class Invitation")
+    settings, without_mailers, view, test = (example("docs/python.md", "python", part) for part in parts)
     assert len(settings.splitlines()) <= 5
     if not has_mailers:
         settings = re.sub("^MAILERS.*\n", without_mailers, settings, flags=re.MULTILINE)
-        example = re.sub("MAILERS=.*}", without_mailers.strip(), example)
+        test = re.sub("MAILERS=.*}", without_mailers.strip(), test)
     run(python, "-m", "django", "startproject", "shop", ".")
     with open("shop/settings.py", "a") as file:
         file.write(PROJECT + settings)
     Path("shop/urls.py").write_text(view + URLS)
-    Path("example.py").write_text(example)
+    Path("example.py").write_text(test)
     for file in (HERE / "stage.py", *HERE.glob("python_*.py")):
         Path(file.name).symlink_to(file)
 

@@ -1,4 +1,4 @@
-// Creates better-auth's tables, and signs up through the manual's lines on Drizzle.
+// Creates better-auth's tables, and signs up through a copy of drizzle-auth.mjs.
 
 import { getMigrations } from "better-auth/db/migration";
 import { auth, db } from "./auth.mjs";

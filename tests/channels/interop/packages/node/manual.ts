@@ -1,4 +1,5 @@
-// Runs the examples of the manual's page on transactions. try_tarball.py puts each one in place of its comment.
+// Runs a transaction of each library in the manual's table. try_tarball.py puts the manual's own examples in place of
+// their comments.
 // biome-ignore-all lint/correctness/noUnusedVariables: the examples use them
 
 import { drizzle } from "drizzle-orm/node-postgres";
@@ -12,7 +13,7 @@ import { settings } from "./libraries.js";
 import { prismaClient } from "./prisma.js";
 
 const pool = new Pool(settings);
-// The manual: Set up
+// The manual: Transactions
 await pool.end();
 
 {
@@ -22,23 +23,35 @@ await pool.end();
 }
 {
   const [sql, name] = [postgres(settings), "postgres-js"];
-  // The manual: postgres.js
+  await sql.begin(async (tx) => {
+    await tx`insert into users (name) values (${name})`;
+    await recorder.on(tx).sendMail(welcome(name));
+  });
   await sql.end();
 }
 {
   const [db, users, name] = [drizzle(new Pool(settings)), pgTable("users", { name: text() }), "drizzle"];
-  // The manual: Drizzle
+  await db.transaction(async (tx) => {
+    await tx.insert(users).values({ name });
+    await recorder.on(tx).sendMail(welcome(name));
+  });
   await db.$client.end();
 }
 {
   const dialect = new PostgresDialect({ pool: new Pool(settings) });
   const [db, name] = [new Kysely<{ users: { name: string } }>({ dialect }), "kysely"];
-  // The manual: Kysely
+  await db.transaction().execute(async (tx) => {
+    await tx.insertInto("users").values({ name }).execute();
+    await recorder.on(tx).sendMail(welcome(name));
+  });
   await db.destroy();
 }
 {
   const [knex, name] = [createKnex({ client: "pg", connection: settings }), "knex"];
-  // The manual: Knex
+  await knex.transaction(async (tx) => {
+    await tx("users").insert({ name });
+    await recorder.on(tx).sendMail(welcome(name));
+  });
   await knex.destroy();
 }
 {
@@ -48,7 +61,10 @@ await pool.end();
   });
   const [dataSource, name] = [new DataSource({ type: "postgres", extra: settings, entities: [User] }), "typeorm"];
   await dataSource.initialize();
-  // The manual: TypeORM
+  await dataSource.transaction(async (manager) => {
+    await manager.insert(User, { name });
+    await recorder.on(manager).sendMail(welcome(name));
+  });
   await dataSource.destroy();
 }
 {

@@ -1,4 +1,4 @@
-// The tables of better-auth, for the manual's lines on Drizzle.
+// The tables of better-auth, for drizzle-auth.mjs.
 
 import { boolean, pgTable, text, timestamp } from "drizzle-orm/pg-core";
 

@@ -1,0 +1,18 @@
+// Records an invoice, a newsletter and three codes. try_tarball.py puts the manual's examples in place
+// of their comments.
+// biome-ignore-all lint/correctness/noUnusedVariables: the examples use them
+
+const [pdf, readers] = [Buffer.from("%PDF"), ["readers@club.test"]];
+// The manual: Your own mail
+
+await recorder.sendMail({ to: readers, subject: "News in May", text: "We have moved.", bulk: true });
+
+const code = { subject: "Your code", text: "It is 493817.", maxAge: 300 };
+const ask = () => recorder.sendMail({ to: "max@club.test", ...code, dedupKey: "sign-in code", replace: true });
+const ids = [...(await ask()), ...(await ask()), ...(await ask())];
+for (const { status, lastError } of await recorder.results(ids)) {
+  console.log(status, lastError);
+}
+
+// The manual: Tests
+await pool.end();
