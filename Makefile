@@ -2,7 +2,7 @@
 
 include scripts/settings.mk
 
-.PHONY: demo demo-live help help-all clean test test-long test-peers chaos lint api release-check openapi schema scorecard picture
+.PHONY: demo demo-live help help-all clean test test-long test-peers chaos lint api release-check manual openapi schema scorecard picture
 
 # The demo gets a database of its own, whatever the shell has set.
 UNSET_DATABASE = unset DATABASE_URL POSTRIDER_DATA POSTRIDER_SETTINGS CREDENTIALS_DIRECTORY
@@ -66,6 +66,11 @@ api: compare-interfaces
 release-check:
 	@set --; while read -r step; do case $$step in [a-z]*) set -- "$$@" "$$step";; esac; done <.ci/release-steps; \
 		exec env -u NEXTEST_TEST_THREADS -u RUST_TEST_THREADS scripts/run-steps.sh --keep-going "$$@"
+
+## Renew generated files: the tables of docs/cli.md and the lists of docs/errors.md, after a change of a flag or a kind
+## of error.
+manual: prerequisites
+	POSTRIDER_RENEW_MANUAL=yes $(CARGO) test $(CARGO_FLAGS) --workspace --lib --bins ::manual::
 
 ## Renew generated files: docs/openapi.json, after a change of the HTTP API.
 openapi: prerequisites

@@ -39,6 +39,8 @@ macro_rules! channel_kinds {
     };
 }
 
+#[cfg(test)]
+mod manual;
 mod table;
 #[cfg(test)]
 mod tests;

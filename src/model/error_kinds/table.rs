@@ -1,4 +1,5 @@
 //! The table of all built-in kinds of error. To add a kind, add a row here, and return its constant from the channel.
+//! Then name it in a marker of docs/errors.md, and run `make manual`.
 //!
 //! ```text
 //! CONSTANT = "stored name" in [channels that declare it]: whose fault it is [traits],

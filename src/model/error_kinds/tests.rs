@@ -47,11 +47,3 @@ fn rows_with_the_same_name_are_classified_alike() {
         assert_eq!(KindRow::find(row.kind.name()).map(class), Some(class(row)), "{}", row.kind.name());
     }
 }
-
-#[test]
-fn the_manual_explains_each_kind_that_is_stored() {
-    let manual = fs::read_to_string(in_repository("docs/errors.md")).unwrap();
-    for row in KindRow::all().filter(|row| row.kind != NO_STARTTLS) {
-        assert!(manual.contains(&format!("`{}`", row.kind.name())), "{}", row.kind.name());
-    }
-}

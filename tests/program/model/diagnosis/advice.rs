@@ -141,10 +141,11 @@ async fn the_advice_for_a_failed_delivery_works_for_each_error_and_cause() {
 }
 
 async fn follow_for_each_error_and_cause(state: State) {
-    let errors = [words_in("docs/errors.md", "\n- `", '`'), words_in("docs/errors.md", "\n| `", '`')];
-    let mut cases = Vec::from_iter(errors.iter().flatten().map(|error| ("email", *error)));
-    // The page has these words too, but no attempt fails with one.
-    cases.retain(|(_, word)| !["4xx", "5xx", "bulk_limit", "last_error", "step", "text", "unfetched"].contains(word));
+    let mut errors = words_in("src/model/error_kinds/table.rs", " = \"", '"');
+    // The table has these kinds too, but no attempt fails with one.
+    errors.retain(|kind| !["bulk_limit", "no_starttls", "unfetched"].contains(kind));
+    errors.extend(["302", "400", "403", "404", "408", "413", "530", "550"]);
+    let mut cases = Vec::from_iter(errors.into_iter().map(|error| ("email", error)));
     for (prefix, error) in [("smtp_", "554"), ("tls_", "tls")] {
         for cause in words_in("src/model/cause.rs", &format!(" \"{prefix}"), '"') {
             cases.push(("email", format!("{error} {prefix}{cause}").leak()));
