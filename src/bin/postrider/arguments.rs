@@ -4,6 +4,8 @@
 mod documented;
 pub(super) mod help;
 #[cfg(test)]
+mod manual;
+#[cfg(test)]
 mod promised;
 
 use std::path::PathBuf;
@@ -128,8 +130,22 @@ pub(super) enum Command {
         public: PublicListenArguments,
     },
     /// Catch all e-mail and webhooks, and show them in the browser. Needs no settings.
+    ///
+    /// Of the settings of `serve`, it takes only those below. The backoff is 1s..30s, and the log level is warn.
+    ///
+    /// It refuses a database in which a replica is running, even with --take-over. It stops within about a second if a
+    /// service starts there, and may take that service's messages until then.
     Dev(Box<DevArguments>),
     /// Deliver to local receivers that work, fail and hang. With --live, watch it heal.
+    ///
+    /// It works in a folder of its own, unless --database-url or --data is set. It exits with 1 if a result is not the
+    /// expected one, or if a message was lost. It first deletes the deliveries and receivers of earlier demos. At its
+    /// end, it cancels its waiting messages and releases the holds that were set on its page.
+    ///
+    /// The demo only pretends to send, so it refuses a database in which a real service has ever started, in which
+    /// another demo or `dev` is running, or in which another program has pending deliveries, accounts or endpoints. It
+    /// stops if a service starts there, or if another program records a message during the live demo, but it may have
+    /// taken messages by then. It does not release a channel that an operator holds.
     Demo(DemoArguments),
     /// See what is wrong (summary); list, explain, retry, cancel, hold.
     #[command(subcommand)]
@@ -139,8 +155,16 @@ pub(super) enum Command {
     /// Show the audit log: operators' actions and their changes.
     History(HistoryArguments),
     /// Erase a person's account, mail and address (GDPR erasure).
+    ///
+    /// The command shows whom it has found, and asks for confirmation. If the name fits several people, it lists them
+    /// and exits with 2. If nobody matches, it stores nothing and exits with 0. If another database session keeps the
+    /// account or one of its deliveries locked, it erases nothing and exits with 1.
     Erase(EraseArguments),
     /// Check the stored deliveries for broken guarantees. Changes and locks nothing.
+    ///
+    /// It finds deliveries that are late or out of order, and missing constraints and indexes. It reads one snapshot,
+    /// so you can run it at any time. A transaction of yours that is open for longer than --older-than can cause a
+    /// false alarm, so run it again. Only --repair writes, and it locks one ordering key at a time.
     Audit(AuditArguments),
     /// Manage the clients that receive back-channel logouts.
     #[command(subcommand)]
@@ -149,8 +173,18 @@ pub(super) enum Command {
     #[command(subcommand)]
     Streams(StreamsCommand),
     /// Start here: check the database, settings and mail relays. Changes nothing.
+    ///
+    /// Pass the flags or the environment of `serve`. It authenticates to mail relays, but sends no message. It exits
+    /// with 8 if a check fails, and with 0 if there are only warnings.
+    ///
+    /// It skips channels that are off, and checks that depend on a failed check. If a query fails or takes over 15s,
+    /// its whole group of checks fails. Of a large backlog, it checks the seal keys of only a sample. It reads
+    /// POSTRIDER_ADMIN_ACCOUNTS, but no file of accounts. It does not ping the monitor, because a ping could hide an
+    /// outage. The database role needs `pg_monitor` to see standbys and the transactions of other roles.
     Doctor(Box<DoctorArguments>),
     /// Ask a running `serve` whether it is ready, for probes.
+    ///
+    /// It waits 3s for the answer. It exits with 8 if `serve` is not ready, and with 7 if there is no answer.
     Health(HealthArguments),
     /// Watch the channels and actors of a running `serve`. Press q to quit.
     Top(TopArguments),
@@ -158,6 +192,9 @@ pub(super) enum Command {
     #[command(subcommand)]
     Scim(ScimCommand),
     /// Send a test message through the queue, and print the result.
+    ///
+    /// It needs a running `serve`, and waits up to 20s for the first attempt. It exits with 1 if the receiver did not
+    /// accept the message, with 2 if no process has ever served the channel, and with 7 if nothing was sent.
     #[command(subcommand)]
     Test(TestCommand),
     /// Manage the endpoints that receive webhooks.

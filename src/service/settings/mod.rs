@@ -322,7 +322,7 @@ pub struct Settings {
     #[arg(help_heading = SSF_HEADING)]
     pub ssf_token_audience: Option<String>,
 
-    /// The key set that verifies receivers' access tokens. Default: the jwks_uri in the issuer's metadata.
+    /// The public keys (JWKS) that verify receivers' access tokens. Default: the jwks_uri in the issuer's metadata.
     #[arg(long, env = "POSTRIDER_SSF_TOKEN_KEYS", value_name = "URL")]
     #[arg(help_heading = SSF_HEADING)]
     pub ssf_token_keys: Option<String>,

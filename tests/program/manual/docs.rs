@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use postrider::channels::mail::links::LinkKey;
 use support::program::run;
 
+/// The table of contents itself, and the pages that only point to another one because released files name them.
+const OUTSIDE_THE_BOOK: [&str; 4] = ["SUMMARY.md", "django.md", "fastapi.md", "metrics.md"];
+
 #[tokio::test]
 async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
     let docs = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md")).unwrap();
@@ -92,7 +95,8 @@ fn every_link_of_the_documentation_leads_somewhere_and_every_page_is_in_the_book
                 folders.push(path);
             } else if path.extension().is_some_and(|end| end == "md") {
                 let name = path.strip_prefix(root.join("docs")).unwrap().display().to_string();
-                assert!(name == "SUMMARY.md" || summary.contains(&format!("({name})")), "{name} is not in SUMMARY.md");
+                let is_listed = summary.contains(&format!("({name})"));
+                assert!(is_listed || OUTSIDE_THE_BOOK.contains(&name.as_str()), "{name} is not in SUMMARY.md");
                 pages.push(path);
             }
         }

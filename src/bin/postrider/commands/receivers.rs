@@ -108,6 +108,12 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
         redirect_waiting: bool,
     },
     /// Send a test message, and print the result.
+    ///
+    /// The message is sent even if the receiver is held, but not if its whole channel is held, or if it is a polled
+    /// stream that is held. A message that the receiver does not accept is cancelled. The answer has its usual effect:
+    /// for example, 410 holds an endpoint.
+    ///
+    /// A stream gets a verification event. The test of a SCIM destination reads one user and writes nothing.
     Test {
         /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
         id: String,

@@ -73,6 +73,12 @@ pub(crate) enum DeliveriesCommand {
     },
     /// Send failed deliveries (dead letters) again, or cancelled ones that have no ordering key. Receivers may get them
     /// twice.
+    ///
+    /// Without --status, the filters select failed deliveries. A delivery goes to its receiver's current URL. Its
+    /// maximum age starts over, and a maximum age of its own no longer applies.
+    ///
+    /// If one of several ids is wrong, nothing is changed. Ctrl-C stops the command after the current batch; run it
+    /// again to continue.
     Retry {
         #[command(flatten)]
         arguments: BulkArguments,
@@ -81,9 +87,16 @@ pub(crate) enum DeliveriesCommand {
     },
     /// Cancel pending or failed deliveries. Sealed mail and deliveries with an ordering key cannot be retried
     /// afterwards.
+    ///
+    /// An attempt in progress may still arrive.
+    ///
+    /// If one of several ids is wrong, nothing is changed. Ctrl-C stops the command after the current batch; run it
+    /// again to continue.
     Cancel(BulkArguments),
     /// End the wait for a retry and send now, even if the receiver sent a Retry-After. With --owner and without
     /// --error, also send deliveries that were recorded with a delay.
+    ///
+    /// A delivery goes to its receiver's current URL. Its maximum age does not start over.
     MakeDue {
         /// The channel.
         #[arg(long, value_name = "NAME")]
@@ -143,6 +156,9 @@ pub(crate) enum DeliveriesCommand {
         json: bool,
     },
     /// Move pending and failed deliveries to another channel, for example after a channel was renamed.
+    ///
+    /// Deliveries that share an ordering key move together, and queue behind any that have this key in the other
+    /// channel. Deliveries that are being sent do not move, so run the command again later.
     Move(MoveArguments),
 }
 

@@ -23,6 +23,8 @@ pub(crate) enum ScimCommand {
     Destinations(ReceiverCommand<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
     /// or failed are cancelled, because this replaces them.
+    ///
+    /// A sync that reads stops after 24 hours at the latest. Differences do not change the exit code.
     Sync(Box<SyncArguments>),
 }
 
