@@ -1,4 +1,4 @@
-//! Signs a user up, and records her mail in the same transaction. docs/rust-drivers.md explains it.
+//! Signs a user up, and records her mail in the same transaction. docs/rust-tasks.md explains it.
 //!
 //! ```sh
 //! postrider dev

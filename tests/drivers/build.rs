@@ -7,6 +7,10 @@ fn blocks(text: &str) -> impl Iterator<Item = &str> {
     text.split("```").filter_map(|block| block.strip_prefix("rust\n"))
 }
 
+fn section<'a>(page: &'a str, heading: &str) -> &'a str {
+    page.split("\n## ").find(|section| section.lines().next() == Some(heading)).expect(heading)
+}
+
 fn write(name: &str, code: &str) {
     fs::write(Path::new(&env::var("OUT_DIR").unwrap()).join(format!("{name}.rs")), code).unwrap();
 }
@@ -22,13 +26,13 @@ fn main() {
         write(framework, blocks(&embedding).find(|block| block.starts_with(&format!("#[{framework}::"))).unwrap());
     }
 
-    let page = read("rust-drivers.md");
-    let (page, rest) = page.split_once("\n## Move from lettre").expect("the heading");
-    let lettre = rest.split("\n## ").next().unwrap();
-    write("lettre", &["{\n", &String::from_iter(blocks(lettre)), "}"].concat());
+    let page = read("rust-tasks.md");
+    write("lettre", &["{\n", &String::from_iter(blocks(section(&page, "Move from lettre"))), "}"].concat());
 
-    let (examples, drivers) = page.split_once("\n## The lines for your driver").expect("the heading");
-    write("examples", &["{{\n", &Vec::from_iter(blocks(examples)).join("}\n{\n"), "}}"].concat());
+    let examples = blocks(section(&page, "Messages")).chain(blocks(section(&page, "Refusals")));
+    write("examples", &["{{\n", &Vec::from_iter(examples).join("}\n{\n"), "}}"].concat());
+
+    let drivers = section(&page, "The lines for your driver");
     let names = blocks(drivers).next().unwrap();
     for section in drivers.split("\n### ").skip(1) {
         let (driver, lines) = (section.lines().next().unwrap(), String::from_iter(blocks(section)));

@@ -6,6 +6,21 @@ use sqlx::Executor;
 use support::program::{ProgramOutput, Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
+/// The results of the logouts, in the form of a page.
+const LOGOUTS: &str = "```text
+                                attempts arrived  result
+prompt    answers 200                  1       1  succeeded                   ok
+busy      503 with Retry-After, twice  3       3  succeeded                   ok
+hanging   does not answer, once        2       2  succeeded                   ok
+dropping  closes the connection, once  2       2  succeeded                   ok
+refusing  answers 400                  1       1  failed: 400                 ok
+moved     redirects                    1       1  failed: 302                 ok
+impostor  has a wrong certificate      5       0  pending: tls                ok
+inside    has a private address        1       0  failed: refused_destination ok
+orphaned  its sender is killed         2       2  succeeded                   ok
+no client heard of the sign-out that was rolled back                          ok
+```";
+
 async fn demo(database: &TestDatabase) -> ProgramOutput {
     run(&["demo", "--database-url", &database.url()]).await
 }
@@ -39,7 +54,7 @@ async fn the_demo_starts_its_own_database_and_all_results_are_the_expected_ones(
     // Only a terminal gets the link cut and the commands broken.
     let is_whole = |line: &&str| line.contains("/email/verify/") || line.contains(&data);
     assert_eq!(output.lines().find(|line| line.chars().count() > 80 && !is_whole(line)), None);
-    for page in [support::manual_page("README.md"), support::manual_page("docs/demo.md")] {
+    for page in [support::manual_page("README.md"), LOGOUTS] {
         assert_eq!(not_printed(page, &output), [""; 0], "the manual shows these lines, and the demo prints:\n{output}");
     }
     let listed = run(&["deliveries", "list", "--json", "--data", &data]).await.json();

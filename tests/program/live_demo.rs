@@ -201,11 +201,16 @@ async fn each_fault_shows_on_the_page_and_heals_and_ctrl_c_leaves_no_process() {
     assert!(test_kill_process(server).is_err(), "PostgreSQL still runs");
     assert_eq!(total(&output, "recorded"), total(&output, "arrived") + total(&output, "waiting"), "{output}");
     assert!(total(&output, "repeated") >= 2, "{output}");
-    let manual = support::manual_page("docs/demo.md").split("```txt\n").nth(1).unwrap().split("```").next().unwrap();
+    let manual = support::manual_page("docs/actors.md").split("```txt\n").nth(1).unwrap().split("```").next().unwrap();
+    let outage = "
+ 0:24 BROKE  the demo took acme down: it answers 503                 Overview
+ 0:34 WAITS  PostgreSQL keeps 20 webhooks; other receivers got 58    Overview
+ 0:44 BACK   the demo brought acme back up                           Overview
+ 0:47 HEALED Postrider retried: all 40 webhooks arrived in 2.4s      Overview";
     // Numbers and ids differ from run to run.
     let words = |line: &str| line.chars().take(68).filter(char::is_ascii_alphabetic).collect::<String>();
     let printed: Vec<String> = output.lines().map(words).collect();
-    assert_eq!(manual.lines().find(|line| !printed.contains(&words(line))), None, "{output}");
+    assert_eq!(manual.lines().chain(outage.lines()).find(|line| !printed.contains(&words(line))), None, "{output}");
     // The first line has the folder's path.
     assert_eq!(output.lines().skip(1).find(|line| line.chars().count() > 80), None);
 }

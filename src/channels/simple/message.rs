@@ -61,6 +61,8 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
 
     /// The message cancels the waiting ones with the same key and [account](Self::account), so an old code does not
     /// arrive after a new one. `send` refuses such a message if it has no account, or has an ordering key.
+    ///
+    /// A message that is being sent may still arrive. Your role needs `execute` on `postrider.enqueue_replacing`.
     fn replacement_key(&self) -> Option<String> {
         None
     }

@@ -71,6 +71,60 @@ use crate::queue::{Effect, Reads};
 ///     }
 /// }
 /// ```
+///
+/// `examples/audit_witness.rs` is a whole program with an ordered channel.
+///
+/// # The policy
+///
+/// By default, the maximum age is one day, and the channel makes two attempts at once in each process, because each of
+/// its two senders has one slot. `with_default_slots_per_sender` raises that. If third parties name the destinations,
+/// add `with_adaptive_limits`, or one slow receiver can take every slot. If such a channel does not send through
+/// `HttpsClient`, Postrider takes every timeout as a sign that the receiver is down.
+///
+/// List your own `ErrorKind` constants in `with_errors`, so that `postrider deliveries explain` and the admin page show
+/// their sentences.
+///
+/// # The deliveries
+///
+/// Copy everything that the attempt needs into the payload, because the account or client may be gone by then. Instead
+/// of a secret, store a reference to it: the payload is not sealed. `postrider.erase` finds a delivery only if
+/// `NewDelivery::about` names the account, and you pass your channel in the argument `channels`. It does not find
+/// events. A field of an event with `#[serde(skip)]` reaches your channel without being stored.
+///
+/// If a new message makes earlier ones pointless, call `queue::supersede` after you record it, in the same transaction.
+/// It cancels the channel's older waiting deliveries with the same owner and subject, and does nothing if the new one
+/// has no subject. Receivers can also fetch their messages through `queue::fetch`, as in `ssf_poll`.
+///
+/// # The attempt
+///
+/// Make one attempt. Do not retry, and leave nothing running. Send `lease.delivery.id` as an idempotency key, so that
+/// receivers can drop duplicates. A timeout or a panic counts as a retry, unless you build with `panic = "abort"`. Run
+/// code that blocks its thread in `spawn_blocking`. Such code goes on after a timeout or its sender's death, so it may
+/// overlap with the next attempt.
+///
+/// | return | if | then the delivery |
+/// | --- | --- | --- |
+/// | `Outcome::Succeeded` | the receiver has the message, or no longer needs it | is done |
+/// | `Outcome::retry(reason)` | a later attempt can succeed | waits for its backoff |
+/// | `Outcome::Deferred { reason, wait }` | it is too early | waits, and this does not count as an attempt |
+/// | `Outcome::failed(reason)` | no attempt can succeed | fails, and blocks its ordering key |
+/// | `Outcome::Cancelled { reason }` | the receiver no longer exists | is cancelled, and blocks nothing |
+///
+/// The reason is a reply code, a kind that every channel knows, or a constant of yours, never a receiver's text. A
+/// Retry-After that you pass on in `Outcome::Retry { reason, not_before }` applies to all deliveries of the owner.
+///
+/// # The database
+///
+/// An attempt uses the database through the [`Reads`] that [`transport`](Channel::transport) gets:
+///
+/// - `Reads::connection` lends a connection for one read. Give it back before you send.
+/// - `Reads::prepare` begins a short transaction that may write before the send, for example to take the next number
+///   from a counter. The attempt can be repeated, so the write must be safe to repeat.
+/// - `Reads::extend` lets an attempt in `Transport::attempt_with` outlast the send timeout. Use it only when needed,
+///   because the delivery waits for the longer lease if the process dies.
+///
+/// To write something together with the outcome, return an [`Effect`]. If it fails, the message is sent again, with the
+/// error `effect_failed`. The transactions of `prepare` and of an effect may stay idle for `--queue-timeout`.
 #[async_trait]
 pub trait Channel: Send + Sync + 'static {
     /// The channel's name and the rules that its deliveries follow. Read once, when the channel is registered.

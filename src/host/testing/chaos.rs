@@ -31,6 +31,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Give the test a database of its own, and send no other message meanwhile, because the kill can repeat it. Kill soon
+/// after [`Pause::reached`], because the paused attempt still times out. Each step waits for less than a lease lasts,
+/// so a test passes only if the supervisor recovers the message.
+///
+/// | name | kills | attempts | copies with `BeforeSend` | with `AfterSend` |
+/// | --- | --- | --- | --- | --- |
+/// | `email/sender` | both senders, because either may have the attempt | 2 | 1 | 2 |
+/// | `email/claimer` | the claimer; the attempt goes on | 1 | 1 | 1 |
+/// | `email` | all three | 2 | 1 | 2 |
+/// | `supervisor` | every actor | 2 | 1 | 2 |
+///
+/// The tasks `standby` and `locked outcomes` can be killed only while they have work.
+///
+/// # Take a channel down
+///
+/// An actor's sixth death in a minute exceeds the restart limit, so you can check that your service works without it.
+/// Kill `email/claimer` for as long as `post.health().tree.is_well()`. `send` then still succeeds, `/health/live`
+/// answers 200, and `/health/ready` answers 503 with `channel email down`. After 10 s the claimer is restarted, and the
+/// waiting mail is delivered.
 #[derive(Debug, Clone)]
 pub struct Chaos {
     subsystem: Subsystem,

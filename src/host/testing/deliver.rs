@@ -80,6 +80,9 @@ pub fn answer(status: u16) -> Outcome {
 ///
 /// # Errors
 /// The database failed, or another process sends in one of the channels.
+///
+/// A service that has stopped is not recognised. After a `Postrider` that was dropped without `shut_down`, this first
+/// waits for up to 15 s.
 pub async fn deliver_all(
     pool: &PgPool,
     channels: &Channels,

@@ -77,6 +77,44 @@ use crate::model::directory::{DirectoryTables, NotImplementedError};
 /// ```
 ///
 /// Pass the directory to `Builder::directory`, and record the event with `Postrider::recorder`.
+///
+/// If a method begins a transaction during a send, PostgreSQL ends that transaction once it has been idle for 0.7 s. If
+/// a statement fails at send time, the delivery waits with the error `database`.
+///
+/// # Beside `postrider serve`
+///
+/// `serve` reads only Postrider's tables, so your accounts look deleted to it. It therefore leaves your links,
+/// announcements, pushed security events and SCIM changes to your service. It recognises them by the member `directory`
+/// of their metadata, so keep that member if you replace a delivery's metadata. **Follow the rules in
+/// `docs/auth-service.md`, or `serve` drops your links and deletes your accounts at SCIM destinations.**
+///
+/// - A delivery waits with `left_to_host` if `serve` has claimed it while your service runs. It is due again after a
+///   second.
+/// - It waits with `missing_directory` if your service is down, or no longer sends in this channel. Start the service,
+///   and the delivery is due again within a minute.
+/// - It waits with `missing_reference_tables` if your service has claimed it, but its recipient is only in Postrider's
+///   tables, as after `postrider announce`. Start `serve` with that channel.
+///
+/// These waits use no attempts, but the maximum age applies.
+///
+/// ## A directory that wraps `ReferenceDirectory`
+///
+/// Such a wrapper reads the same tables as `serve`, so either process can send its deliveries. To say so, return true
+/// from `reads_reference_tables`, in each of `Directory`, `StreamDirectory` and `ProvisioningDirectory` that you
+/// implement. A service that only records with a wrapper need not run as a sender.
+///
+/// Without that method, a delivery can wait for one particular process. For example, only your service sends a SCIM
+/// change that it has recorded with `record`. So implement the method before you retire `serve` or your service's own
+/// actors. To make Postrider forget a retired process, stop all replicas and run `update postrider.channels set
+/// served_from = '{}'`.
+///
+/// ## Move to Postrider's tables
+///
+/// New deliveries need no step. For those that still wait:
+///
+/// 1. Copy your rows with the same ids, so that waiting mail and security events are sent.
+/// 2. Run `postrider scim sync`, which replaces the waiting SCIM changes.
+/// 3. Cancel the rest with `postrider deliveries cancel --error missing_directory`.
 #[async_trait]
 pub trait Directory: Send + Sync + 'static {
     /// Returns the clients to notify when `session` ends. Called in the transaction that records the end.

@@ -54,6 +54,36 @@ pub struct StreamRecipient {
 
 /// The host's streams, as the channels [`SsfPush`](crate::channels::SsfPush) and [`SsfPoll`](crate::channels::SsfPoll)
 /// read them.
+///
+/// # Build the channels yourself
+///
+/// The setting `ssf` reads only Postrider's tables. For your own, implement this trait, including `streams_for_risc`
+/// for RISC events. Then build the channels with your directory in place of `ReferenceDirectory`, and pass each to
+/// `Builder::channel`:
+///
+/// ```no_run
+/// use std::sync::Arc;
+/// use postrider::Channels;
+/// use postrider::channels::{SsfPoll, SsfPush};
+/// use postrider::identity::ReferenceDirectory;
+/// use postrider::outbound::{HttpsClient, HttpsConfig};
+/// use postrider::keys::secrets::LocalSecrets;
+/// use postrider::keys::signing::SigningKeys;
+/// use postrider::channels::ssf::{Poll, router};
+///
+/// fn ssf(pool: sqlx::PgPool, keys: SigningKeys) -> Result<(Channels, axum::Router), Box<dyn std::error::Error>> {
+///     let (directory, issuer) = (Arc::new(ReferenceDirectory), "https://idp.example".to_owned());
+///     let secrets = Arc::new(LocalSecrets::new(Some("/etc/idp/secrets".into())));
+///     let client = HttpsClient::new(HttpsConfig::default())?;
+///     let push = SsfPush::new(directory.clone(), client, issuer.clone(), keys.clone(), secrets.clone());
+///     let channels = Channels::new(vec![Arc::new(push), Arc::new(SsfPoll::new(directory.clone()))])?;
+///     let poll = router(Poll::new(directory, issuer, keys, secrets, pool));
+///     Ok((channels, axum::Router::new().nest("/ssf/poll", poll)))
+/// }
+/// ```
+///
+/// `ssf::management::router` lets receivers manage streams of the reference domain. Implement `AccessTokens` for opaque
+/// tokens.
 #[async_trait]
 pub trait StreamDirectory: Send + Sync + 'static {
     /// Returns the streams that receive `event` for `account`: enabled and paused ones whose receivers asked for this

@@ -26,7 +26,7 @@ const MAX_PARAMETER_BYTES: usize = 64 << 20;
 const UNREADABLE_RESULT_SQLSTATE: &str = "08P01";
 
 /// A message as SQL for any driver. Run [`sql`](Self::sql) with its one [`parameter`](Self::parameter) in your
-/// transaction, and pass the result to [`read`](Self::read). `docs/rust-drivers.md` has the lines for each driver.
+/// transaction, and pass the result to [`read`](Self::read). `docs/rust-tasks.md` has the lines for each driver.
 ///
 /// Only `read` reports a refusal, so a statement that is dropped unread logs a warning. `Debug` shows no content.
 ///
@@ -38,6 +38,10 @@ const UNREADABLE_RESULT_SQLSTATE: &str = "08P01";
 /// let ids = statement.read(&result)?;
 /// # Ok(()) }
 /// ```
+///
+/// A statement needs no session, so it works behind a transaction pooler if your driver does. An e-mail near the size
+/// limit takes many times its size in PostgreSQL's memory during the call. A direct call of `postrider.send_mail` with
+/// binary parameters takes less.
 #[must_use = "nothing is recorded until you run the statement in your transaction"]
 pub struct Statement {
     sql: &'static str,

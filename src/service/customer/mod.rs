@@ -55,6 +55,8 @@ impl Customer {
     /// Adds an endpoint, which gets the customer's events from now on. Leave `settings.customer` and `settings.key`
     /// unset.
     ///
+    /// It also accepts a URL that the customer already has, and both endpoints then get each event.
+    ///
     /// # Errors
     /// - `Invalid`: the URL or a setting is not valid or too long, or the URL's address is not public.
     /// - `Forbidden`: an operator holds one of the customer's endpoints separately, or the settings ask for order, for

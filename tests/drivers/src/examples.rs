@@ -1,4 +1,4 @@
-//! Compiles the other examples of docs/rust-drivers.md.
+//! Compiles the other examples of docs/rust-tasks.md.
 
 use postrider::send::Outbox;
 use postrider::{Mail, SendError};

@@ -1,4 +1,4 @@
-//! The rules of docs/rust-drivers.md, for any driver.
+//! The rules of docs/rust-tasks.md, for any driver.
 
 use std::fmt::Debug;
 use std::sync::LazyLock;

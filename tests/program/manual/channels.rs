@@ -2,7 +2,6 @@
 #![allow(dead_code)]
 
 use postrider::Postrider;
-use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge_provider};
 use sqlx::PgPool;
 
 use super::examples::auth_service::sms::{Sms, Twilio, send_sms};
@@ -18,35 +17,4 @@ async fn text_message(pool: PgPool, twilio: Twilio) -> Result<(), Box<dyn std::e
     post.send(&mut transaction, sms).await?;
     transaction.commit().await?;
     Ok(())
-}
-
-use std::num::NonZeroU32;
-
-use postrider::actors::{ErrorKind, Reason};
-use postrider::{ChannelPolicy, Limits};
-
-const NO_CREDIT: ErrorKind = ErrorKind::new("no_credit", "the account at the push provider has no credit");
-
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Push {
-    device: String,
-    text: String,
-}
-
-impl SimpleMessage for Push {
-    const CHANNEL: &str = "push";
-
-    fn policy(default: ChannelPolicy) -> ChannelPolicy {
-        let limits = Limits { channel_per_second: NonZeroU32::new(10), ..Limits::default() };
-        default.with_limits(limits).with_errors(&[NO_CREDIT])
-    }
-}
-
-async fn send_push(push: Push, attempt: Attempt, bearer: String) -> Outcome {
-    let id = attempt.id().to_string();
-    let headers = [("authorization", bearer.as_str()), ("idempotency-key", id.as_str())];
-    match attempt.post_json("https://push.example/v1/send", &headers, &push).await {
-        Ok(reply) if reply.status.get() == 422 => Outcome::retry(Reason::declared(&NO_CREDIT)),
-        response => judge_provider(&response),
-    }
 }

@@ -1,4 +1,4 @@
-//! A host's tests with the kit, as docs/chaos.md shows them.
+//! A host's tests with the kit, as docs/testing.md and the documentation of `Chaos` show them.
 
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ async fn a_mail_survives_its_sender_and_health_answers_as_the_guide_shows() -> A
             break answer;
         }
     };
-    assert!(status == 503 && support::manual_page("docs/chaos.md").contains(&body), "{status} {body}");
+    assert!(status == 503 && body.trim_end() == "channel email down", "{status} {body}");
     assert_eq!(get(&post, "/health/live").await.0, 200);
     post.shut_down().await;
     Ok(())

@@ -1,4 +1,4 @@
-//! The code of docs/rust-host.md, auth-service.md and monitoring.md that no example contains. It compiles here, and
+//! The code of docs/embedding.md, auth-service.md and monitoring.md that no example contains. It compiles here, and
 //! the tests in `database` run the same calls.
 #![allow(dead_code)]
 

@@ -217,9 +217,12 @@ fn the_code_of_each_page_is_compiled() {
             continue;
         }
         let text = read(&format!("docs/{name}"));
-        // tests/drivers compiles the rest of this page, and the routes of other frameworks.
-        let start = if name == "rust-drivers.md" { text.find("\n## Record in Rust").unwrap() } else { 0 };
-        for snippet in text[start..].split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap()) {
+        // tests/drivers compiles these sections, and the routes of other frameworks.
+        let of_drivers = ["Messages\n", "Refusals\n", "The lines for your driver\n", "Move from lettre\n"];
+        let is_of_drivers = |section: &str| of_drivers.iter().any(|heading| section.starts_with(heading));
+        let sections = text.split("\n## ").filter(|section| name != "rust-tasks.md" || !is_of_drivers(section));
+        let text = String::from_iter(sections);
+        for snippet in text.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap()) {
             let is_route = snippet.starts_with("#[actix_web::") || snippet.starts_with("#[rocket::");
             assert!(
                 is_route || sources.contains(&bare(snippet)),

@@ -44,6 +44,44 @@ pub async fn welcome(post: &Postrider, tx: &mut PgConnection, user: i64, to: &st
 }
 
 // docs/mail.md
+pub mod send_code {
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
+use std::time::Duration;
+
+pub async fn send_code(post: &Postrider, tx: &mut PgConnection, to: &str, code: &str) -> Result<(), SendError> {
+    let mail = Mail::new("Your code", format!("It is {code}.")).to(to);
+    post.send(tx, mail.with_max_age(Duration::from_secs(600)).replacing("sign-in code")).await?;
+    Ok(())
+}
+}
+
+// docs/mail.md
+pub mod remind {
+use postrider::send::DeliveryId;
+use postrider::{Mail, Postrider, SendError};
+use sqlx::PgConnection;
+use std::time::Duration;
+
+pub async fn remind(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<DeliveryId, SendError> {
+    let mail = Mail::new("Finish signing up", "One step is left.").after(Duration::from_secs(3600)).to(to);
+    Ok(post.send(tx, mail).await?[0])
+}
+}
+
+// docs/mail.md
+pub mod send_invoice {
+use postrider::{Attachment, Mail, Postrider, SendError};
+use sqlx::PgConnection;
+
+pub async fn send_invoice(post: &Postrider, tx: &mut PgConnection, to: &str, pdf: &[u8]) -> Result<(), SendError> {
+    let file = Attachment::new("invoice-7.pdf", "application/pdf", pdf);
+    post.send(tx, Mail::new("Invoice 7", "Here is your invoice.").with_attachment(file).to(to)).await?;
+    Ok(())
+}
+}
+
+// docs/mail.md
 pub mod send_news {
 use postrider::{Mail, Postrider, SendError};
 use sqlx::PgConnection;
@@ -68,44 +106,6 @@ pub async fn announce(post: &Postrider, tx: &mut PgConnection) -> Result<u64, Bo
     let draft = AnnouncementDraft { subject: "News", text: "We have moved.", essential: false, created_by: "shop" };
     let id = draft_announcement(tx, &draft).await?;
     Ok(send_announcement(tx, &post.recorder(), id, &mut |_progress| ()).await?.deliveries())
-}
-}
-
-// docs/mail.md
-pub mod remind {
-use postrider::send::DeliveryId;
-use postrider::{Mail, Postrider, SendError};
-use sqlx::PgConnection;
-use std::time::Duration;
-
-pub async fn remind(post: &Postrider, tx: &mut PgConnection, to: &str) -> Result<DeliveryId, SendError> {
-    let mail = Mail::new("Finish signing up", "One step is left.").after(Duration::from_secs(3600)).to(to);
-    Ok(post.send(tx, mail).await?[0])
-}
-}
-
-// docs/mail.md
-pub mod send_code {
-use postrider::{Mail, Postrider, SendError};
-use sqlx::PgConnection;
-use std::time::Duration;
-
-pub async fn send_code(post: &Postrider, tx: &mut PgConnection, to: &str, code: &str) -> Result<(), SendError> {
-    let mail = Mail::new("Your code", format!("It is {code}.")).to(to);
-    post.send(tx, mail.with_max_age(Duration::from_secs(600)).replacing("sign-in code")).await?;
-    Ok(())
-}
-}
-
-// docs/mail.md
-pub mod send_invoice {
-use postrider::{Attachment, Mail, Postrider, SendError};
-use sqlx::PgConnection;
-
-pub async fn send_invoice(post: &Postrider, tx: &mut PgConnection, to: &str, pdf: &[u8]) -> Result<(), SendError> {
-    let file = Attachment::new("invoice-7.pdf", "application/pdf", pdf);
-    post.send(tx, Mail::new("Invoice 7", "Here is your invoice.").with_attachment(file).to(to)).await?;
-    Ok(())
 }
 }
 
@@ -169,39 +169,12 @@ pub async fn mail_of(tx: &mut PgConnection, person: &str) -> sqlx::Result<Vec<De
 }
 
 // docs/rust-tasks.md
-pub mod events_of {
-use postrider::queue::{self, DeliveryRow, Filter};
-use sqlx::PgConnection;
-
-pub async fn events_of(tx: &mut PgConnection, user: &str) -> sqlx::Result<Vec<DeliveryRow>> {
-    let uuid: String = sqlx::query_scalar("select postrider.account_id($1)::text").bind(user).fetch_one(&mut *tx).await?;
-    let mut rows = Vec::new();
-    for (channel, subject) in [("backchannel_logout", user), ("ssf_push", user), ("ssf_poll", user), ("scim", &uuid)] {
-        let filter = Filter { channel: channel.parse().ok(), subject: Some(subject.into()), ..Filter::default() };
-        rows.extend(queue::search(tx, &filter, 50).await?.rows);
-    }
-    Ok(rows)
-}
-}
-
-// docs/rust-tasks.md
 pub mod erase {
 use sqlx::PgConnection;
 
 pub async fn erase(tx: &mut PgConnection, user: i64, address: &str) -> sqlx::Result<i64> {
     let call = sqlx::query_scalar("select remaining from postrider.erase(account => $1, address => $2)");
     call.bind(user.to_string()).bind(address).fetch_one(tx).await
-}
-}
-
-// docs/scim.md
-pub mod put_user {
-use sqlx::PgConnection;
-
-pub async fn put_user(tx: &mut PgConnection, user: i64, name: &str, address: &str, active: bool) -> sqlx::Result<()> {
-    let call = sqlx::query("select postrider.put_account($1, $2, $3, active => $4)");
-    call.bind(user.to_string()).bind(name).bind(address).bind(active).execute(tx).await?;
-    Ok(())
 }
 }
 
@@ -221,6 +194,17 @@ pub async fn add_destination(
     settings.name = Some("app".into());
     settings.authorization = Some("file:app".parse()?);
     receivers::add(&Destinations, tx, Some("https://app.example/scim/v2"), &settings, policy, by).await?;
+    Ok(())
+}
+}
+
+// docs/scim.md
+pub mod put_user {
+use sqlx::PgConnection;
+
+pub async fn put_user(tx: &mut PgConnection, user: i64, name: &str, address: &str, active: bool) -> sqlx::Result<()> {
+    let call = sqlx::query("select postrider.put_account($1, $2, $3, active => $4)");
+    call.bind(user.to_string()).bind(name).bind(address).bind(active).execute(tx).await?;
     Ok(())
 }
 }
@@ -329,21 +313,6 @@ use sqlx::PgConnection;
 pub async fn assert_no_mail(tx: &mut PgConnection) -> sqlx::Result<()> {
     assert_eq!(Expected::in_channel("email").count(tx).await?, 0);
     Ok(())
-}
-}
-
-// docs/testing.md
-pub mod mock_resend {
-use postrider::Settings;
-use postrider::local::ca::Ca;
-use postrider::local::https::{Answer, Receiver};
-
-pub async fn mock_resend(settings: &mut Settings) -> std::io::Result<(Receiver, Ca)> {
-    let ca = Ca::try_new()?;
-    let api = Receiver::start(ca.certify(&["127.0.0.1"]), |_, _| Answer::with(r#"{"id": "1"}"#)).await?;
-    settings.smtp_urls = vec![format!("resend://api:KEY@{}", api.address())];
-    settings.extra_roots = Some(ca.path().into());
-    Ok((api, ca))
 }
 }
 

@@ -2,6 +2,7 @@
 
 #[rustfmt::skip]
 mod blocks;
+mod further;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -375,7 +376,7 @@ async fn a_logout_and_a_security_event_name_a_user_by_the_same_id() -> Done {
     assert_eq!(host.claims_sent_to("/logout").await["sub"], "42");
     let subject = host.claims_sent_to("/events").await["sub_id"].to_string();
     assert!(subject.contains(r#""sub":"42""#), "{subject}");
-    assert_eq!(blocks::events_of::events_of(tx, "42").await?.len(), 2);
+    assert_eq!(further::events_of(tx, "42").await?.len(), 2);
     Ok(())
 }
 
@@ -388,7 +389,7 @@ async fn a_copied_user_is_provisioned_and_gets_an_announcement() -> Done {
     blocks::add_destination::add_destination(tx, &post.address_policy(), &operator()).await?;
     blocks::put_user::put_user(tx, 42, "ada", ADA, true).await?;
     assert_eq!(Expected::in_channel("scim").count(tx).await?, 1);
-    assert_eq!(blocks::events_of::events_of(tx, "42").await?.len(), 1);
+    assert_eq!(further::events_of(tx, "42").await?.len(), 1);
 
     let mut transaction = host.database.pool().begin().await?;
     assert_eq!(blocks::announce::announce(post, &mut transaction).await?, 1);
@@ -401,7 +402,7 @@ async fn a_copied_user_is_provisioned_and_gets_an_announcement() -> Done {
 async fn the_mock_of_a_mail_api_accepts_a_mail() -> Done {
     let mut host = Host::new().await;
     host.settings.networks.allow_network_for_tests_and_demos.clear();
-    let (api, _ca) = blocks::mock_resend::mock_resend(&mut host.settings).await?;
+    let (api, _ca) = further::mock_resend(&mut host.settings).await?;
     let (post, tx) = &mut host.start().await;
     welcome(post, tx, 42, ADA).await?;
     all_mail_sent(&post.subsystem()).await?;
