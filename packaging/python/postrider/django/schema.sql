@@ -1,4 +1,4 @@
--- Postrider 0.10.0. Run this in one transaction. It applies only what the database lacks.
+-- Postrider 0.11.0. Run this in one transaction. It applies only what the database lacks.
 
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
@@ -6241,6 +6241,8 @@ $$;
 $text$;
 
 execute $text$-- Adds an account to a group, both by the host's ids. Returns whether it was no member before; if it was, nothing is recorded.
+-- Until the commit, it locks the account, and the group with a shared lock. A new member also locks the membership,
+-- and the group itself if there is a SCIM destination.
 create or replace function postrider.put_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -6295,6 +6297,8 @@ $$;
 $text$;
 
 execute $text$-- Removes the copy of one of the host's accounts, also from its groups and at the SCIM destinations. Returns whether it existed.
+-- It locks the account and its groups until the commit. It can deadlock with Rust's delete_account if that removes
+-- another member of the same group.
 create or replace function postrider.remove_account(id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -6318,6 +6322,7 @@ $$;
 $text$;
 
 execute $text$-- Removes the copy of one of the host's groups, also at the SCIM destinations. Returns whether it existed.
+-- It locks the group until the commit, so it waits for every transaction that has put the group or a member of it.
 create or replace function postrider.remove_group(id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -6339,6 +6344,7 @@ $$;
 $text$;
 
 execute $text$-- Removes an account from a group, both by the host's ids. Returns whether it was a member.
+-- Until the commit, it locks the membership, and the group if there is a SCIM destination.
 create or replace function postrider.remove_member(group_id text, account_id text) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
