@@ -43,8 +43,8 @@
 //! | handle errors | [`Failure`] at the start; [`SendError`] and [`Refusal`] in a request |
 //!
 //! The guide is `docs/embedding.md`, which begins with `examples/reset_mail.rs`. `docs/auth-service.md` adds your own
-//! tables and a channel. **`docs/rust-tasks.md` links to a whole example for each everyday task,** including security
-//! events, SCIM and erasure.
+//! tables. **`docs/rust-tasks.md` has or links to examples of everyday tasks,** including security events, SCIM and
+//! erasure.
 //!
 //! # Features
 //!

@@ -1,4 +1,4 @@
-//! An auth service with its own tables and a channel for text messages. docs/auth-service.md walks through it.
+//! An auth service with its own tables and a channel for text messages. docs/auth-service.md explains its main parts.
 //!
 //! ```sh
 //! cargo run --example auth_service                   # a tour on servers of its own, on this machine

@@ -415,7 +415,7 @@ pub struct Settings {
     #[arg(help_heading = EACH_CHANNEL_HEADING)]
     pub retry_statuses: Vec<u16>,
 
-    /// Concurrency: the most attempts that each sender makes at a time. A channel has two senders. Default: webhook
+    /// Concurrency: the most attempts that each of a channel's two senders makes at a time. Default: webhook
     /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2. email=32 changes that channel
     /// alone. Only with their defaults, email prepares further mail in a backlog, and announcement borrows connections.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "[CHANNEL=]N", value_delimiter = ',',

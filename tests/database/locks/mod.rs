@@ -1,5 +1,5 @@
 //! A call waits only for a transaction that names the same person or changes the same thing (guarantee 8). The section "Locks" of
-//! docs/sql.md has the same list for hosts.
+//! docs/sql.md sums this up for hosts.
 
 mod overlap;
 

@@ -158,7 +158,8 @@ pub(crate) enum DeliveriesCommand {
     /// Move pending and failed deliveries to another channel, for example after a channel was renamed.
     ///
     /// Deliveries that share an ordering key move together, and queue behind any that have this key in the other
-    /// channel. Deliveries that are being sent do not move, so run the command again later.
+    /// channel. Deliveries that are being sent do not move, so run the command again later. The other channel must
+    /// understand the payloads.
     Move(MoveArguments),
 }
 
