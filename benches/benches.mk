@@ -3,7 +3,7 @@
 .PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
 .PHONY: short-tokens blocked-bulk small-machine figures instructions
 
-# bench prints the figures of docs/performance.md. It needs two cores that do nothing else. Its case `instructions` is the
+# bench prints the figures of README.md and docs/scaling.md. It needs two cores that do nothing else. Its case `instructions` is the
 # target of that name, and comes last, because it can fail.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
 COMMA = ,
@@ -37,7 +37,7 @@ WITH_POSTGRES = GLIBC_TUNABLES="$${GLIBC_TUNABLES:-}" PATH="$$(scripts/find-post
 measured-program: prerequisites
 	$(if $(PROGRAM),,$(CARGO) build $(CARGO_FLAGS) --release --bin postrider)
 
-## Measure: The tables of docs/scaling.md, in four minutes on two idle cores. This and the next ten take PROGRAM=FILE.
+## Measure: The cost of a message, in four minutes on two idle cores. This and the next ten take PROGRAM=FILE.
 capacity: measured-program
 	@POSTRIDER_PG_DURABLE=yes $(WITH_POSTGRES) python3 -B benches/capacity/run.py $(MEASURED)
 

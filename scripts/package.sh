@@ -84,7 +84,7 @@ image() {
     umoci unpack --rootless --image "$layout:latest" "$bundle"
     cp -a "$root/." "$bundle/rootfs/"
     umoci repack --image "$layout:latest" "$bundle"
-    # Health and metrics are for the pod's own network, because they have no login. For the admin page: docs/admin.md.
+    # Health and metrics are for the pod's own network, because they have no login. For the admin page: docs/platforms.md.
     umoci config --image "$layout:latest" --config.entrypoint /usr/bin/postrider --config.cmd serve --config.user 65534:65534 \
         --config.env POSTRIDER_LISTEN=0.0.0.0:8642 --config.env POSTRIDER_ADMIN_PAGE=off --config.exposedports 8642/tcp \
         --config.stopsignal SIGTERM

@@ -28,7 +28,7 @@ test-on-server:
 	@$(RUN_TESTS) $(if $(filter full,$(SIZE)),short-and-long,short)
 	@$(if $(filter yes,$(STATEMENTS)),scripts/check-statements.py)
 
-# test-drivers prints the table of drivers and rules of docs/rust-drivers.md. It builds the library once more, with a host's
+# test-drivers prints the table of drivers and rules of docs/rust-tasks.md. It builds the library once more, with a host's
 # features.
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
 RUN_DRIVERS = scripts/with-postgres.sh $(CARGO) run --target-dir "$$(scripts/target-folder.sh)"

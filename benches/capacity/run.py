@@ -1,4 +1,4 @@
-"""Measures what a message costs at a steady rate, and prints the two tables of docs/scaling.md.
+"""Measures what a message costs at a steady rate, and prints its costs and the estimate of docs/scaling.md.
 
 `make capacity` runs this, under scripts/with-postgres.sh with POSTRIDER_PG_DURABLE=yes. That page describes the load.
 """

@@ -1,4 +1,4 @@
-"""Turns measurements into the two tables of docs/scaling.md."""
+"""Turns measurements into the table of costs, and the estimate of docs/scaling.md."""
 
 import math
 from collections.abc import Iterable, Sequence

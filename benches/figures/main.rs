@@ -2,7 +2,7 @@
 //!
 //! Things that are compared are measured in turns, so that both sides of a ratio see the machine
 //! in the same state. Workers and receivers are this program too, started again as separate processes, so that the CPU
-//! time and memory of each can be measured. docs/performance.md explains each figure.
+//! time and memory of each can be measured. benches/README.md explains each figure.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod announcement;

@@ -1,4 +1,4 @@
-//! Postrider below a host's own actor, as docs/ractor.md shows it.
+//! Postrider below a host's own actor, as docs/actors.md shows it.
 
 use postrider::host::testing::{Chaos, Moment, all_mail_sent};
 use postrider::local::mailbox::Mailbox;

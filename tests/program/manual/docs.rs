@@ -6,7 +6,7 @@ use postrider::channels::mail::links::LinkKey;
 use support::program::run;
 
 /// The table of contents itself, and the pages that only point to another one because released files name them.
-const OUTSIDE_THE_BOOK: [&str; 4] = ["SUMMARY.md", "django.md", "fastapi.md", "metrics.md"];
+const OUTSIDE_THE_BOOK: [&str; 5] = ["SUMMARY.md", "admin.md", "django.md", "fastapi.md", "metrics.md"];
 
 #[tokio::test]
 async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
