@@ -344,7 +344,11 @@ impl Queue for PgQueue {
                 // the critical alert without its gauge.
                 match self.watch.refresh(connection, channels, problem_gauges).await {
                     Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(target: LOG_TARGET, error = %error, "cannot look for receivers that do not accept deliveries")
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            error = %error,
+                            "cannot look for receivers that do not accept deliveries"
+                        )
                     }
                     refreshed => refreshed?,
                 }
@@ -353,7 +357,8 @@ impl Queue for PgQueue {
                 match self.unregistered.refresh(connection, channels).await {
                     // The server refused this query but is reachable, so the counts above are valid.
                     Err(error @ sqlx::Error::Database(_)) => {
-                        tracing::warn!(target: LOG_TARGET,
+                        tracing::warn!(
+                            target: LOG_TARGET,
                             error = %error,
                             "cannot count the deliveries of channels that are not registered here"
                         )

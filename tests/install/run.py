@@ -184,7 +184,8 @@ def sends_a_reset(way: str, program: list[Path]) -> None:
                 assert process.stdout
                 timer = threading.Timer(30, process.kill)
                 timer.start()
-                assert any(b"The relay has accepted the mail." in line for line in process.stdout), "no result is printed"
+                is_reported = any(b"The relay has accepted the mail." in line for line in process.stdout)
+                assert is_reported, "no result is printed"
                 timer.cancel()
                 interrupt(process)
                 assert process.wait(30) == 0
