@@ -1,7 +1,7 @@
 // Sign-outs from oidc-provider, whose adapter stores the clients too. The provider's own requests go to a stub.
 
 import assert from "node:assert/strict";
-import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { createPrivateKey, generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -13,7 +13,13 @@ import { Logouts } from "postrider/oidc-provider";
 const connectionString = process.env.DATABASE_URL;
 const observer = new Pool({ connectionString });
 after(() => observer.end());
-const KEY = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
+// Through PEM, because Node.js can deadlock while it exports a key object that it has just generated as JWK.
+const { privateKey: PEM } = generateKeyPairSync("rsa", {
+  modulusLength: 2048,
+  publicKeyEncoding: { type: "spki", format: "pem" },
+  privateKeyEncoding: { type: "pkcs8", format: "pem" },
+});
+const KEY = createPrivateKey(PEM).export({ format: "jwk" });
 const OWN = "postrider.deliveries where owner like 'stored-%'";
 
 type Clients = Record<string, Partial<ClientMetadata>>;
