@@ -4,8 +4,10 @@ use std::collections::HashMap;
 
 use postrider_actors::Lease;
 use serde_json::Value;
-use sqlx::PgConnection;
+use sqlx::postgres::PgArguments;
+use sqlx::query::Query;
 use sqlx::types::Json;
+use sqlx::{PgConnection, Postgres};
 use uuid::Uuid;
 
 use super::content::{AttributeDigests, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, digest_of};
@@ -369,86 +371,125 @@ pub(super) async fn store_observations(
     newly_linked: &[Subject],
     handled: HandledMarkCounts,
 ) -> Result<(), sqlx::Error> {
-    // Each statement checks that the claim token `$2` still holds the delivery `$1`. `set_config` turns off the wait
-    // for the disk, for that statement alone.
-    let fenced = |statement: &'static str| {
-        sqlx::query(statement).bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(destination)
-    };
-
+    let fence = Fence { lease, destination };
     for observation in observations {
         match observation {
             RemoteObservation::Linked(subject, link) => {
-                let ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, .. } = link;
-                // The select adds no link if the destination `$3` has been removed in the meantime. `$13` and `$14`
-                // count the handled marks of members and of attributes. `$15` says that the link may be new.
-                let upsert = fenced(
-                    "insert into postrider_identity.scim_links as l
-                            (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,
-                             keeps_access, revocation)
-                     select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n'),
-                            string_to_array($16, E'\\n'), $17
-                       from postrider_identity.scim_destinations d
-                      where d.id = $3
-                        and ($15 or exists (select from postrider_identity.scim_links known
-                                             where known.destination_id = $3 and known.subject = $4 and known.remote_id = $6))
-                        and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
-                        and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'
-                         on conflict (destination_id, subject) do update
-                        set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
-                            members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
-                            keeps_access = excluded.keeps_access, revocation = excluded.revocation,
-                            doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
-                            doubted_attributes = l.doubted_attributes[$14 + 1:]"
-                );
-                upsert
-                    .bind(subject.id())
-                    .bind(subject.kind())
-                    .bind(remote_id)
-                    .bind(etag)
-                    .bind(content)
-                    .bind(members.chunks().next())
-                    .bind(missing)
-                    .bind(unread_members)
-                    .bind(dirty.members.lines())
-                    .bind(handled.for_subject(*subject).members)
-                    .bind(handled.for_subject(*subject).attributes)
-                    .bind(newly_linked.contains(subject))
-                    .bind(link.keeps_access.lines())
-                    .bind((!link.keeps_access.is_empty()).then_some(&link.revocation))
-                    .execute(&mut *connection)
-                    .await?;
-
-                // Each statement has a part of the members, because all would need much memory. If the process ends in
-                // between, the group differs and is sent again.
-                for chunk in members.chunks().skip(1) {
-                    let append = fenced(
-                        "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
-                          where l.destination_id = $3 and l.subject = $4 and l.remote_id = $6
-                            and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
-                            and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
-                    );
-                    append.bind(subject.id()).bind(chunk).bind(remote_id).execute(&mut *connection).await?;
-                }
+                let may_be_new = newly_linked.contains(subject);
+                fence.store_link(connection, *subject, link, may_be_new, handled).await?;
+                fence.append_other_members(connection, *subject, link).await?;
             }
-            RemoteObservation::Gone(subject) => {
-                let delete = fenced(
-                    "delete from postrider_identity.scim_links
-                      where destination_id = $3 and subject = $4
-                        and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
-                        and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
-                );
-                delete.bind(subject.id()).execute(&mut *connection).await?;
-            }
-            RemoteObservation::SupportsPatch(patches) => {
-                let update = fenced(
-                    "update postrider_identity.scim_destinations set patches = $4
-                      where id = $3 and patches is distinct from $4
-                        and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
-                        and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
-                );
-                update.bind(patches).execute(&mut *connection).await?;
-            }
+            RemoteObservation::Gone(subject) => fence.delete_link(connection, *subject).await?,
+            RemoteObservation::SupportsPatch(patches) => fence.store_patch_support(connection, *patches).await?,
         }
     }
     Ok(())
+}
+
+/// Writes about a destination, but only while the lease holds its delivery.
+struct Fence<'a> {
+    lease: &'a Lease,
+    destination: DestinationId,
+}
+
+impl Fence<'_> {
+    /// Binds the delivery to `$1`, its claim token to `$2` and the destination to `$3`. In each statement,
+    /// `set_config` turns off the wait for the disk, for that statement alone.
+    fn query(&self, statement: &'static str) -> Query<'static, Postgres, PgArguments> {
+        let query = sqlx::query(statement);
+        query.bind(self.lease.delivery.id.as_uuid()).bind(self.lease.token.as_uuid()).bind(self.destination)
+    }
+
+    /// Stores the link with the first chunk of its members. It adds none if the destination has been removed.
+    async fn store_link(
+        &self,
+        connection: &mut PgConnection,
+        subject: Subject,
+        link: &ResourceLink,
+        may_be_new: bool,
+        handled: HandledMarkCounts,
+    ) -> Result<(), sqlx::Error> {
+        // `$13` and `$14` count the handled marks of members and of attributes. `$15` is `may_be_new`.
+        let upsert = self.query(
+            "insert into postrider_identity.scim_links as l
+                    (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,
+                     keeps_access, revocation)
+             select d.id, $4, $5, $6, $7, $8, string_to_array($9, E'\\n'), $10, $11, string_to_array($12, E'\\n'),
+                    string_to_array($16, E'\\n'), $17
+               from postrider_identity.scim_destinations d
+              where d.id = $3
+                and ($15 or exists (select from postrider_identity.scim_links known
+                                     where known.destination_id = $3 and known.subject = $4 and known.remote_id = $6))
+                and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+                and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'
+                 on conflict (destination_id, subject) do update
+                set remote_id = excluded.remote_id, etag = excluded.etag, content = excluded.content,
+                    members = excluded.members, missing = excluded.missing, unread_members = excluded.unread_members,
+                    keeps_access = excluded.keeps_access, revocation = excluded.revocation,
+                    doubted_members = excluded.doubted_members || l.doubted_members[$13 + 1:],
+                    doubted_attributes = l.doubted_attributes[$14 + 1:]",
+        );
+
+        let ResourceLink { remote_id, etag, content, members, missing, unread_members, dirty, .. } = link;
+        upsert
+            .bind(subject.id())
+            .bind(subject.kind())
+            .bind(remote_id)
+            .bind(etag)
+            .bind(content)
+            .bind(members.chunks().next())
+            .bind(missing)
+            .bind(unread_members)
+            .bind(dirty.members.lines())
+            .bind(handled.for_subject(subject).members)
+            .bind(handled.for_subject(subject).attributes)
+            .bind(may_be_new)
+            .bind(link.keeps_access.lines())
+            .bind((!link.keeps_access.is_empty()).then_some(&link.revocation))
+            .execute(connection)
+            .await?;
+        Ok(())
+    }
+
+    /// Each statement has one chunk of the members, because all would need much memory. If the process ends in
+    /// between, the group differs and is sent again.
+    async fn append_other_members(
+        &self,
+        connection: &mut PgConnection,
+        subject: Subject,
+        link: &ResourceLink,
+    ) -> Result<(), sqlx::Error> {
+        for chunk in link.members.chunks().skip(1) {
+            let append = self.query(
+                "update postrider_identity.scim_links l set members = l.members || string_to_array($5, E'\\n')
+                  where l.destination_id = $3 and l.subject = $4 and l.remote_id = $6
+                    and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+                    and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
+            );
+            append.bind(subject.id()).bind(chunk).bind(&link.remote_id).execute(&mut *connection).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_link(&self, connection: &mut PgConnection, subject: Subject) -> Result<(), sqlx::Error> {
+        let delete = self.query(
+            "delete from postrider_identity.scim_links
+              where destination_id = $3 and subject = $4
+                and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+                and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
+        );
+        delete.bind(subject.id()).execute(connection).await?;
+        Ok(())
+    }
+
+    async fn store_patch_support(&self, connection: &mut PgConnection, patches: bool) -> Result<(), sqlx::Error> {
+        let update = self.query(
+            "update postrider_identity.scim_destinations set patches = $4
+              where id = $3 and patches is distinct from $4
+                and exists (select from postrider.deliveries held where held.id = $1 and held.claim_token = $2)
+                and pg_catalog.set_config('synchronous_commit', 'off', true) = 'off'",
+        );
+        update.bind(patches).execute(connection).await?;
+        Ok(())
+    }
 }

@@ -62,6 +62,9 @@ pub(crate) async fn has_earlier_stream_event(
 ///
 /// An earlier status event always counts. With `$3`, each earlier delivery that can be sent counts too, and with `$4`
 /// each one in flight.
+///
+/// A delivery can be sent if it is the first of its ordering key, and then it is `claimable`, `parked` or claimed. It
+/// can also be sent if the first has ended while a host had locked the key, which `delivery_releases` notes.
 pub(crate) async fn has_pending_predecessor(
     connection: &mut PgConnection,
     owner: &str,

@@ -72,17 +72,7 @@ pub(in crate::queue) async fn abandon_failed_keys(
         .collect();
     let deleting = sqlx::query_scalar("delete from postrider.deliveries where id = any ($1) returning event_id");
     let events = deleting.bind(&failure_ids).fetch_all(&mut *transaction).await?;
-    sqlx::query(concat!(
-        "update postrider.delivery_orderings o
-            set unfinished = ",
-        count_postponed_ends!(),
-        "
-          where o.channel = $1 and o.ordering_key = any ($2)"
-    ))
-    .bind(channel)
-    .bind(&locked_keys)
-    .execute(&mut *transaction)
-    .await?;
+    reset_unfinished_counts(&mut transaction, channel, &locked_keys).await?;
     transaction.commit().await?;
 
     // The next pass finds out whether more is left in this channel or in another.
@@ -94,6 +84,24 @@ pub(in crate::queue) async fn abandon_failed_keys(
         oldest_failure_at: failures.first().map(|failure| failure.status_since),
         events,
     })
+}
+
+/// Resets the count of each emptied key. It need not be 0: a delivery that ended while a host had locked the key is
+/// subtracted only later, so it must still count.
+async fn reset_unfinished_counts(
+    connection: &mut PgConnection,
+    channel: &str,
+    keys: &[String],
+) -> Result<(), sqlx::Error> {
+    let reset = sqlx::query(concat!(
+        "update postrider.delivery_orderings o
+            set unfinished = ",
+        count_postponed_ends!(),
+        "
+          where o.channel = $1 and o.ordering_key = any ($2)"
+    ));
+    reset.bind(channel).bind(keys).execute(connection).await?;
+    Ok(())
 }
 
 /// Locks the failures that are older than `age`, the oldest first.

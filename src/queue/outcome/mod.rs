@@ -212,6 +212,8 @@ async fn store_group_or_each(
     }
 }
 
+/// Stores the outcomes at the indexes `group`, and returns the deliveries that were claimed to follow them in their
+/// keys. The outcome of a locked row is kept for later.
 async fn store_without_effects(
     context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
@@ -239,6 +241,8 @@ async fn store_without_effects(
         }
         recorded.settled[*index] = settled;
     }
+
+    // An end lets the next delivery of its ordering key go, and the claimer must know that there is new work.
     recorded.released += written.unblocked.claimable;
     Ok(written.successors)
 }

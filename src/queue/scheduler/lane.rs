@@ -134,38 +134,61 @@ impl Lane {
 
     /// Returns how many attempts may begin now, and the lane's new values, which do not count those attempts yet.
     fn limit_and_update(&self, rate: Option<f64>) -> (u32, LaneUpdate) {
-        let allow_one_probe = |wait, probes| {
-            (1, LaneUpdate { wait, probes, is_stopped: true, tokens: self.tokens, ..LaneUpdate::default() })
-        };
-        let (seconds_running, begun) = match self.state {
+        match self.state {
             LaneState::Held | LaneState::Probed => {
-                let wait = FIRST_PROBE_DELAY.saturating_mul(2 << self.probes.min(6)).min(MAX_OWNER_WAIT);
-                return allow_one_probe(wait, self.probes.saturating_add(1).min(100));
+                let until_next_probe = FIRST_PROBE_DELAY.saturating_mul(2 << self.probes.min(6)).min(MAX_OWNER_WAIT);
+                self.allow_one_probe(until_next_probe, self.probes.saturating_add(1).min(100))
             }
-            LaneState::Paused => {
-                let probes = 0;
-                return allow_one_probe(PROBE_INTERVAL, probes);
+            LaneState::Paused => self.allow_one_probe(PROBE_INTERVAL, 0),
+            LaneState::Stopped => self.allow_attempts(SlowStart { seconds: 0.0, begun: 0 }, rate),
+            LaneState::Starting => {
+                self.allow_attempts(SlowStart { seconds: self.seconds_since_resume, begun: self.begun }, rate)
             }
-            LaneState::Stopped => (0.0, 0),
-            LaneState::Starting => (self.seconds_since_resume, self.begun),
-            LaneState::Free => (f64::INFINITY, self.begun),
-        };
+            LaneState::Free => self.allow_attempts(SlowStart { seconds: f64::INFINITY, begun: self.begun }, rate),
+        }
+    }
 
-        // The attempts that a slow start allows double each second.
-        let slow_start_allows = SLOW_START_BURST * seconds_running.exp2() - f64::from(begun);
-        // A rate allows a tenth of a second's worth at once, and at least one.
-        let tokens =
-            rate.map(|rate| (self.tokens + self.seconds_since_refill.max(0.0) * rate).min((rate / 10.0).max(1.0)));
-        let max_attempts = slow_start_allows.min(tokens.unwrap_or(f64::MAX)) as u32;
+    fn allow_one_probe(&self, until_next_probe: Duration, probes: u32) -> (u32, LaneUpdate) {
+        let stopped = LaneUpdate { is_stopped: true, tokens: self.tokens, ..LaneUpdate::default() };
+        (1, LaneUpdate { wait: until_next_probe, probes, ..stopped })
+    }
 
-        let until_slow_start_allows = ((f64::from(begun) + 1.0) / SLOW_START_BURST).log2() - seconds_running;
-        let until_refilled = rate.zip(tokens).map_or(0.0, |(rate, tokens)| (1.0 - tokens) / rate);
-        let wait = if max_attempts > 0 { 0.0 } else { until_slow_start_allows.max(until_refilled).clamp(0.001, 20.0) };
-        let wait = Duration::from_secs_f64(wait);
+    /// Allows as many attempts as both the slow start and the rate do.
+    fn allow_attempts(&self, slow_start: SlowStart, rate: Option<f64>) -> (u32, LaneUpdate) {
+        let tokens = rate.map(|rate| self.refilled_tokens(rate));
+        let max_attempts = slow_start.allowed_attempts().min(tokens.unwrap_or(f64::MAX)) as u32;
+
+        let seconds_until_token = rate.zip(tokens).map_or(0.0, |(rate, tokens)| (1.0 - tokens) / rate);
+        let seconds_until_attempt = slow_start.seconds_until_next().max(seconds_until_token).clamp(0.001, 20.0);
+        let wait = if max_attempts > 0 { Duration::ZERO } else { Duration::from_secs_f64(seconds_until_attempt) };
 
         let resumes = self.state == LaneState::Stopped;
         let tokens = tokens.unwrap_or(self.tokens);
-        (max_attempts, LaneUpdate { wait, resumes, begun, tokens, ..LaneUpdate::default() })
+        (max_attempts, LaneUpdate { wait, resumes, begun: slow_start.begun, tokens, ..LaneUpdate::default() })
+    }
+
+    /// Each attempt takes one token. A lane saves up a tenth of a second's worth, and at least one.
+    fn refilled_tokens(&self, rate: f64) -> f64 {
+        let capacity = (rate / 10.0).max(1.0);
+        (self.tokens + self.seconds_since_refill.max(0.0) * rate).min(capacity)
+    }
+}
+
+/// The time since a lane resumed, and its attempts since then. The total that is allowed doubles each second.
+#[derive(Clone, Copy)]
+struct SlowStart {
+    seconds: f64,
+    begun: u32,
+}
+
+impl SlowStart {
+    fn allowed_attempts(self) -> f64 {
+        SLOW_START_BURST * self.seconds.exp2() - f64::from(self.begun)
+    }
+
+    /// Negative if the next attempt is allowed already.
+    fn seconds_until_next(self) -> f64 {
+        ((f64::from(self.begun) + 1.0) / SLOW_START_BURST).log2() - self.seconds
     }
 }
 

@@ -69,6 +69,7 @@ impl Networks {
             return Err(refused.advise(format!("take the credentials out of the URL; {login}")));
         }
 
+        // The flags below would not help with the database of `postrider dev`, so the library's own refusal stands.
         if self.is_confined {
             return Ok(());
         }

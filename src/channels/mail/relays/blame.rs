@@ -60,6 +60,7 @@ struct RefusalStreak {
     refused_at: Instant,
     /// The witnesses, and the mails that are too weak to be one.
     mails: usize,
+    /// The refused mails that count as evidence against the relay. No two have the same call or recipient.
     witnesses: Vec<MailProfile>,
     /// The domain of the latest mail, if it got the words for a dead address.
     refused_domain: Option<u64>,
@@ -68,6 +69,35 @@ struct RefusalStreak {
 }
 
 impl RefusalStreak {
+    const fn new(now: Instant) -> Self {
+        Self { since: now, refused_at: now, mails: 0, witnesses: Vec::new(), refused_domain: None, local_domain: None }
+    }
+
+    /// Counts a refused mail, unless it only repeats what a witness has shown.
+    fn count(&mut self, mail: &MailProfile, step: SmtpStep, is_weak_witness: bool) {
+        let is_other_person = self.witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
+        let is_independent = is_other_person && self.witnesses.iter().all(|other| other.call_id != mail.call_id);
+
+        // Before the end of data the relay has seen no content, so different recipients of one call count too.
+        let is_before_content = step < SmtpStep::EndOfData;
+        if is_independent || is_weak_witness || (is_other_person && is_before_content) {
+            self.mails += 1;
+        }
+        if is_independent && !is_weak_witness && self.witnesses.len() < MIN_INDEPENDENT_REFUSALS {
+            self.witnesses.push(*mail);
+        }
+    }
+
+    fn blame(&self, may_be_burst: bool) -> Blame {
+        if self.witnesses.len() == MIN_INDEPENDENT_REFUSALS && !may_be_burst {
+            Blame::Relay
+        } else if self.mails >= MIN_INDEPENDENT_REFUSALS {
+            Blame::Unclear
+        } else {
+            Blame::Mail
+        }
+    }
+
     /// Notes an accepted mail. A server that does not relay calls outside addresses dead, and still accepts its own
     /// domain. So its streak ends only with mail to the domain that it refused last, to a second domain, or after
     /// [`STREAK_EXPIRY`].
@@ -80,63 +110,46 @@ impl RefusalStreak {
 }
 
 impl RefusalTracker {
+    /// Adds a refusal to its streak, and returns whose fault it seems to be.
     pub(super) fn observe_refusal(&mut self, error: &RelaySendError, mail: &MailProfile, now: Instant) -> Blame {
         if error.code().is_none() || error.is_about_mailbox() || error.is_unsupported_message() {
             return Blame::Mail;
         }
 
         let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
-        // A witness is a refused mail that counts as evidence against the relay. Retries and bulk mail can be weak:
-        // the retries of a few bad addresses come in a row on any quiet night, and a newsletter may be spam.
-        // If the relay has accepted other mail since a retry was recorded, the retry itself may be at fault.
+        let is_weak_witness = self.is_weak_witness(error, mail);
+        let streak = self.streaks.entry((error.step, error.is_permanent())).or_insert(RefusalStreak::new(now));
+        streak.refused_at = now;
+        streak.refused_domain = seems_dead.then_some(mail.domain_hash);
+        streak.count(mail, error.step, is_weak_witness);
+
+        let streak_age = now - streak.since;
+        let may_be_burst = seems_dead && streak_age < DEAD_ADDRESS_BLAME_DELAY;
+        let blame = streak.blame(may_be_burst);
+        if seems_dead || !error.is_permanent() {
+            return blame;
+        }
+
+        // A success ends the streak, but the doubt about a 5xx must outlast it.
+        let leaves_doubt = match error.step {
+            SmtpStep::EndOfData => blame != Blame::Mail,
+            // A burst of dead addresses, or its retries, must not keep later ones from failing.
+            SmtpStep::Rcpt => blame == Blame::Relay && !mail.is_retry && streak_age >= DEAD_ADDRESS_BURST_WINDOW,
+            _ => false,
+        };
+        if leaves_doubt {
+            self.unclear_until.insert(error.step, now + UNCLEAR_BLAME_WINDOW);
+        }
+
+        let is_in_doubt = self.unclear_until.get(&error.step).is_some_and(|until| now < *until);
+        if blame == Blame::Mail && is_in_doubt { Blame::Unclear } else { blame }
+    }
+
+    /// Whether the mail itself is a likely cause. The retries of a few bad addresses come in a row on any quiet night,
+    /// while the relay accepts newer mail. And a newsletter may be spam.
+    fn is_weak_witness(&self, error: &RelaySendError, mail: &MailProfile) -> bool {
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
-        let is_weak_witness = was_overtaken || (mail.priority.is_bulk() && error.is_permanent());
-
-        let new_streak = RefusalStreak {
-            since: now,
-            refused_at: now,
-            mails: 0,
-            witnesses: Vec::new(),
-            refused_domain: None,
-            local_domain: None,
-        };
-        let RefusalStreak { since, refused_at, mails, witnesses, refused_domain, .. } =
-            self.streaks.entry((error.step, error.is_permanent())).or_insert(new_streak);
-        *refused_at = now;
-        *refused_domain = seems_dead.then_some(mail.domain_hash);
-
-        let is_other_person = witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
-        let is_independent = is_other_person && witnesses.iter().all(|other| other.call_id != mail.call_id);
-        // Before the end of data the relay has seen no content, so different recipients of one call count too.
-        let is_before_content = error.step < SmtpStep::EndOfData;
-        *mails += usize::from((is_other_person && is_before_content) || is_independent || is_weak_witness);
-        if is_independent && !is_weak_witness && witnesses.len() < MIN_INDEPENDENT_REFUSALS {
-            witnesses.push(*mail);
-        }
-
-        let may_be_burst = seems_dead && now - *since < DEAD_ADDRESS_BLAME_DELAY;
-        let blame = if witnesses.len() == MIN_INDEPENDENT_REFUSALS && !may_be_burst {
-            Blame::Relay
-        } else if *mails >= MIN_INDEPENDENT_REFUSALS {
-            Blame::Unclear
-        } else {
-            Blame::Mail
-        };
-
-        if error.is_permanent() && !seems_dead {
-            let leaves_doubt = match error.step {
-                SmtpStep::EndOfData => blame != Blame::Mail,
-                // A burst of dead addresses, or its retries, must not keep later ones from failing.
-                SmtpStep::Rcpt => blame == Blame::Relay && !mail.is_retry && now - *since >= DEAD_ADDRESS_BURST_WINDOW,
-                _ => false,
-            };
-            if leaves_doubt {
-                self.unclear_until.insert(error.step, now + UNCLEAR_BLAME_WINDOW);
-            } else if blame == Blame::Mail && self.unclear_until.get(&error.step) > Some(&now) {
-                return Blame::Unclear;
-            }
-        }
-        blame
+        was_overtaken || (mail.priority.is_bulk() && error.is_permanent())
     }
 
     /// An accepted mail refutes the refusals from before it `began`.

@@ -297,6 +297,8 @@ impl RelayAttempt<'_> {
             .budget
             .update_and_notify(|admission, _| admission.observe_connection(&mut guard.ticket, !pooled.is_reused()));
 
+        // A leader sends the envelope of the next mail, its follower, behind its own content (line.rs). It frees its
+        // slot, so that another mail is claimed and waits in line to follow.
         let leader = offer.position.filter(|position| offer.is_first && position.may_lead() && self.can_lead(&pooled));
         let mut follower = None;
         let next_commands = |connection: &SmtpConnection| {

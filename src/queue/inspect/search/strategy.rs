@@ -21,6 +21,10 @@ const MAX_CLOCK_SKEW: TimeDelta = TimeDelta::minutes(1);
 const SUCCEEDED_BY_OWNER_INDEX: SearchIndex =
     SearchIndex { key: "d.owner", predicate: "(d.status = 'succeeded') is true" };
 
+/// All keys of a statement share this list of periods, which is made only as far as one of them reads it.
+const WITH_PERIODS: &str =
+    "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))";
+
 /// A step reads this many times its budget of pending and failed deliveries. Those of one outage lie together, so each
 /// costs little.
 const UNFINISHED_BUDGET_FACTOR: u32 = 10;
@@ -78,37 +82,13 @@ impl ScanStep<'_> {
     ///
     /// `$1` has the channels and `$2` the statuses. `$9` and `$10` are the lowest and the highest id, and `$11` is a
     /// number of rows. `$12` has the term's keys and `$13` its owners.
-    async fn scan_by_term(self, term: &SearchTerm) -> Result<Option<ScanResult>, sqlx::Error> {
+    async fn scan_by_term(mut self, term: &SearchTerm) -> Result<Option<ScanResult>, sqlx::Error> {
+        let keys = term.index_keys();
         let owners = term.owners.as_deref().unwrap_or_default();
-        let keys = if term.index.is_some() { &term.values[..term.values.len() - owners.len()] } else { &[] };
         let arrays = (keys, owners, &[][..]);
-        let has_successes = !owners.is_empty() && self.query.statuses.contains(&Status::Succeeded);
-        let mut indexes = Vec::new();
-        if let Some(index) = term.index {
-            let each_key = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
-                               from pg_catalog.unnest($12) as k (key))";
-            indexes.push((index, each_key));
-        }
-        if has_successes {
-            indexes.push((&SUCCEEDED_BY_OWNER_INDEX, "pg_catalog.unnest($13)"));
-        }
+        let indexes = self.indexes_of(term);
 
-        let mut unreached_ids = Vec::new();
-        if !indexes.is_empty() {
-            let key_count = u32::try_from(keys.len() + owners.len()).ok();
-            let rows_per_key = key_count.and_then(|count| self.budget.checked_div(count));
-            let rows_per_key = rows_per_key.unwrap_or(0).max(self.wanted);
-            let budget_ends_sql: Vec<_> =
-                indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, "true", "offset $11 limit 1")).collect();
-            let budget_ends_sql = budget_ends_sql.join(" union all ");
-            // All keys share the list of periods, which is made only as far as one of them reads it.
-            let budget_ends_sql = format!(
-                "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
-                 {budget_ends_sql}"
-            );
-            unreached_ids =
-                self.query.fetch_ids(self.connection, &budget_ends_sql, self.ids, rows_per_key, arrays).await?;
-        }
+        let beyond = self.highest_unreached_id(&indexes, keys.len() + owners.len(), arrays).await?;
 
         let other_conditions = self.query.unindexed_condition();
         let mut scans: Vec<_> =
@@ -123,11 +103,45 @@ impl ScanStep<'_> {
             ));
         }
         let scans = scans.join(" union all ");
-        let matches_sql = format!(
-            "with periods as materialized (select p.id from postrider.periods(lowest => $9, highest => $10) as p (id))
-             select distinct m.id from ({scans}) m order by m.id desc limit $11"
-        );
-        self.read_matches_above(unreached_ids.into_iter().max(), &matches_sql, arrays).await
+        let matches_sql = format!("{WITH_PERIODS} select distinct m.id from ({scans}) m order by m.id desc limit $11");
+        self.read_matches_above(beyond, &matches_sql, arrays).await
+    }
+
+    /// The indexes that have matches of `term`, each with the SQL that lists the keys to look up there.
+    fn indexes_of(&self, term: &SearchTerm) -> Vec<(&'static SearchIndex, &'static str)> {
+        let mut indexes = Vec::new();
+        if let Some(index) = term.index {
+            let each_key = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
+                               from pg_catalog.unnest($12) as k (key))";
+            indexes.push((index, each_key));
+        }
+
+        let has_owners = term.owners.as_ref().is_some_and(|owners| !owners.is_empty());
+        if has_owners && self.query.statuses.contains(&Status::Succeeded) {
+            indexes.push((&SUCCEEDED_BY_OWNER_INDEX, "pg_catalog.unnest($13)"));
+        }
+        indexes
+    }
+
+    /// Divides the budget among the keys, and returns the highest id that lies beyond the share of any of them.
+    async fn highest_unreached_id(
+        &mut self,
+        indexes: &[(&SearchIndex, &str)],
+        key_count: usize,
+        arrays: ArrayParameters<'_>,
+    ) -> Result<Option<Uuid>, sqlx::Error> {
+        if indexes.is_empty() {
+            return Ok(None);
+        }
+
+        let share = u32::try_from(key_count).ok().and_then(|count| self.budget.checked_div(count));
+        let rows_per_key = share.unwrap_or(0).max(self.wanted);
+
+        let scans: Vec<_> =
+            indexes.iter().map(|(index, keys)| index_scan_sql(index, keys, "true", "offset $11 limit 1")).collect();
+        let sql = format!("{WITH_PERIODS} {}", scans.join(" union all "));
+        let unreached = self.query.fetch_ids(self.connection, &sql, self.ids, rows_per_key, arrays).await?;
+        Ok(unreached.into_iter().max())
     }
 
     /// The index is sorted by the time of the status, so this reads the latest entries and sorts them. No delivery

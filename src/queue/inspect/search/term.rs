@@ -56,6 +56,12 @@ impl SearchTerm {
         Self { owners: Some(owners), ..self }
     }
 
+    /// The values to look up in `index`. The owners follow them in `values`.
+    pub(super) fn index_keys(&self) -> &[String] {
+        let owners = self.owners.as_ref().map_or(0, Vec::len);
+        if self.index.is_some() { &self.values[..self.values.len() - owners] } else { &[] }
+    }
+
     pub(super) const fn has_index(&self) -> bool {
         self.index.is_some() || self.owners.is_some()
     }

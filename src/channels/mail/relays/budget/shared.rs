@@ -42,6 +42,15 @@ struct TurnLine {
     is_at_rate: AtomicBool,
 }
 
+/// The answer to one request for a turn.
+#[derive(Clone, Copy, PartialEq)]
+enum Booking {
+    /// The booked turn comes after this time.
+    BookedIn(Duration),
+    /// Nothing was booked. The next free turn comes after this time.
+    FreeIn(Duration),
+}
+
 /// The hour of a bulk mail's count, since 1970.
 pub(crate) struct BulkQuotaReservation(i64);
 
@@ -107,9 +116,6 @@ impl SharedBudget {
     }
 
     /// Returns the time until the booked turn. `None` if there is no free turn before `until`.
-    ///
-    /// In the statement, `$2` is the interval and `$3` is how far ahead a turn may be booked, both in seconds. `$4`
-    /// says that this mail gives way to urgent mail.
     async fn reserve_turn(
         &self,
         reads: &Reads,
@@ -132,39 +138,54 @@ impl SharedBudget {
         };
 
         while Instant::now() < until {
-            // A turn that is a minute further ahead than the interval was booked before the clock was set back.
-            let book = sqlx::query_as(
-                "with booked as (
-                     insert into postrider.relay_budgets as b (relay, next_turn_at)
-                     values ($1, statement_timestamp() + $2 * interval '1 s')
-                         on conflict (relay) do update
-                        set next_turn_at = case when b.next_turn_at > excluded.next_turn_at + interval '1 min' then excluded.next_turn_at
-                                                else greatest(b.next_turn_at + $2 * interval '1 s', excluded.next_turn_at) end
-                      where b.next_turn_at not between statement_timestamp() + $3 * interval '1 s'
-                                                   and excluded.next_turn_at + interval '1 min'
-                        and not ($4 and b.only_urgent_until > statement_timestamp())
-                  returning b.next_turn_at)
-                 select (select date_part('epoch', booked.next_turn_at - clock_timestamp()) - $2 from booked) as booked_in,
-                        (select date_part('epoch', greatest(b.next_turn_at, case when $4 then b.only_urgent_until end) - clock_timestamp())
-                           from postrider.relay_budgets b
-                          where b.relay = $1) as free_in",
-            );
             let ahead = max_ahead.min(until - Instant::now());
-            let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
-            let booking = fetch_with_timeout(reads, book).await.map(Option::unwrap_or_default);
+            let booking = self.book_next_turn(reads, interval, ahead, gives_way).await;
+            let must_wait = booking.is_ok_and(|booking| booking != Booking::BookedIn(Duration::ZERO));
+            line.is_at_rate.store(must_wait, Ordering::Relaxed);
 
-            let is_at_rate =
-                booking.is_ok_and(|(booked_in, _): (Option<f64>, _)| booked_in.is_none_or(|wait| wait > 0.0));
-            line.is_at_rate.store(is_at_rate, Ordering::Relaxed);
-            let (booked_in, free_in): (Option<f64>, Option<f64>) = booking?;
-            if let Some(wait) = booked_in {
-                return Ok(Some(duration_from_seconds(wait)));
-            }
-
-            let until_bookable = duration_from_seconds(free_in.unwrap_or_default()).saturating_sub(ahead);
+            let until_bookable = match booking? {
+                Booking::BookedIn(wait) => return Ok(Some(wait)),
+                Booking::FreeIn(wait) => wait.saturating_sub(ahead),
+            };
             sleep_until(until.min(Instant::now() + until_bookable.max(MIN_RESERVE_RETRY_INTERVAL))).await;
         }
         Ok(None)
+    }
+
+    /// Books the next turn if it is at most `ahead` away, and moves the turn after it on by `interval`. Mail that
+    /// `gives_way` gets none while the turns are kept for urgent mail.
+    async fn book_next_turn(
+        &self,
+        reads: &Reads,
+        interval: Duration,
+        ahead: Duration,
+        gives_way: bool,
+    ) -> Result<Booking, Reason> {
+        // A turn that is a minute further ahead than the interval was booked before the clock was set back.
+        let book = sqlx::query_as(
+            "with booked as (
+                 insert into postrider.relay_budgets as b (relay, next_turn_at)
+                 values ($1, statement_timestamp() + $2 * interval '1 s')
+                     on conflict (relay) do update
+                    set next_turn_at = case when b.next_turn_at > excluded.next_turn_at + interval '1 min' then excluded.next_turn_at
+                                            else greatest(b.next_turn_at + $2 * interval '1 s', excluded.next_turn_at) end
+                  where b.next_turn_at not between statement_timestamp() + $3 * interval '1 s'
+                                               and excluded.next_turn_at + interval '1 min'
+                    and not ($4 and b.only_urgent_until > statement_timestamp())
+              returning b.next_turn_at)
+             select (select date_part('epoch', booked.next_turn_at - clock_timestamp()) - $2 from booked) as booked_in,
+                    (select date_part('epoch', greatest(b.next_turn_at, case when $4 then b.only_urgent_until end) - clock_timestamp())
+                       from postrider.relay_budgets b
+                      where b.relay = $1) as free_in",
+        );
+        let book = book.bind(&self.relay).bind(interval.as_secs_f64()).bind(ahead.as_secs_f64()).bind(gives_way);
+
+        let (booked_in, free_in): (Option<f64>, Option<f64>) =
+            fetch_with_timeout(reads, book).await?.unwrap_or_default();
+        Ok(match booked_in {
+            Some(seconds) => Booking::BookedIn(duration_from_seconds(seconds)),
+            None => Booking::FreeIn(duration_from_seconds(free_in.unwrap_or_default())),
+        })
     }
 
     /// Counts a bulk mail before it is sent. `None` if this hour and the 24 before it already have `max_per_day`.
