@@ -231,8 +231,9 @@ impl<Q: Queue> Claimer<Q> {
 
     /// Starts each call that is needed, unless one of its kind is in flight.
     fn start_due_calls(&self, state: &mut ClaimerState<Q::Effect>) {
-        let SweepResult { newly_aborted, lapsed, again_in } = self.calls.ledger.sweep();
+        let SweepResult { newly_aborted, lapsed, again_in: aborted_write_delay } = self.calls.ledger.sweep();
         self.discard_expired_outcomes(&lapsed);
+        // These attempts died with their sender. The queue can free the limits that they counted against.
         if !newly_aborted.is_empty() {
             self.queue.aborted(&self.channel.name, &newly_aborted);
             state.request_search(Search::Ahead);
@@ -251,7 +252,7 @@ impl<Q: Queue> Claimer<Q> {
         }
 
         let delays =
-            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), again_in, gather_delay];
+            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), aborted_write_delay, gather_delay];
         let shortest_delay = delays.into_iter().flatten().min();
         state._retry = shortest_delay.map(|delay| state.me.send_after(delay, ClaimerMsg::Step));
 
@@ -373,6 +374,7 @@ impl<Q: Queue> Claimer<Q> {
         else {
             return;
         };
+        // Deliveries that waited behind these in their ordering keys are claimable now.
         if recorded.released > 0 {
             state.request_search(Search::Ahead);
         }

@@ -271,8 +271,9 @@ impl Queue for ModelQueue {
                 row.status_since = now;
             }
 
-            let ends_its_turn = matches!(status, Status::Succeeded | Status::Cancelled);
-            let ended_key = row.delivery.ordering_key.clone().filter(|_| ends_its_turn);
+            // A failed delivery goes on blocking its ordering key.
+            let unblocks_key = matches!(status, Status::Succeeded | Status::Cancelled);
+            let ended_key = row.delivery.ordering_key.clone().filter(|_| unblocks_key);
             recorded.settled.push(Settled::Recorded(status));
             let is_pending_with_key =
                 |row: &&ModelRow| row.delivery.ordering_key == ended_key && row.status == Status::Pending;
@@ -348,6 +349,7 @@ impl Queue for ModelQueue {
             }
             !is_expired
         });
+        // A deleted failure that had an ordering key counts as an abandoned key, and not as deleted.
         let mut cleaned = CleanedUp { abandoned_keys: abandoned.len() as u64, ..CleanedUp::default() };
         cleaned.deleted = (rows_before - store.rows.len()) as u64 - cleaned.abandoned_keys;
 

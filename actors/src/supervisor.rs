@@ -249,6 +249,7 @@ impl<Q: Queue> Supervisor<Q> {
         }
     }
 
+    /// Starts the actor of `child`, and connects it to the other actors of its channel. `None` if it did not start.
     async fn spawn_actor(
         &self,
         child: &ChildId,

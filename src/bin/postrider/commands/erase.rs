@@ -67,6 +67,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
     let may_print =
         |name: &String| may_print_all_names || passed_names.into_iter().flatten().any(|value| value == name);
 
+    // Without a terminal `confirm` always fails, so the command ends here, before it connects.
     if is_interactive && !is_terminal() {
         confirm(CONFIRMATION_PROMPT, false).await?;
     }
@@ -74,6 +75,7 @@ pub(crate) async fn run(global: &GlobalArguments, arguments: &EraseArguments) ->
     let report = with_locking_session(timeout, global, "run the command again", async |session| {
         let person = resolve_person(session, arguments).await?;
         let mut account = ignore_permission_denied(person.her_account(session).await)?;
+        // The operator may have passed a handle to `--account`. That account is only named in a hint, not erased.
         let account_with_id_as_handle = match (&arguments.account, &account) {
             (Some(id), None) => ignore_permission_denied(Account::find(session, Key::Handle(id)).await)?,
             _ => None,

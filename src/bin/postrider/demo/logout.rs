@@ -105,6 +105,7 @@ impl LogoutDemo {
 
         let commit = true;
         let roll_back = false;
+        // Ada's only client hangs at the first request. Kill the sender during it, and wait for the second request.
         sign_out(demo, "ada", ada_session, commit).await?;
         wait_for(|| receivers.iter().find(|(_, receiver)| !receiver.requests().is_empty())).await;
         kill_the_busy_sender(demo).await;
@@ -144,14 +145,14 @@ impl LogoutDemo {
         let narrator = demo.narrator;
         let audience = id.clone();
         let jwks = self.keys.jwks();
-        let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, before| {
+        let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, earlier_requests| {
             let reaction = match verify_logout_token(&request.body, &jwks, &audience) {
-                Some(_) => client.script.get(before).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
+                Some(_) => client.script.get(earlier_requests).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
                 None => ClientReaction::Responds(StatusCode::UNAUTHORIZED),
             };
             let (description, response) = build_response(reaction);
             narrator
-                .say(format_args!("{name} gets the token{} and {description}", if before > 0 { " again" } else { "" }));
+                .say(format_args!("{name} gets the token{} and {description}", if earlier_requests > 0 { " again" } else { "" }));
             response
         });
         let receiver = receiver.await?;

@@ -45,6 +45,7 @@ pub(super) async fn run(
     // From here on, SIGHUP no longer ends the process.
     let mut hangups = listen(SignalKind::hangup())?;
 
+    // Set once this process may be registered as a replica. From then on, a signal lets the start finish and drains.
     let is_joining = Cell::new(false);
     let start = async {
         let public_address = public.address(settings)?;

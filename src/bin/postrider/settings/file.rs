@@ -72,6 +72,7 @@ pub(super) fn apply_as_defaults(
 
     let env_value = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let env_repeats_file = |name: &str| env_value(name).is_some_and(|value| is_same_value(&value, &raw_values[name]));
+    // The first reading fills the cell below, so only a reload warns of lines that the environment overrides.
     if let Some(copied_variables) = VARIABLES_COPIED_FROM_FILE.get() {
         let overridden = raw_values
             .keys()
@@ -83,6 +84,7 @@ pub(super) fn apply_as_defaults(
 
     let command = map_arguments(command, &|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).map(str::to_owned) else { return argument };
+        // A variable that was copied from the file at the start must not hide the file's current value.
         let argument = if copied_variables.contains(&name) { argument.env(Resettable::Reset) } else { argument };
         match raw_values.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(strip_comment(text)))) {
             Some(value) => with_default(argument, [value]),

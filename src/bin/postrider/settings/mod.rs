@@ -69,6 +69,7 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
     };
 
     let mut warnings = Vec::new();
+    // Credentials and the file both become defaults. The file comes second, so that its lines replace credentials.
     let command = systemd::with_credentials(command, file.as_deref(), &mut warnings);
     let (command, file::AppliedSettingsFile { lines, warnings: file_warnings }) = match file {
         Some(path) => file::apply_as_defaults(command, &path, secrets)?,

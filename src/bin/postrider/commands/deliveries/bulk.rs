@@ -95,7 +95,8 @@ pub(super) async fn run(
     let by = arguments.by.operator()?;
     let filter = arguments.filter.filter();
     let has_filter = arguments.filter.is_given();
-    if has_filter != arguments.ids.is_empty() {
+    let has_ids = !arguments.ids.is_empty();
+    if has_filter == has_ids {
         let given = if has_filter { "both ids and filters" } else { "neither ids nor filters" };
         return Err(Failure::new(Exit::Usage, format!("cannot {}: {given} were given", action.word()))
             .advise("pass either ids, or filters such as --channel and --status; --dry-run prints the plan"));

@@ -66,13 +66,15 @@ pub(super) async fn hold(
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
 
     let owners = owners_to_hold(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
-    if lookup::is_mail(channel) && owners != [owner.as_str()] {
+    // `--owner` may be a name that stands for other owners, such as a person's address or a receiver's name.
+    let is_alias = owners != [owner.as_str()];
+    if lookup::is_mail(channel) && is_alias {
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
 
     warn_if_ambiguous(connection, channel, owner).await?;
-    if *channel == Webhook::channel_name() && owners != [owner.as_str()] {
+    if *channel == Webhook::channel_name() && is_alias {
         print_stderr(format!(
             "no customer {} is known, so this means an endpoint with its description",
             shell_quote(owner)

@@ -60,6 +60,7 @@ pub(super) async fn list(
 
     let now = database_now(connection).await?;
     let rows = search(connection, &criteria, limit).await.map_err(query_failure("listing deliveries"))?;
+    // An empty list is an error only if the recipient is unknown too, because `--to` may then be mistyped.
     if let Some(to) = arguments.to.as_ref().filter(|_| rows.is_empty())
         && owner_of_mail(connection, to).await.map_err(query_failure("looking for the recipient"))?.is_none()
     {
@@ -168,6 +169,7 @@ async fn search(
     let mut page = search.clone().for_up_to(SEARCH_TIMEOUT).first(connection, limit).await?;
     let mut searches = vec![search];
 
+    // If `--owner` matches nothing as an id, it may be the name of a receiver or of a mail's recipient.
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
         for owner in lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await? {
             let mut alias_criteria = criteria.clone();

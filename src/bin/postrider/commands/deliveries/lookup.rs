@@ -115,6 +115,7 @@ pub(super) async fn resolve_single_owner(
         for owner in &owners {
             in_use.extend(has_deliveries(connection, channel, owner).await?.then(|| owner.clone()));
         }
+        // If none has deliveries, keep just one, so that the name is not refused as ambiguous.
         owners = if in_use.is_empty() { owners.split_off(owners.len() - 1) } else { in_use };
     }
     if owners.len() <= 1 {

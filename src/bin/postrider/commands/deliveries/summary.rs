@@ -75,7 +75,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     for incident in status.incidents.iter().chain(&status.old) {
         blocks.push(render_incident(connection, incident, &status).await);
     }
-    // Insert the replicas among the incidents by severity. `1 +` skips the headline.
+    // Insert the replicas among the incidents, which are sorted with `Critical`, the least value, first. The later
+    // position is filled first, so that the earlier one stays valid. `1 +` skips the headline.
     for (has_recovered, after_severity) in [(true, Severity::Warning), (false, Severity::Critical)] {
         let position = 1 + status.incidents.partition_point(|incident| incident.severity <= after_severity);
         let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);
@@ -176,7 +177,7 @@ fn render_replica(sentence: Option<&str>, replica: &ReplicaTrouble) -> String {
 
 async fn render_incident(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
     let now = status.now;
-    let recent = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
+    let recent_since = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
     let has_old_reasons =
         status.incidents.iter().chain(&status.old).flat_map(|other| &other.reasons).any(IncidentReason::is_old);
 
@@ -209,8 +210,8 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
             let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref(), causes);
             // The suggested command must select only the deliveries that this reason counts.
             let period = match remedy {
-                Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent}"),
-                Remedy::Retry | Remedy::Cancel if has_old_reasons => format!(" --since {recent}"),
+                Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent_since}"),
+                Remedy::Retry | Remedy::Cancel if has_old_reasons => format!(" --since {recent_since}"),
                 _ => String::new(),
             };
             let end = reason.cancel_until(now).map(|end| format!(" --until {end}")).unwrap_or_default();

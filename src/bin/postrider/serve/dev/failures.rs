@@ -56,6 +56,7 @@ impl Observer for FailureObserver {
 
         let Topic { event_type, address, .. } = self.read_topic(transition).await.unwrap_or_default();
         let channel = transition.channel.as_str();
+        // Every mail that the host wrote itself has the type `mail`, which adds nothing to the channel's name.
         let subject = match event_type.filter(|event_type| event_type != "mail") {
             _ if kind == EntryKind::Refused => format!("{channel} to another machine"),
             Some(event_type) => format!("{channel} {event_type}"),

@@ -122,6 +122,7 @@ pub(crate) async fn run(
     running.drain(signals).await.and(end)
 }
 
+/// Starts the mailbox, the inbox and the service. Sets `is_joining` once this process may be registered as a replica.
 async fn start(
     global: &GlobalArguments,
     dev: &DevArguments,
