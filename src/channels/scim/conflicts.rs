@@ -160,6 +160,7 @@ impl Provisioner<'_> {
 
         match owner_by_link.or(owner_by_external_id) {
             Some(owner) if owner == subject => Ok(NameHolder::Itself),
+            // This attempt has already started on the holder, so the subjects wait for each other in a circle.
             Some(owner) if self.visited.contains(&owner) => {
                 self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
             }

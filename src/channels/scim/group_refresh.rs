@@ -33,6 +33,8 @@ pub(super) async fn refresh_groups(
     lost: &[String],
     tables: DirectoryTables,
 ) -> Result<Option<Effect>, sqlx::Error> {
+    // `missing` lists the members that a group was sent without. A member whose link has the mark `id` is in doubt, and
+    // does not count as arrived.
     let select = match subject {
         Subject::User(_) => {
             "select l.subject from postrider_identity.scim_links l

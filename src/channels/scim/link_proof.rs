@@ -134,6 +134,7 @@ impl LinkJudge<'_> {
             }
         }
 
+        // The `externalId` belongs to no current subject. It speaks against the link, so only a strong proof counts.
         // A resource that was taken over has the former provider's id until its first delivery.
         let is_unsent = !link.content.contains_key(EXTERNAL_ID_ATTRIBUTE);
         let is_proven =

@@ -409,7 +409,8 @@ impl Fence<'_> {
         may_be_new: bool,
         handled: HandledMarkCounts,
     ) -> Result<(), sqlx::Error> {
-        // `$13` and `$14` count the handled marks of members and of attributes. `$15` is `may_be_new`.
+        // `$13` and `$14` count the handled marks of members and of attributes. Marks that were added during the
+        // attempt come after those, and stay. `$15` is `may_be_new`; without it, only an existing link is written.
         let upsert = self.query(
             "insert into postrider_identity.scim_links as l
                     (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,

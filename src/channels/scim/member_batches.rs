@@ -197,6 +197,7 @@ impl Provisioner<'_> {
         if !may_be_about_method {
             return Ok(false);
         }
+        // The probe below is sent at most once for these batches, so the flag is set before its answer is known.
         let was_patch_known = self.member_sync.iter_mut().any(|batches| replace(&mut batches.is_patch_known, true));
         if was_patch_known {
             return Ok(false);
@@ -212,6 +213,7 @@ impl Provisioner<'_> {
             outcome if !is_refusal(outcome) => return Err(outcome),
             _ => {}
         }
+        // The probe names no member. If it gets another answer, the refusal was not about the method.
         if probe.outcome() != response.outcome() && !(is_gone(&probe) && is_gone(response)) {
             return Ok(false);
         }

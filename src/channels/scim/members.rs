@@ -93,7 +93,8 @@ impl Provisioner<'_> {
             link.unread_members = match read {
                 Ok(MemberListStatus::Partial) => Some(Json(paging)),
                 Ok(MemberListStatus::Complete) if !link.members.is_empty() => None,
-                // A search is also empty if the destination does not know its filter.
+                // The members are unknown, so all that the link has are marked dirty. An empty result counts as
+                // unknown, because a search is also empty if the destination does not know its filter.
                 Ok(_) => {
                     link.members = link.members.union(&members_before);
                     link.dirty.members = link.dirty.members.union(&link.members);
@@ -161,6 +162,8 @@ impl Provisioner<'_> {
         Ok(true)
     }
 
+    /// Adds the joiners by name, and falls back to a whole list. A refused member does not hold up the others: the
+    /// last refusal is returned after all batches.
     async fn add_members(&mut self, update: &mut Update) -> StepResult<()> {
         self.begin_batches(update, MemberChange::Add, update.joiners());
 
@@ -180,7 +183,7 @@ impl Provisioner<'_> {
                 return if is_added { Ok(()) } else { Err(response.outcome()) };
             }
 
-            let refused = match self.judge_joining(update, &first_member, &response, &mut shown_members).await? {
+            let batch_refusal = match self.judge_joining(update, &first_member, &response, &mut shown_members).await? {
                 Joining::Done => None,
                 Joining::Refused(outcome) if take(&mut may_send_list) => {
                     if self.add_refused_member(update, &first_member, outcome).await? {
@@ -190,9 +193,9 @@ impl Provisioner<'_> {
                 }
                 Joining::Refused(outcome) | Joining::InDoubt(outcome) => Some(outcome),
             };
-            self.finish_batch(update, refused.is_none());
-            self.has_progressed |= refused.is_none();
-            last_refusal = refused.or(last_refusal);
+            self.finish_batch(update, batch_refusal.is_none());
+            self.has_progressed |= batch_refusal.is_none();
+            last_refusal = batch_refusal.or(last_refusal);
         }
 
         self.end_batches(update);

@@ -106,6 +106,8 @@ impl PagingState {
         Ok(response)
     }
 
+    /// Advances the state by one page, and returns the page's resources that are not `known` yet, with their ids. Fails
+    /// if the list repeats itself or ends short of its total.
     fn process_page(
         &mut self,
         body: ParsedBody,
@@ -146,12 +148,9 @@ impl PagingState {
         self.is_complete = if by_cursor { cursor.is_none() } else { page_size == 0 || is_total_reached };
         self.cursor = cursor;
 
+        let may_have_skipped_by_change = self.has_changed && (is_total_reached || by_cursor);
         match total {
-            Some(total)
-                if self.is_complete
-                    && self.distinct < total
-                    && !(self.has_changed && (is_total_reached || by_cursor)) =>
-            {
+            Some(total) if self.is_complete && self.distinct < total && !may_have_skipped_by_change => {
                 Err(ListError::Short { read: self.distinct, total })
             }
             _ => Ok(new_resources),

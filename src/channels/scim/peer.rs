@@ -396,7 +396,7 @@ impl ScimPeer<'_> {
         let body = body.unwrap_or_default();
 
         self.has_sent_request.store(true, Ordering::Relaxed);
-        let mut retries = 0;
+        let mut comparison_retries = 0;
         loop {
             match &self.purpose {
                 RequestPurpose::Attempt(delivery) => pass_on_trace(&mut headers, delivery),
@@ -407,6 +407,8 @@ impl ScimPeer<'_> {
                 Err(outcome) => Err(outcome),
             };
 
+            // The operator has named this status for retries. The retry is only noted here, because the attempt may
+            // still find a remedy for the refusal.
             if let Ok(response) = &result
                 && self.client.is_retry_status(response.status)
                 && let Outcome::Failed { reason } = response.outcome()
@@ -416,7 +418,9 @@ impl ScimPeer<'_> {
 
             let is_refused = result.as_ref().is_ok_and(|response| matches!(response.status(), 400 | 406));
             match &self.purpose {
-                RequestPurpose::Comparison(pacer) if pacer.try_schedule_retry(&result, retries) => retries += 1,
+                RequestPurpose::Comparison(pacer) if pacer.try_schedule_retry(&result, comparison_retries) => {
+                    comparison_retries += 1
+                }
                 // Microsoft Entra ID refuses a DELETE that asks for JSON. Others may refuse one that does not.
                 _ if is_refused && method == Method::DELETE && headers.remove(ACCEPT).is_some() => {}
                 _ => return result,

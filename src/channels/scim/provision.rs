@@ -152,7 +152,8 @@ impl<'a> Provisioner<'a> {
             Some(state) => state,
             None => self.read_state(subject).await?,
         };
-        if Box::pin(self.resolve_shared_ids(subject, &state)).await? {
+        let is_state_outdated = Box::pin(self.resolve_shared_ids(subject, &state)).await?;
+        if is_state_outdated {
             state = self.read_state(subject).await?;
         }
 
@@ -161,6 +162,7 @@ impl<'a> Provisioner<'a> {
             let invalidated = link.insert(dirty_link.invalidate_dirty_attributes());
             self.observe(RemoteObservation::Linked(subject, invalidated.clone()));
         }
+        // An earlier attempt may have changed the resource without noting it in the link.
         if self.is_retry {
             link = link.map(ResourceLink::invalidate);
         }
@@ -187,6 +189,7 @@ impl<'a> Provisioner<'a> {
         match result {
             Ok(()) | Err(GIVEN_UP) if lacks_members => Err(self.defer(&WAITING_FOR_MEMBERS)),
             Err(GIVEN_UP) => result,
+            // The destination may have refused a member whose own delivery is about to restore that user.
             Err(Outcome::Failed { .. }) if may_name_lost_member => Err(self.defer(&WAITING_FOR_MEMBERS)),
             result => result,
         }

@@ -91,6 +91,7 @@ pub(crate) async fn find_access_holders(
     let mut doubts = match if_readable(read_noted_doubts(connection, &failures).await)? {
         Some(doubts) => doubts,
         None => {
+            // The links cannot be read. A failed revocation leaves its ordering key, so each detached failure counts.
             let detached = failures.iter().filter(|failure| failure.is_detached);
             detached.map(|failure| Doubt { delivery: failure.id, ..Doubt::default() }).collect()
         }

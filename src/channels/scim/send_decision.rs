@@ -42,6 +42,7 @@ pub(super) async fn decide_send(
     let Some((destination, method)) = read_with_method(&mut *connection, id).await? else {
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into()));
     };
+    // A failed revocation leaves its ordering key. If an operator retries it, it must get back in line first.
     if is_retried_without_order(lease) {
         return Ok(SendDecision::End(rejoin_order(lease, destination, subject)));
     }

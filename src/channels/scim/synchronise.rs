@@ -155,6 +155,7 @@ pub(super) async fn synchronise_except(
     }
 
     // A failed revocation is the only sign that access remains, so only the result of a newer delivery ends it.
+    // The failed delivery is detached: it has left its ordering key.
     let mut undecided = HashSet::new();
     for detached in filter_detached(connection, destination, &older_deliveries).await? {
         if detached.keeps_access || (!detached.has_link && !replaced.contains(&detached.subject)) {
@@ -165,10 +166,10 @@ pub(super) async fn synchronise_except(
 
     // Nothing replaces the deletion of a resource whose id was never noted.
     let unlinked = last_deliveries_without_link(connection, destination, &older_deliveries).await?;
-    let kept: HashSet<Uuid> =
+    let unreplaced_deletions: HashSet<Uuid> =
         unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
-    let foreign = filter_unknown_subjects(connection, directory, &older_deliveries).await?;
-    older_deliveries.retain(|id| !kept.contains(id) && !foreign.contains(id));
+    let of_unknown_subjects = filter_unknown_subjects(connection, directory, &older_deliveries).await?;
+    older_deliveries.retain(|id| !unreplaced_deletions.contains(id) && !of_unknown_subjects.contains(id));
     counts.superseded =
         cancel_by_ids(connection, &channel, &older_deliveries, InFlightPolicy::Leave, Reason::Superseded).await?;
     Ok(counts)

@@ -232,12 +232,12 @@ impl PollState {
             Err(_) => None,
         };
 
-        let reference = stream.as_ref().and_then(|stream| stream.authorization.as_ref());
-        if let Some(reference) = reference.filter(|reference| reference.as_str() != ACCESS_TOKEN_SENTINEL) {
-            let secret = self.secrets.resolve(reference).map_err(|error| {
+        let secret_ref = stream.as_ref().and_then(|stream| stream.authorization.as_ref());
+        if let Some(secret_ref) = secret_ref.filter(|secret_ref| secret_ref.as_str() != ACCESS_TOKEN_SENTINEL) {
+            let secret = self.secrets.resolve(secret_ref).map_err(|error| {
                 tracing::warn!(
                     stream = %id,
-                    secret = %reference,
+                    secret = %secret_ref,
                     error = %error,
                     "the stream's secret is not available; its receiver is told to try again"
                 );
@@ -253,7 +253,7 @@ impl PollState {
         authorize_poll(tokens.ok_or(PollError::Unauthorized)?, &self.pool, id, headers)
             .await
             .map_err(PollError::Token)?;
-        let takes_token = reference.is_some_and(|reference| reference.as_str() == ACCESS_TOKEN_SENTINEL);
+        let takes_token = secret_ref.is_some_and(|secret_ref| secret_ref.as_str() == ACCESS_TOKEN_SENTINEL);
         stream.filter(|_| takes_token).ok_or(PollError::Unauthorized)
     }
 

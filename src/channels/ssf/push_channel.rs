@@ -234,6 +234,7 @@ impl PushTransport {
             }
 
             let url = &lease.delivery.destination;
+            // The sentinel is no real secret. It says that the receiver gave its own header, which is stored sealed.
             let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER_SENTINEL) {
                 Some(_) => read_sealed_header(connection, stream.id, url).await?,
                 None => None,
@@ -251,6 +252,7 @@ impl PushTransport {
         });
 
         let decision = decision.await?;
+        // A stream that row security hides looks removed, and its deliveries must not be cancelled for that.
         if matches!(
             decision,
             PushDecision::Skip(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. })

@@ -71,6 +71,8 @@ pub(crate) async fn has_pending_predecessor(
     delivery: DeliveryId,
     earlier: PredecessorFilter,
 ) -> Result<bool, sqlx::Error> {
+    // The column `parked` marks a delivery that release 0.1.0 set aside, or an attempt that counts for
+    // `--owner-in-flight`.
     sqlx::query_scalar(
         "with earlier as materialized ( -- read only as far as the answer needs
              select e.ordering_key, e.claimable or e.parked or e.claim_token is not null as is_first,

@@ -125,6 +125,8 @@ impl<'a> Comparer<'a> {
         Ok(self.comparison)
     }
 
+    /// Reads the destination's list of users or groups, and checks each resource against its links. Weak links are
+    /// judged at the end, because their verdict depends on whether any resource shows an `externalId`.
     async fn read_list(&mut self, kind: Subject) -> Result<(), CompareError> {
         let mut paging = PagingState::default();
         let mut weak_links = Vec::new();
@@ -166,7 +168,8 @@ impl<'a> Comparer<'a> {
     }
 
     /// Notes a resource, and compares it with the one among `linked` that it belongs to. The links of those that it
-    /// cannot belong to are lost.
+    /// cannot belong to are lost. Returns `None` if a link has a stronger proof than the name, and otherwise the
+    /// links that are yet to be judged, which may be none.
     async fn check_resource(
         &mut self,
         kind: Subject,
@@ -260,6 +263,7 @@ impl<'a> Comparer<'a> {
                     continue;
                 }
                 let difference = match (source, self.read_state(subject).await?) {
+                    // The state is the host's content and the link. Only a link without content calls for a deletion.
                     (SubjectSource::Gone, (None, Some(link))) => {
                         let Some(remote_id) = self.find_to_delete(subject, link).await? else { continue };
                         let name = self.lists[list_index(subject)].name_of(&remote_id);
@@ -321,6 +325,7 @@ impl<'a> Comparer<'a> {
         }
 
         if self.comparison.doubted_links.contains_key(&subject) {
+            // `report_doubted_links` reports the link later, unless another resource is the subject's own.
             if !self.has_unlinked_resource(content) {
                 return Ok(None);
             }
@@ -470,6 +475,7 @@ impl<'a> Comparer<'a> {
             if unlinked.is_enabled && content.is_disabled() {
                 difference.attributes.push(ACTIVE_ATTRIBUTE.to_owned());
             }
+            // The empty slot keeps any other subject from claiming the resource.
             *slot = None;
         } else {
             unlinked.is_conflicting = true;

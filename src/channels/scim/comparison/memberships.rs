@@ -110,8 +110,8 @@ impl Comparer<'_> {
         }
 
         // The reading may have taken a while, so ask the host again.
-        let Some((members, doubted)) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
-        let (wanted, created) = self.memberships.members_after_repair(&members, &self.comparison.differences);
+        let Some((members, doubted_ids)) = self.read_wanted_members(GroupId(group.id())).await? else { return Ok(()) };
+        let (wanted, names_to_create) = self.memberships.members_after_repair(&members, &self.comparison.differences);
         drop(members);
 
         let is_lacking =
@@ -119,10 +119,10 @@ impl Comparer<'_> {
         let joining: Vec<&str> = wanted.iter().filter(is_lacking).collect();
         // Some destinations keep the id of a deleted user in its groups, so the ids of lost resources leave too.
         let leaving: Vec<&str> =
-            remote_members.iter().filter(|id| !wanted.contains(id) && !doubted.contains(id)).collect();
+            remote_members.iter().filter(|id| !wanted.contains(id) && !doubted_ids.contains(id)).collect();
         // A user whom the repair creates may get an id that the link still counts as a member.
         let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
-        let lost: Vec<&str> = sent.iter().filter(is_lacking).collect();
+        let sent_but_lacking: Vec<&str> = sent.iter().filter(is_lacking).collect();
 
         // A search may also be empty because the destination does not know the filter.
         let is_refused = list_status == MemberListStatus::Refused;
@@ -130,17 +130,17 @@ impl Comparer<'_> {
             self.memberships.unseen.push(UnseenGroup {
                 difference: Difference::new(Action::Update, group, difference.name.clone(), Some(remote_id.to_owned())),
                 is_refused,
-                may_lack_members: is_refused || !joining.is_empty() || !created.is_empty(),
+                may_lack_members: is_refused || !joining.is_empty() || !names_to_create.is_empty(),
                 non_members: self.memberships.non_members(&wanted),
             });
         }
 
         let users = &self.lists[list_index(Subject::ANY_USER)];
-        difference.joining = joining.iter().map(|id| users.name_of(id)).chain(created).collect();
+        difference.joining = joining.iter().map(|id| users.name_of(id)).chain(names_to_create).collect();
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
-        difference.members = Some(joining.into_iter().chain(leaving).chain(lost).collect());
+        difference.members = Some(joining.into_iter().chain(leaving).chain(sent_but_lacking).collect());
         Ok(())
     }
 
@@ -174,14 +174,14 @@ impl Comparer<'_> {
         let groups =
             differences.iter().enumerate().filter(|(_, difference)| difference.kind == Subject::ANY_GROUP.kind());
         let indices: HashMap<Option<Uuid>, usize> = groups.map(|(index, difference)| (difference.id, index)).collect();
-        let mut unchecked = Vec::new();
+        let mut unchecked_groups = Vec::new();
         for UnseenGroup { difference, may_lack_members, non_members, .. } in unseen {
             gaps.push(Gap::Members { group: difference.name.clone() });
-            let removed = non_members.filter(|ids| seems_to_hide || ids.is_empty());
-            if removed.is_none() {
-                unchecked.push(difference.name.clone());
+            let blind_removals = non_members.filter(|ids| seems_to_hide || ids.is_empty());
+            if blind_removals.is_none() {
+                unchecked_groups.push(difference.name.clone());
             }
-            if !may_lack_members && removed.as_ref().is_none_or(RemoteIds::is_empty) {
+            if !may_lack_members && blind_removals.as_ref().is_none_or(RemoteIds::is_empty) {
                 continue;
             }
 
@@ -191,9 +191,9 @@ impl Comparer<'_> {
             });
             let planned = &mut differences[index];
             planned.joining.clear();
-            planned.members = removed;
+            planned.members = blind_removals;
             planned.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
         }
-        gaps.extend((!unchecked.is_empty()).then_some(Gap::FormerMembers { groups: unchecked }));
+        gaps.extend((!unchecked_groups.is_empty()).then_some(Gap::FormerMembers { groups: unchecked_groups }));
     }
 }

@@ -180,6 +180,7 @@ pub(super) fn decide(forms: &[Form], progress: &Progress, evidence: Option<Evide
         (_, Some(Evidence::Gone | Evidence::Revoked), _) => Step::Succeed,
         (Answer::Unsupported | Answer::NoPatch, _, Some(next_form)) => Step::Send(next_form),
         (_, None, _) => Step::Read,
+        // The success came without a sign of SCIM, so a proxy may have sent it.
         _ if progress.is_unproven && !progress.was_repeated => Step::Repeat(form),
         (_, Some(Evidence::Hidden), _) if is_credible => Step::Succeed,
         _ if is_hopeless => Step::Fail,

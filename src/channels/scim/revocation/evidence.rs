@@ -129,6 +129,7 @@ impl Provisioner<'_> {
     }
 
     async fn read_once(&self, Update { content, link, .. }: &Update, has_sent: bool) -> StepResult<Read> {
+        // A success is unproven if it came without a sign of SCIM, so that a proxy may have sent it.
         let is_unproven = link.revocation.is_unproven;
         let selection = match content.subject {
             Subject::User(_) => BodySelection::Nothing,
@@ -169,6 +170,7 @@ impl Provisioner<'_> {
     async fn judge_members(&mut self, update: &mut Update, shown: Option<RemoteIds>) -> StepResult<Evidence> {
         let Update { content, link, .. } = update;
         let Some((form, answer)) = link.revocation.last else { return Ok(Evidence::Hidden) };
+        // A strict destination ignores the list of leavers in this form, and removes all members.
         let may_be_emptied = form == Form::MemberValue && answer == Answer::Accepted;
 
         if let Some(shown) = &shown {

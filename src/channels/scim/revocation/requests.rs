@@ -165,6 +165,7 @@ impl Provisioner<'_> {
             let is_done = matches!(sent.answer, Answer::Accepted | Answer::NotFound);
             self.finish_batch(update, is_done);
             self.has_progressed |= is_done && !update.link.revocation.is_unproven;
+            // A form that has worked for an earlier batch is supported, so the refusal is about these leavers.
             answers.push(if has_worked && sent.answer == Answer::Unsupported { Answer::Refused } else { sent.answer });
             success = sent.success;
 

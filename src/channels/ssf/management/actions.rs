@@ -49,6 +49,7 @@ impl StreamEditor<'_> {
             name: Some(self.client.id.clone()),
             audience: Some(self.client.id.clone()),
             poll: url.is_none(),
+            // The sentinel is no real secret. It says that the receiver polls with its access token.
             authorization: ACCESS_TOKEN_SENTINEL.parse().ok().filter(|_| url.is_none()),
             events: Some(event_names_from_uris(requested.as_deref())),
             // The profile obliges receivers to understand only this format and `email`.
@@ -126,6 +127,7 @@ impl StreamEditor<'_> {
                 Some(self.management.key.seal(stream.id, url, &header).ok_or_else(no_randomness)?)
             }
             (Some(_), AuthorizationChange::Removed) => None,
+            // A polled stream has no header, and a header that the request omits stays as it is.
             _ => return Ok(self.management.configuration_json(&stream)),
         };
 
