@@ -26,6 +26,8 @@ pub(super) async fn set(
         return Ok(clear(transaction, id).await?);
     }
 
+    // `ceiling` keeps the operator's rate, which the customer's rate replaces in `per_second`. `only_lowers` is true
+    // if no operator gave this endpoint a rate, so the channel's limit for each owner applies too.
     let (ceiling, only_lowers): (Option<i32>, bool) = sqlx::query_as(concat!(
         "insert into postrider.owner_rates as r (channel, owner, per_second, only_lowers) values ('webhook', $1, $2, true)
              on conflict (channel, owner) do update set per_second = $2, ceiling = ",

@@ -50,6 +50,7 @@ impl Headline {
             clauses.push((Severity::Warning, clause.to_owned()));
         }
 
+        // `Severity` sorts the most severe first.
         clauses.sort_by_key(|(severity, _)| *severity);
         let severity = clauses.first().map_or(Severity::Notice, |(severity, _)| *severity);
         // Drop the notices if there is a problem: they would be shown in its colour, and distract from it.

@@ -166,6 +166,8 @@ fn urgency_sort_key(problem: &Problem, now: DateTime<Utc>) -> impl Ord + use<> {
 }
 
 fn group_into_incidents(problems: Vec<Problem>, is_of_one_owner: bool, now: DateTime<Utc>) -> Vec<Incident> {
+    // An incident is keyed by its channel and by either its owner (`Ok`) or its reason (`Err`). The inner map has its
+    // problems by reason.
     let mut grouped: BTreeMap<_, BTreeMap<_, Vec<Problem>>> = BTreeMap::new();
     for problem in problems {
         // Failures with one error share a row, whatever their cause. But bounces must not look like a fault of the

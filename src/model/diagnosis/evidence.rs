@@ -405,6 +405,7 @@ impl Finding {
         }
 
         outcomes.has_warning |= severity == Severity::Warning && self.is_still_relevant(now);
+        // A finding is critical at this point only if nothing sends in its channel. Outages raise the severity later.
         outcomes.is_stopped |= severity == Severity::Critical;
     }
 

@@ -230,6 +230,7 @@ fn classify_pending(
 ) -> DeliverySituation {
     let fault = group.fault.clone();
     if restrictions.held_since.is_some() {
+        // A hold of the whole channel has no kind, and hides the owner's own hold.
         DeliverySituation::Held {
             kind: restrictions.hold_kind.unwrap_or(HoldKind::Operator),
             by: restrictions.held_by.clone(),
@@ -237,6 +238,7 @@ fn classify_pending(
             last_error: restrictions.last_error(),
         }
     } else if let Some(has_failed) = group.head_has_failed {
+        // The head is the first delivery of the ordering key. These wait behind one that has failed or has a fault.
         DeliverySituation::Blocked { fault, has_failed }
     } else if group.has_fault {
         DeliverySituation::Retrying(fault)

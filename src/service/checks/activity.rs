@@ -50,6 +50,7 @@ async fn check_old_transactions(connection: &mut PgConnection) -> Result<CheckRe
     .fetch_optional(&mut *connection)
     .await?;
 
+    // Without pg_monitor, the sessions of other roles show neither their type nor the start of their transaction.
     let hidden: i64 = sqlx::query_scalar(
         "select count(*) from pg_stat_activity a
           where a.datname = current_database() and a.backend_type is null and a.usesysid is not null

@@ -21,6 +21,7 @@ pub(super) async fn check_changed_settings(
 ) -> Result<Vec<CheckResult>, sqlx::Error> {
     let sending =
         channels.iter_with_policies().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
+    // A setting is binding if receivers would refuse messages that were sent with another value.
     let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
     let current: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
 

@@ -79,6 +79,7 @@ fn compare_keys(keys: &SigningKeys, published: &[Value], jwks_uri: &str) -> Vec<
     problems
 }
 
+/// Returns `None` if the issuer publishes `key` correctly. `signs` is false for a key that is only published.
 fn check_key(key: &SigningKey, signs: bool, published: &[Value], jwks_uri: &str) -> Option<CheckResult> {
     let kid = key.kid();
     let algorithm = key.algorithm().as_str();

@@ -85,6 +85,8 @@ pub async fn check_webhook_key(
     const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
 
+    // `key` may hold several keys, so the last start's keys can be partly missing and partly present. `derived` counts
+    // the endpoints whose secret is derived from a key, and so changes with it without any error.
     let WebhookKeyCheck { undecryptable, derived, lacks_previous_key, has_previous_key } =
         WebhookKeyCheck::read(connection, key).await?;
     let is_key_replaced = lacks_previous_key && !has_previous_key;

@@ -197,6 +197,7 @@ impl StartupPlan {
             parts.channels.iter().map(|make| make(settings, &host_client)).collect::<Result<Vec<_>, _>>()?;
         let host_channels: Vec<ChannelName> =
             custom_channels.iter().map(|channel| channel.policy().name().clone()).collect();
+        // A channel of the host replaces the built-in channel of the same name.
         channels.retain(|built_in| !host_channels.contains(built_in.policy().name()));
         channels.extend(custom_channels);
 

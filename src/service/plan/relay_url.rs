@@ -186,10 +186,10 @@ fn describe_missing_scheme(text: &str) -> &'static str {
 
 /// `address` is all that follows the login.
 fn describe_wrong_login(scheme: &str, login: &str, address: &str, is_api: bool) -> String {
-    let has_client = address.contains("token-url=");
+    let has_token_url = address.contains("token-url=");
     let secret = if is_api {
         "key"
-    } else if has_client {
+    } else if has_token_url {
         "client secret"
     } else {
         "password"
@@ -210,9 +210,9 @@ fn describe_wrong_login(scheme: &str, login: &str, address: &str, is_api: bool) 
         "the name before the key is not your sending domain".to_owned()
     } else if is_api && address.contains("token-file=") {
         "token-file is only for SMTP".to_owned()
-    } else if is_api && has_client {
+    } else if is_api && has_token_url {
         "token-url is only for SMTP".to_owned()
-    } else if has_client && address.contains("token-file=") {
+    } else if has_token_url && address.contains("token-file=") {
         "it has both token-url and token-file; name a file with the client secret as password-file".to_owned()
     } else if names_file && !password.is_empty() {
         format!("it has both a {secret} and a file")

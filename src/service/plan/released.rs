@@ -197,6 +197,7 @@ fn full_variable_name(variable: &str) -> String {
 
 #[test]
 fn a_released_setting_changes_the_plan_as_documented() {
+    // The test runs itself as the child process, which only prints the facts of its plan.
     if let Ok(flags) = std::env::var(CHILD_FLAGS_VARIABLE) {
         let of_flags = || Settings::from_arg_matches(&serve_command().get_matches_from(flags.lines())).unwrap();
         let settings = if flags.is_empty() { Settings::from_env().unwrap() } else { of_flags() };
@@ -240,13 +241,13 @@ fn a_released_setting_changes_the_plan_as_documented() {
 
 #[test]
 fn every_released_setting_of_serve_has_a_row() {
-    let served = SETTINGS_BY_PROGRAM_TEST
+    let in_program_tests = SETTINGS_BY_PROGRAM_TEST
         .iter()
         .flat_map(|(_, settings)| settings.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let mut rows = BTreeSet::from(["postrider serve --help".to_owned(), "postrider serve -h".to_owned()]);
     rows.extend(OTHER_COMMAND_VARIABLES.map(full_variable_name));
     let serve = serve_command();
-    for (flag, variable) in EXPECTED_PLAN_EFFECTS.iter().map(|row| (row.0, row.1)).chain(served) {
+    for (flag, variable) in EXPECTED_PLAN_EFFECTS.iter().map(|row| (row.0, row.1)).chain(in_program_tests) {
         // The flags that all commands share are not among the settings.
         if let Some(argument) = serve.get_arguments().find(|argument| argument.get_long() == Some(flag)) {
             let expected = (!variable.is_empty()).then(|| full_variable_name(variable));
@@ -259,13 +260,13 @@ fn every_released_setting_of_serve_has_a_row() {
     missing.retain(|name| !name.contains('=') && !rows.contains(name));
     assert!(missing.is_empty(), "add a row with the documented effect of {missing:?}");
 
-    let mut sources = String::new();
+    let mut program_test_sources = String::new();
     let mut paths = vec![support::repository("tests/program")];
     while let Some(path) = paths.pop() {
         paths.extend(std::fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
-        sources.extend(std::fs::read_to_string(path));
+        program_test_sources.extend(std::fs::read_to_string(path));
     }
     for (test, settings) in SETTINGS_BY_PROGRAM_TEST {
-        assert!(sources.contains(&format!("fn {test}(")), "name the test that now checks {settings}");
+        assert!(program_test_sources.contains(&format!("fn {test}(")), "name the test that now checks {settings}");
     }
 }

@@ -73,12 +73,12 @@ impl Networks {
         if self.is_confined {
             return Ok(());
         }
-        let loopback = ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
+        let admitting_loopback_network = ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
             let policy =
                 AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
             Destination::parse_with(url, &policy).is_ok()
         });
-        let advice = match (error, loopback) {
+        let advice = match (error, admitting_loopback_network) {
             (DestinationError::Scheme, _) => format!(
                 "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
                  and {ALLOW_NETWORK_FLAG} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"

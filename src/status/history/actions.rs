@@ -210,6 +210,8 @@ pub(super) async fn read_action_page(
         .persistent(false);
     let mut rows: Vec<ActionRow> = rows.fetch_all(&mut *connection).await?;
 
+    // The statement also returns the last row that it may scan, even if that row does not match. The next page goes on
+    // from there if this one is not full.
     let cursor = |row: &ActionRow| ActionCursor { at: row.action.recorded_at, id: row.id };
     let scan_limit_cursor = rows.last().filter(|row| row.nth == MAX_SCANNED_ROWS).map(cursor);
     rows.retain(|row| row.matches);

@@ -95,8 +95,8 @@ async fn filters_for_spelling(
 ) -> Result<Vec<CandidateFilter>, sqlx::Error> {
     let short_id = text.parse::<ShortId>().ok();
     // The bare ending of an id is tried last: it needs a scan, and such a text is more often one of the host's numbers.
-    let is_ending = matches!(&short_id, Some(ShortId::Ending(ending)) if !ending.contains('…'));
-    if let Some(id) = short_id.as_ref().filter(|_| !is_ending) {
+    let is_bare_ending = matches!(&short_id, Some(ShortId::Ending(ending)) if !ending.contains('…'));
+    if let Some(id) = short_id.as_ref().filter(|_| !is_bare_ending) {
         let found = delivery_id_filters(connection, id).await?;
         if !found.is_empty() {
             return Ok(found);
@@ -126,7 +126,7 @@ async fn filters_for_spelling(
         found.push((Criterion::Text, text.to_owned()));
     }
 
-    if let Some(id) = short_id.filter(|_| is_ending && found.is_empty()) {
+    if let Some(id) = short_id.filter(|_| is_bare_ending && found.is_empty()) {
         found.extend(delivery_id_filters(connection, &id).await?);
     }
     Ok(found)
@@ -168,6 +168,7 @@ async fn receiver_filters(
 ) -> Result<Vec<CandidateFilter>, sqlx::Error> {
     let mut customers = names.customers.clone();
     customers.retain(|customer| customer.to_lowercase() == text.to_lowercase());
+    // The name of a removed endpoint begins with its customer's, so the beginning that matched may be a customer.
     let removed_receivers = removed::find_by_name(connection, text).await?;
     let mut former_customers: Vec<&String> =
         removed_receivers.iter().filter(|receiver| receiver.is_endpoint).map(|receiver| &receiver.beginning).collect();

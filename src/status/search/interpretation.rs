@@ -146,7 +146,7 @@ impl<'a> Interpreter<'a> {
     /// Tries the interpretations with a value that no index knows. It tries at least one.
     async fn try_guesses(&mut self, text: &str, splits: &[[&'a str; 2]]) -> Result<(), sqlx::Error> {
         let mut half_known = Vec::new();
-        let mut of_one_filter = Vec::new();
+        let mut with_shared_criterion = Vec::new();
         let mut unknown = single_filter_interpretations(guess_filters(text));
 
         for &[first, second] in splits {
@@ -159,20 +159,21 @@ impl<'a> Interpreter<'a> {
             let shares_criterion = |candidate: &CandidateFilter, others: &[CandidateFilter]| {
                 others.iter().any(|other| other.0 == candidate.0)
             };
-            of_one_filter
+            with_shared_criterion
                 .extend(first_filters.iter().filter(|candidate| shares_criterion(candidate, &second_filters)).cloned());
-            of_one_filter
+            with_shared_criterion
                 .extend(second_filters.iter().filter(|candidate| shares_criterion(candidate, &first_filters)).cloned());
             // The filter `text` takes two values itself.
             unknown
                 .push(Interpretation(vec![(Criterion::Text, format!("{} {}", normalize(first), normalize(second)))]));
         }
 
+        // These pair a known half of the text with a guess for the other. Try the longest known half first.
         half_known.sort_by_key(|(known_length, _)| std::cmp::Reverse(*known_length));
-        of_one_filter.retain(|(criterion, _)| *criterion != Criterion::Text);
+        with_shared_criterion.retain(|(criterion, _)| *criterion != Criterion::Text);
 
         let half_known = half_known.into_iter().map(|(_, interpretations)| interpretations);
-        for interpretations in half_known.chain([unknown, single_filter_interpretations(of_one_filter)]) {
+        for interpretations in half_known.chain([unknown, single_filter_interpretations(with_shared_criterion)]) {
             if self.found.is_empty() {
                 self.try_all(interpretations).await?;
             }

@@ -199,6 +199,7 @@ impl Criteria {
                 Criterion::Announcement => {
                     search.with_term(SearchTerm::without_index(MATCHES_ANNOUNCEMENT_SQL, values))
                 }
+                // The empty list of owners matches nothing, and reads no recipient's index.
                 Criterion::To | Criterion::MessageId if customer_endpoints.is_some() => {
                     search.with_term(SearchTerm::from_owners(Vec::new()))
                 }
@@ -213,6 +214,7 @@ impl Criteria {
                     }
                 }
                 Criterion::Id => search.with_id(value.parse().unwrap_or_default()),
+                // `with` puts valid values of these into `self.filter`. A malformed one matches nothing.
                 Criterion::Status | Criterion::Channel | Criterion::Error => {
                     search.with_term(SearchTerm::from_owners(Vec::new()))
                 }

@@ -127,6 +127,7 @@ async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &Actio
     } else {
         let mut criteria = form.parse_criteria()?;
         action.check(criteria.filter.status).map_err(PageError::NotAllowed)?;
+        // Select as of `at`, so that deliveries which are new or have aged since then stay out.
         criteria.filter.older_than = criteria.filter.older_than.map(|age| age.saturating_add(elapsed));
         criteria.period.until = Some(criteria.period.until.map_or(at, |until| until.min(at)));
         plan_request.plan_matches(&mut connection, &criteria).await?

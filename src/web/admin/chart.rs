@@ -108,6 +108,7 @@ pub(super) fn build_chart(activity: &[Activity], range: TimeRange, now: DateTime
         "retried": total(1),
         "failed": total(2),
         "any": !periods.is_empty(),
+        // `build_chart_with_latency` fills in `half` and `most`: the median and the 99th percentile.
         "half": null,
         "most": null,
         "limit": null,

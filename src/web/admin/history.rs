@@ -50,7 +50,8 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let masking_params = context.masking_params();
     let tab = |topic: Option<ActionTopic>| {
         let chosen = topic.map(|topic| ("topic", topic.as_str()));
-        let query = build_query(&fields.only(&FILTER_NAMES[1..]), &[chosen.as_slice(), masking_params].concat());
+        let filters_without_topic = fields.only(&FILTER_NAMES[1..]);
+        let query = build_query(&filters_without_topic, &[chosen.as_slice(), masking_params].concat());
         json!({ "name": tab_name(topic), "chosen": filter.topic == topic, "query": query })
     };
     let format_for_input =

@@ -28,6 +28,7 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
             .collect::<Value>()
     };
 
+    // The incidents are sorted with the most severe first, and `Severity` has the same order.
     let count_up_to = |severity| status.incidents.partition_point(|incident| incident.severity <= severity);
     let (wrong, ordinary) = status.incidents.split_at(count_up_to(Severity::Warning));
     let (critical, warnings) = wrong.split_at(count_up_to(Severity::Critical));

@@ -111,6 +111,8 @@ async fn build_page(
         }
     };
 
+    // A text such as `customer:42` can be a filter or a stored value. If it was taken as a filter, the other meaning is
+    // offered only if nothing was found.
     let alternative = alternative.filter(|alternative| alternative.is_stored || results["any"] != true);
     let others = interpretations.iter().skip(usize::from(chosen.is_some()));
     let others = others.map(|interpretation| interpretation_link(context, &given_fields, interpretation));
@@ -284,13 +286,14 @@ async fn load_results(
         return Err(PageError::MalformedField("channel"));
     }
 
+    // Links of earlier releases call the cursor `before`.
     let after = fields.parse_value::<Uuid>("after")?.or(fields.parse_value("before")?);
     let status = criteria.filter.status;
     let search = criteria.build_search(connection).await?;
-    let timeout = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
+    let extra_search_time = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
 
     let mut snapshot = begin_snapshot(connection).await?;
-    let page = search.clone().for_up_to(timeout).page(&mut snapshot, after, PAGE_SIZE).await?;
+    let page = search.clone().for_up_to(extra_search_time).page(&mut snapshot, after, PAGE_SIZE).await?;
     let counts = count_by_status(&mut snapshot, &search, status, &page, after.is_none()).await?;
     let listed = DiagnosedDelivery::read_all(&mut snapshot, &ids_to_list(fields, &page)?).await?;
     snapshot.commit().await?;

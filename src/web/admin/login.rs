@@ -171,6 +171,7 @@ async fn log_in(
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
 
+    // A browser that has signed in under this name before has this value in a cookie, and the throttle trusts it more.
     let browser_mark = state.browser_cookie_value(&name);
     let trust = state.trust_level(browser_mark.as_deref(), &headers);
     let attempt = LoginAttempt { name: &name, password: &password, trust, address: client_address(&headers) };

@@ -57,6 +57,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
 
 fn channel_view(snapshot: &QueueSnapshot, name: &str, pending: Counted) -> Value {
     let verdict = &snapshot.verdicts[name];
+    // `mark` is the style of the badge. The styles are named after the states of deliveries.
     let (word, mark) = match verdict.health {
         DeliveryHealth::Held => ("held", "held"),
         DeliveryHealth::Idle => ("no sender", "cancelled"),

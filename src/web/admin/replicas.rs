@@ -78,6 +78,7 @@ pub(super) fn describe_recovery(replicas: &[ReplicaReport], channel: &str, now: 
 }
 
 fn replica_card(replica: &ReplicaReport, now: DateTime<Utc>) -> Value {
+    // `mark` is the style of the badge. The styles are named after the states of deliveries.
     let (word, mark) = match replica.state {
         ReplicaState::Starting => ("starting", "pending"),
         ReplicaState::Running => ("running", "succeeded"),

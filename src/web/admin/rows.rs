@@ -60,6 +60,7 @@ fn row_view(
 
     // The destination of a mail is only the id of an account.
     let is_mail = receivers_of(&row.channel).is_some_and(|receivers| receivers.tests_addresses());
+    // The address takes its place, unless the row already shows the address as the receiver for lack of a name.
     let destination = if is_mail { name.and(address) } else { Some(row.destination.as_str()) };
 
     let since = time_view(row.status_since, now);

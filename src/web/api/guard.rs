@@ -68,6 +68,7 @@ async fn authorize_and_run(api: &Arc<Api>, request: Request, next: Next) -> Resu
     let idempotency = IdempotencyKey::from_request(&bearer, &head, &body)?;
     head.extensions.insert(ApiContext::new(api, token, idempotency, body.len()));
 
+    // A handler that gave up its wait for a lock starts over, with the same head and body.
     let mut retries = LockRetries::default();
     loop {
         let response = next.clone().run(Request::from_parts(head.clone(), Body::from(body.clone()))).await;

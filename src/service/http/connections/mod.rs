@@ -92,6 +92,7 @@ fn is_connection_error(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset)
 }
 
+/// `closing` is cancelled by a shutdown, or by `idle` if too many connections wait for a request.
 async fn serve_connection(
     stream: TcpStream,
     router: Router,
