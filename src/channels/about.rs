@@ -138,6 +138,7 @@ pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Opti
     Ok(Some(About { topic, payload: value, payload_text: text, metadata_text, withheld }))
 }
 
+/// Returns the part of a payload that an operator may see, and the reason if something is left out.
 fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<Withheld>) {
     let is_email = channel == names::EMAIL;
     let mut payload: Value = match serde_json::from_str(text) {
@@ -163,13 +164,13 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
 
     let original_field_count = message.len();
     let reason = if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret };
-    // Only the body of a large mail tells an operator anything.
+    // `body` is the id of content that is stored outside the payload. Operators see it only if the mail is large.
     if message.contains_key("small") {
         message.remove("body");
     }
     message.retain(|name, _| ENVELOPE_FIELDS.contains(&name.as_str()));
 
-    // A link has no content. Other mail has none once its sealed body is erased.
+    // A link never has content. If a host's own mail has none left, its sealed content was erased.
     let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
     let withheld = if message.len() < original_field_count || message.contains_key("body") {
         Some(reason)

@@ -36,6 +36,7 @@ pub async fn send_again(
         return Err(ReceiverError::refused("only a webhook that has succeeded and is not ordered can be sent again"));
     }
 
+    // A webhook's `owner` is its endpoint and its `subject` is its customer. An endpoint's `owner` is its customer.
     let copy: Option<Uuid> = sqlx::query_scalar(
         "select postrider.enqueue(
                     channel => 'webhook', owner => d.owner, destination => e.url, payload => d.payload, subject => d.subject,

@@ -56,6 +56,7 @@ impl Transport<Effect> for LogoutTransport {
             }
             outcome => outcome,
         };
+        // The operator can list statuses that are retried although they would fail the delivery.
         match (outcome, response) {
             (Outcome::Failed { reason }, Ok(reply)) if self.client.is_retry_status(reply.status) => {
                 Outcome::Retry { reason, not_before: reply.retry_after }.into()

@@ -34,6 +34,8 @@ pub(crate) async fn find_owners_of_person(
     Ok(owners)
 }
 
+/// The owners for one spelling of `name`, possibly with duplicates: the `accounts`, the owner derived from `name`,
+/// `name` itself if it owns undelivered mail, the owners of mail to that address, and those of verified addresses.
 async fn find_owners_of_spelling(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -71,7 +71,8 @@ impl FailureTracker {
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
-        match ReceiverSignal::from_outcome(outcome, true) {
+        let was_sent = true;
+        match ReceiverSignal::from_outcome(outcome, was_sent) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             ReceiverSignal::Accepted if failing_for.is_some() => {
                 targets.invalidate(id);
@@ -82,7 +83,8 @@ impl FailureTracker {
         }
 
         let is_gone = matches!(outcome, Outcome::Failed { reason: Reason::Code(status) } if status.get() == HTTP_GONE);
-        if failing_for.is_none() {
+        let begins_to_fail = failing_for.is_none();
+        if begins_to_fail {
             targets.invalidate(id);
         }
 
@@ -93,13 +95,14 @@ impl FailureTracker {
             Some(threshold) if is_gone || is_dead(threshold) => {
                 Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: false }))
             }
+            // An ordered delivery that fails for good blocks the later ones of its key.
             Some(_)
                 if lease.delivery.ordering_key.is_some()
                     && may_be_last_attempt(targets, lease, outcome, max_backoff) =>
             {
                 Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: true }))
             }
-            _ if failing_for.is_none() => Some(self.changes.add(HealthChange { endpoint: id, is_failing: true })),
+            _ if begins_to_fail => Some(self.changes.add(HealthChange { endpoint: id, is_failing: true })),
             _ => None,
         }
     }

@@ -180,6 +180,7 @@ pub async fn replay_cancelled(
     retry(connection, endpoint, None, period, Status::Cancelled, by).await
 }
 
+/// Retries an endpoint's deliveries of the period that have `status`, in batches. Returns how many are retried.
 async fn retry(
     connection: &mut PgConnection,
     endpoint: EndpointId,
@@ -291,6 +292,7 @@ pub async fn replay_accepted(
     .fetch_all(&mut *transaction)
     .await?;
 
+    // Cancel the unfinished ordered messages, because new ones behind the copies take their place.
     let replaced: Vec<Uuid> = messages.iter().filter(|(_, is_replaced, _)| *is_replaced).map(|(id, ..)| *id).collect();
     cancel_by_ids(&mut transaction, &Webhook::channel_name(), &replaced, InFlightPolicy::Cancel, Reason::Superseded)
         .await?;

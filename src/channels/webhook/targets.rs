@@ -148,19 +148,20 @@ impl EndpointCache {
     ) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
         // The other attempts of the same claim are about to start, and can share this read.
         tokio::task::yield_now().await;
-        let reading = self.reads.acquire_for_one_statement().await;
+        let connection = self.reads.acquire_for_one_statement().await;
+        // Take the new waiters before the read begins, so that its result is not older than their messages.
         waiters.append(&mut self.state.locked().new_waiters);
         waiters.retain(|waiter| !waiter.reply.is_closed());
-        let mut reading = reading?;
+        let mut connection = connection?;
 
         let mut wanted = std::mem::take(&mut self.state.locked().to_refresh);
         wanted.extend(waiters.iter().map(|waiter| waiter.id).chain([own]));
         let wanted: Vec<Uuid> = wanted.into_iter().map(|id| id.0).collect();
 
         let now = Instant::now();
-        let targets = read_endpoints(reading.get()?, &wanted).await;
+        let targets = read_endpoints(connection.get()?, &wanted).await;
         let targets: HashMap<_, _> =
-            reading.end(targets)?.into_iter().map(|target| (target.credentials.id, Arc::new(target))).collect();
+            connection.end(targets)?.into_iter().map(|target| (target.credentials.id, Arc::new(target))).collect();
 
         let mut state = self.state.locked();
         state.entries.retain(|_, (_, read_at)| now - *read_at < CACHE_TTL);

@@ -125,6 +125,8 @@ fn build_message(
         to: parse_mailbox(&stored.address)?.address,
     };
 
+    // The content is in `body`, a row of `postrider.bodies`, or else in the payload. Inside a seal or a body, a
+    // leading tag names the format. Plain content in the payload has no tag, and is built at once.
     let content = match (&stored.sealed, body, &stored.mime) {
         (Some(_), Some(body), _) => context.unseal(&stored, body)?,
         (Some(sealed), None, _) => context.unseal(&stored, decode_base64(sealed)?)?,

@@ -103,7 +103,8 @@ impl<'a> RawMessage<'a> {
         Ok(Self { fields, body })
     }
 
-    /// Applies the rules of `postrider.send_mail` before a message is sealed.
+    /// Applies the rules of `postrider.send_mail` before a message is sealed. Returns `From` and `Sender` with a
+    /// placeholder as their local part, because they stay outside the seal and the database checks only their domains.
     pub(in crate::channels::mail) fn checked_sender_headers(bytes: &'a [u8]) -> Result<SenderHeaders, &'static str> {
         // This check is stricter than `parse`, which must accept what earlier releases sealed: a CR at the very end,
         // and long lines that can be encoded.
@@ -172,6 +173,7 @@ impl<'a> RawMessage<'a> {
         }
 
         let kept = self.fields.iter().filter(|field| !STRIPPED_HEADERS.iter().any(|name| field.has_name(name)));
+        // Decoding a header could break the host's own signature.
         let is_signed = self.fields.iter().any(|field| field.has_name("DKIM-Signature"));
         for field in kept {
             match literal_headers::decode_field(field.name, &field.lines) {

@@ -116,17 +116,17 @@ impl RefusalTracker {
             return Blame::Mail;
         }
 
-        let seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
+        let address_seems_dead = error.hint == Some(RefusalHint::PerhapsNoMailbox);
         let is_weak_witness = self.is_weak_witness(error, mail);
         let streak = self.streaks.entry((error.step, error.is_permanent())).or_insert(RefusalStreak::new(now));
         streak.refused_at = now;
-        streak.refused_domain = seems_dead.then_some(mail.domain_hash);
+        streak.refused_domain = address_seems_dead.then_some(mail.domain_hash);
         streak.count(mail, error.step, is_weak_witness);
 
         let streak_age = now - streak.since;
-        let may_be_burst = seems_dead && streak_age < DEAD_ADDRESS_BLAME_DELAY;
+        let may_be_burst = address_seems_dead && streak_age < DEAD_ADDRESS_BLAME_DELAY;
         let blame = streak.blame(may_be_burst);
-        if seems_dead || !error.is_permanent() {
+        if address_seems_dead || !error.is_permanent() {
             return blame;
         }
 

@@ -82,6 +82,7 @@ pub(super) enum RefusalVerdict {
 }
 
 impl RelaySendError {
+    /// Drops a `hint` that does not fit the step and the code, and derives the kind and the cause that operators see.
     pub(super) fn new(step: SmtpStep, reason: Reason, hint: Option<RefusalHint>) -> Self {
         let hint = hint.filter(|hint| matches!(reason, Reason::Code(code) if hint.applies_to(step, code.get())));
         let reason = match (reason, hint.and_then(|hint| hint.error_kind(step))) {
@@ -94,6 +95,7 @@ impl RelaySendError {
         };
 
         let cause = match (step, reason) {
+            // The kind already names the cause.
             (_, Reason::Code(code)) if code.kind().is_some() => None,
             (SmtpStep::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
             (SmtpStep::Greeting | SmtpStep::Login, Reason::Code(_)) => Some(ErrorCause::SessionRefused),

@@ -210,14 +210,18 @@ impl RelayAttempt<'_> {
         position?.wait(&Envelope::of(self.message), self.mail.priority, || self.deadline.context.release_slot()).await
     }
 
+    /// Waits for the mail's turn and offers it. Offers it again if only the connection may have been at fault, and
+    /// defers it if no turn comes in time.
     async fn wait_and_offer(&self) -> RelayOutcome {
         let budget = self.budget;
         let ticket = budget.admission().issue_ticket(self.mail, self.has_fallback, Instant::now());
         let mut guard = TicketGuard { budget, ticket };
 
+        // Two mails can form a pair: the leader sends the follower's envelope behind its own content, and then hands
+        // its connection over (line.rs).
         let line = self.line();
         let position = line.as_ref().map(|line| line.position(self.deadline.slot_held_until()));
-        let mut followed = self.wait_in_line(position.as_ref()).await;
+        let mut leaders_connection = self.wait_in_line(position.as_ref()).await;
         let admit_by = self.deadline.step_deadline(self.short_timeout().min(MAX_ADMISSION_WAIT));
         if let Err(outcome) = self.wait_for_rate_limit(admit_by).await {
             return outcome;
@@ -226,15 +230,16 @@ impl RelayAttempt<'_> {
         let mut offer = Offer { uses_pool: true, is_first: true, position: position.as_ref() };
         let mut has_failed_in_pair = false;
         while Instant::now() <= admit_by + self.time_budget {
-            match self.wait_for_admission(&mut guard, offer, followed.is_some(), admit_by).await {
+            match self.wait_for_admission(&mut guard, offer, leaders_connection.is_some(), admit_by).await {
                 AdmissionDecision::Admit => {}
                 AdmissionDecision::Wait => break,
                 AdmissionDecision::Failed(error) => return RelayOutcome::Refused(error, RefusalVerdict::TryNextRelay),
                 AdmissionDecision::LoginPaused(error, pause) => return RelayOutcome::LoginPaused(error, pause),
             }
 
-            let offered = self.offer_message(&mut guard, offer, followed.take()).await;
+            let offered = self.offer_message(&mut guard, offer, leaders_connection.take()).await;
             budget.update_and_notify(|admission, _| admission.release(&mut guard.ticket));
+            // The relay has accepted the mail that failed in a pair, so it may not understand pairs.
             if has_failed_in_pair && matches!(offered, OfferOutcome::Done(RelayOutcome::Accepted)) {
                 offer.pause_pairs();
             }

@@ -193,6 +193,8 @@ impl Smtp {
         outcome
     }
 
+    /// Offers the message to one relay after another, until one settles the attempt. If none does, returns the result
+    /// with the least rank. A spare is any relay but the first in the operator's list.
     async fn try_each_relay(&self, message: &Message, deadline: &AttemptDeadline<'_>) -> RelayOutcome {
         let info = deadline.context.info();
         let recipient = message.to().to_string();
@@ -204,6 +206,7 @@ impl Smtp {
         let mut results = Vec::new();
         let mut refusing_spare = None;
         for (nth, &relay) in order.iter().enumerate() {
+            // `relay` is a position in the operator's list, which `order` need not follow.
             let is_behind_refusing_spare = refusing_spare.is_some_and(|spare| relay > spare);
             // Mail that only waits for its turn comes back often, and would ask a failing relay each time.
             if is_behind_refusing_spare || (comes_back_soon(&results) && self.relay_order.is_demoted(relay)) {

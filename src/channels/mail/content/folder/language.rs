@@ -51,31 +51,33 @@ pub(super) fn closest_folders<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str
     choose_folders(tag, folders, !is_english(tag))
 }
 
+/// The `folders` that fit `tag`, each once and the closest first. The last is the empty language.
 fn choose_folders<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) -> Vec<&'a str> {
     let prefixes: Vec<&str> = [tag].into_iter().chain(tag.rmatch_indices('-').map(|(at, _)| &tag[..at])).collect();
     // Extensions and private subtags, as in `de-x-formal`, match only as they are written.
-    let known = prefixes.iter().position(|prefix| !fallback_chain(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
-    let (longer, shorter) = prefixes.split_at(known + 1);
-    let own = fallback_chain(prefixes[known]);
-    let others: Vec<(&str, Vec<LanguageIdentifier>)> =
+    let parsable_at = prefixes.iter().position(|prefix| !fallback_chain(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
+    let (up_to_parsable, shorter_prefixes) = prefixes.split_at(parsable_at + 1);
+    let tag_chain = fallback_chain(prefixes[parsable_at]);
+    let folder_chains: Vec<(&str, Vec<LanguageIdentifier>)> =
         folders.iter().map(|name| (*name, fallback_chain(name))).collect();
-    let written = |prefix: &&str| folders.iter().copied().find(|name| name == prefix && !name.is_empty());
+    let folder_named = |prefix: &&str| folders.iter().copied().find(|name| name == prefix && !name.is_empty());
 
-    let mut chosen: Vec<&str> = longer.iter().filter_map(written).collect();
-    for ancestor in &own {
-        chosen.extend(others.iter().filter(|(_, theirs)| theirs.first() == Some(ancestor)).map(|(name, _)| *name));
+    let mut chosen: Vec<&str> = up_to_parsable.iter().filter_map(folder_named).collect();
+    for ancestor in &tag_chain {
+        chosen.extend(folder_chains.iter().filter(|(_, chain)| chain.first() == Some(ancestor)).map(|(name, _)| *name));
     }
-    if let Some(root) = own.last().filter(|_| with_other_regions && chosen.is_empty()) {
-        let mut related: Vec<_> = others.iter().filter(|(_, theirs)| theirs.last() == Some(root)).collect();
-        related.sort_by_key(|(_, theirs)| {
-            let shared = theirs.iter().filter(|ancestor| own.contains(ancestor)).count();
-            (Reverse(shared), theirs[0].region != likely_region(root))
+    if let Some(root) = tag_chain.last().filter(|_| with_other_regions && chosen.is_empty()) {
+        let mut related: Vec<_> = folder_chains.iter().filter(|(_, chain)| chain.last() == Some(root)).collect();
+        // The folder with the most ancestors in common wins, and then that of the language's likeliest region.
+        related.sort_by_key(|(_, chain)| {
+            let shared = chain.iter().filter(|ancestor| tag_chain.contains(ancestor)).count();
+            (Reverse(shared), chain[0].region != likely_region(root))
         });
         chosen.extend(related.into_iter().map(|(name, _)| *name));
     }
 
-    // `zh` is all that there is for `zh-TW` then, although its script differs (RFC 4647 3.4).
-    chosen.extend(shorter.iter().filter_map(written));
+    // As a last resort, cut subtags off: `zh-TW` gets `zh`, although its script differs (RFC 4647 3.4).
+    chosen.extend(shorter_prefixes.iter().filter_map(folder_named));
     chosen.push("");
 
     let is_first = |(at, name): &(usize, &&str)| !chosen[..*at].contains(name);

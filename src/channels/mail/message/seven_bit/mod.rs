@@ -56,6 +56,7 @@ struct EntityContext {
     depth: usize,
 }
 
+/// Writes a message or one of its parts, with header and body. It is copied if it needs no change or allows none.
 fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
     let (fields, body) = fields::split_message(entity);
     let is_malformed = |field: &HeaderField<'_>| !field.name.trim_ascii_end().iter().all(u8::is_ascii_graphic);
@@ -128,6 +129,7 @@ fn write_body(
         (("text", _), _) => return Some(write_text(body, context, output)),
         _ => return Some(write_base64(body, output)),
     }
+    // Only a multipart or an enclosed message gets here. One of its parts may have had to keep its 8 bits.
     Some(if output[start..].is_ascii() { "7bit" } else { "8bit" })
 }
 
@@ -147,7 +149,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let line_start = line_end;
         line_end += line.len();
-        let Some(rest @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end) else {
+        let Some(after_delimiter @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end) else {
             continue;
         };
 
@@ -162,7 +164,7 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
             }
         }
         output.extend_from_slice(line);
-        if rest == b"--" {
+        if after_delimiter == b"--" {
             write_outside(&body[line_end..], output);
             return Some(());
         }

@@ -76,10 +76,13 @@ impl AdmissionControl {
     /// Queues the attempt until it gets its turn or [is released](Self::release).
     pub(crate) fn try_admit(&mut self, ticket: &mut Ticket, idle: usize, now: Instant) -> AdmissionDecision {
         self.wait_queue.insert(ticket);
+        // After a refused login, only a kept connection or one in use can carry the mail. Without either, the attempt
+        // does not wait.
         let login_wait = self.logins.blocked_until(now).filter(|_| idle == 0);
         if let Some((until, error)) = login_wait.filter(|_| self.connections.connected == 0) {
             return AdmissionDecision::LoginPaused(error, until - now);
         }
+        // Attempts that were already waiting when a connection failed to open share its error.
         if let Some((_, error)) = self.last_connect_error.filter(|(at, _)| *at > ticket.since) {
             return AdmissionDecision::Failed(error);
         }
@@ -199,6 +202,7 @@ impl AdmissionControl {
                 self.loans.observe_limit(now);
                 return if permit.is_connected { RefusalAction::Defer } else { RefusalAction::KeepWaiting };
             }
+            // This replica has no other connection, so it asks the other replicas to give one up.
             if error.limit().is_some() || error.code() == Some(421) {
                 self.requests.request_connection(now);
             }

@@ -124,6 +124,7 @@ impl SharedBudget {
         until: Instant,
     ) -> Result<Option<Duration>, Reason> {
         let gives_way = interval > SLOW_RATE_INTERVAL && !priority.is_urgent();
+        // More urgent mail may book further ahead, so it takes a turn before other mail can.
         let max_ahead = Duration::from_millis(match priority {
             Priority::Fresh => 1500,
             Priority::Recent => 1000,
@@ -161,6 +162,7 @@ impl SharedBudget {
         ahead: Duration,
         gives_way: bool,
     ) -> Result<Booking, Reason> {
+        // $1: the relay. $2: `interval`, and $3: `ahead`, both in seconds. $4: `gives_way`.
         // A turn that is a minute further ahead than the interval was booked before the clock was set back.
         let book = sqlx::query_as(
             "with booked as (

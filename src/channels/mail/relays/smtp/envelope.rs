@@ -99,6 +99,7 @@ impl SmtpConnection {
 
         let is_pipelined = self.extensions.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
+        // If the group has travelled behind the previous message, only its replies are left to read.
         let unsent_group = Some(group.as_str()).filter(|_| state != TransactionState::EnvelopeSent);
 
         for (index, (verb, line)) in commands.iter().enumerate() {
@@ -113,7 +114,8 @@ impl SmtpConnection {
 
             let refused = self.client.stream.report_failure(verb.step(), reason);
             if *verb == SmtpVerb::Rset || is_session_failure(reason) {
-                let is_stale = refused.limit().is_none() && (index == 0 || reason != Reason::Timeout);
+                let timed_out_after_a_reply = index > 0 && reason == Reason::Timeout;
+                let is_stale = refused.limit().is_none() && !timed_out_after_a_reply;
                 return Err(RelaySendError { is_stale, ..refused });
             }
             let unanswered = if is_pipelined { &commands[index + 1..] } else { &[] };

@@ -69,6 +69,7 @@ impl ReplyReader {
         Ok(None)
     }
 
+    /// Adds the finished line to its reply. Returns the reply if that was its last line.
     fn end_line(&mut self) -> Result<Option<SmtpReply>, MalformedReplyError> {
         let mut line = std::mem::take(&mut self.line);
         line.text.pop_if(|byte| *byte == b'\r');

@@ -51,11 +51,12 @@ impl SmtpConnection {
             .await
             .map_err(unwritten)?;
 
+        // If the attempt is cut off during this wait, the relay may have accepted the message.
         deadline.context.set_retry_pace(RetryPace::Unanswered);
         let result = self.read_final_reply(deadline).await;
         deadline.context.set_retry_pace(RetryPace::Usual);
 
-        // A relay may keep a leader's reply back until it has checked the follower's envelope, so both times count.
+        // A relay may keep its reply back until it has checked the next mail's envelope, so both times count.
         self.was_quick = result.is_ok() && envelope_took.max(content_began.elapsed()) <= MAX_QUICK_REPLY;
         self.state = match result {
             Ok(_) if following_commands.is_some() => TransactionState::EnvelopeSent,
