@@ -159,6 +159,7 @@ async fn close_after_abandoned_call(
         tracing::debug!(?backend, "the server has not ended a call that was given up; closing its connection");
     }
 
+    // A connection of the host's pool would otherwise return to that pool when it is dropped.
     if let AcquiredConnection::FromHostPool(connection) = &mut inner {
         connection.close_on_drop();
     }

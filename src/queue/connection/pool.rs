@@ -145,6 +145,7 @@ impl Pool {
 
         // Boxed, or this future's large state would be part of every attempt's future.
         let acquired = timeout(deadline, Box::pin(acquiring)).await;
+        // A wait for admission that times out has no error of sqlx, so it is counted here as a timeout of the pool.
         if !was_admitted {
             crate::telemetry::metrics::count_database_error(&sqlx::Error::PoolTimedOut);
         }

@@ -56,6 +56,7 @@ pub(crate) async fn check_privileges(
     schemas: &[&str],
     deletes_events: bool,
 ) -> Result<(), sqlx::Error> {
+    // `t.allowed as hidden` is intended: a table with all privileges is listed only if row security hides its rows.
     let refused: Vec<InaccessibleTable> = sqlx::query_as(
         "select t.name, pg_catalog.quote_ident(current_user) as role, t.allowed as hidden
            from (select pg_catalog.format('%I.%I', n.nspname, c.relname) as name,

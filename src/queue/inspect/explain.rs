@@ -77,28 +77,28 @@ pub async fn read_explanation(
         return Ok(None);
     };
 
-    let reason = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
+    let diagnosis_line = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
         text: diagnosis.sentence.clone(),
         other: None,
         is_about_other,
     };
-    let detail = |why: &Why, diagnosis: &Diagnosis, is_about_other: bool| {
+    let detail_line = |why: &Why, diagnosis: &Diagnosis, is_about_other: bool| {
         let with_receipt = why.detail_with_receipt(receipt, now).filter(|_| !is_about_other);
         let text = with_receipt.or_else(|| why.detail_for_diagnosis(diagnosis, now))?;
         Some(ExplanationLine { text, other: why.other(), is_about_other })
     };
 
-    // Only this query finds out that a due mail waits for an earlier one.
+    // The diagnosis calls a mail due even if it waits for an earlier one. Only `read_wait_details` finds that wait.
     let is_overruled = diagnosis.label == StateLabel::Due && matches!(reasons[..], [Why::Behind(..)]);
-    let mut lines = Vec::from_iter((!is_overruled).then(|| reason(&diagnosis, false)));
-    lines.extend(reasons.iter().filter_map(|why| detail(why, &diagnosis, false)));
+    let mut lines = Vec::from_iter((!is_overruled).then(|| diagnosis_line(&diagnosis, false)));
+    lines.extend(reasons.iter().filter_map(|why| detail_line(why, &diagnosis, false)));
     if let Some(other) = reasons.iter().find_map(Why::other)
         && let Some(other) = DeliveryReasons::read(connection, other, policies).await?
     {
-        lines.extend((other.diagnosis.sentence != diagnosis.sentence).then(|| reason(&other.diagnosis, true)));
-        lines.extend(other.reasons.iter().filter_map(|why| detail(why, &other.diagnosis, true)));
+        lines.extend((other.diagnosis.sentence != diagnosis.sentence).then(|| diagnosis_line(&other.diagnosis, true)));
+        lines.extend(other.reasons.iter().filter_map(|why| detail_line(why, &other.diagnosis, true)));
     }
-    lines.extend(expires.and_then(|why| detail(&why, &diagnosis, false)));
+    lines.extend(expires.and_then(|why| detail_line(&why, &diagnosis, false)));
     Ok(Some(Explanation { diagnosis, lines, now }))
 }
 
@@ -138,14 +138,15 @@ impl DeliveryReasons {
                 return Ok(None);
             };
 
-            let known = || policies.iter().find(|policy| policy.name.as_str() == finding.group.channel);
+            let given_policy = || policies.iter().find(|policy| policy.name.as_str() == finding.group.channel);
             let max_age = match details.max_age_millis {
                 Some(millis) => TimeDelta::try_milliseconds(millis),
-                None => known().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
+                None => given_policy().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
             };
-            let ages = finding.restrictions.held_since.is_none() || finding.restrictions.is_probed;
-            let by_channel = max_age.filter(|_| ages).map(|max_age| details.ages_from + max_age);
-            let expires_at = by_channel
+            // A hold stops the channel's maximum age, unless probes test the receiver. The delivery's own expiry stays.
+            let is_ageing = finding.restrictions.held_since.is_none() || finding.restrictions.is_probed;
+            let channel_expiry = max_age.filter(|_| is_ageing).map(|max_age| details.ages_from + max_age);
+            let expires_at = channel_expiry
                 .into_iter()
                 .chain(details.expires_at)
                 .min()
@@ -162,6 +163,9 @@ impl DeliveryReasons {
     }
 }
 
+/// Reads the delivery's times and what it waits behind. `$2` limits the counts, `$3` is the size of a large body, and
+/// `$4` has the mail channels.
+///
 /// The lease is unknown here, so a mail's wait of 2 s for a new attempt counts as the owner's turn.
 async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<WaitDetails>, sqlx::Error> {
     let details = sqlx::query_as(concat!(

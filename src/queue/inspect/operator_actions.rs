@@ -48,9 +48,10 @@ pub(crate) async fn merge_action_batches(
     actions: impl IntoIterator<Item = &mut OperatorAct>,
     with_deliveries: bool,
 ) -> Result<(), sqlx::Error> {
-    let batches =
+    // Only an action that was logged in batches has the field `act`, which is the id of its first event.
+    let batched_actions =
         actions.into_iter().filter_map(|action| Some((Uuid::try_parse(action.text_field("act")).ok()?, action)));
-    let (first_event_ids, mut actions): (Vec<Uuid>, Vec<&mut OperatorAct>) = batches.unzip();
+    let (first_event_ids, mut actions): (Vec<Uuid>, Vec<&mut OperatorAct>) = batched_actions.unzip();
 
     let rows = sqlx::query_as(
         "select a.nth - 1, b.payload

@@ -31,6 +31,7 @@ pub struct ChannelOverview {
 pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Result<Vec<ChannelOverview>, sqlx::Error> {
     let mut overviews = Vec::new();
     for channel in channels {
+        // `held` counts a held customer by the holds of its endpoints, if it has any.
         let row = sqlx::query(
             "select (select pg_catalog.count(*) from (
                         select from postrider.deliveries d where d.channel = $1 and d.status = 'pending' limit $2) w) as pending,

@@ -128,6 +128,7 @@ impl Why {
                 "A delivery with the same ordering key was cancelled during an attempt and may still arrive. The key continues {}.",
                 when(until)
             ),
+            // With 0 attempts, the delivery waits because its owner is paused.
             Self::Backoff(_, 0, _) => {
                 "Postrider sends one delivery a second there. The others follow when one succeeds.".to_owned()
             }

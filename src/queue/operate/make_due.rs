@@ -3,6 +3,8 @@
 //! Every statement here keeps two rules. No delivery becomes due before its ordering key is free, at `held_until`. The
 //! lane of a held owner keeps the time of its next probe.
 //!
+//! `l.stands` is set in the lane of an owner that was held or paused, or whose receiver asked for a wait.
+//!
 //! `d.status <> 'succeeded'` is a [planner hint](crate::queue::connection::plans), which allows the index
 //! `deliveries_by_owner`.
 
@@ -316,6 +318,7 @@ async fn make_batch_due(
     let made_due = ids.len() as u64;
     if made_due + waits_ended > 0 {
         let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
+        // The log needs the ids only to name the receivers, and the payload already names a single owner.
         let ids_to_log = if owner.is_some() { &[] } else { ids.as_slice() };
         by.log_batch(&mut transaction, "deliveries_made_due", ids_to_log, payload).await?;
     }

@@ -217,6 +217,7 @@ impl BulkPlanner {
             log_entry: BatchedAction::new(),
         };
 
+        // A delivery's marks have one bit for each rule that it matches. They are unrelated to the mark of a claim.
         let marks_sql = self.marks_sql();
         let query = search.build_query(connection).await?;
         let mut planned_marks = Vec::new();
@@ -229,6 +230,7 @@ impl BulkPlanner {
                     .await?;
                 after = last_time.zip(ids.last().copied());
 
+                // If the time runs out during these checks, the plan ends before the first delivery that is unchecked.
                 let mut checked = ids.len();
                 for rule in self.rules_with_bits().take(self.exclusion_rules.len()) {
                     checked =

@@ -87,6 +87,7 @@ fn is_lock_conflict(error: &sqlx::Error) -> bool {
     has_code(error, &["55P03", "40P01"])
 }
 
+/// Moves one batch and returns the new progress. The unordered deliveries move first, and then the ordering keys.
 async fn move_next_batch(
     connection: &mut PgConnection,
     (from, to): (&ChannelName, &ChannelName),
@@ -121,6 +122,7 @@ async fn move_next_batch(
     Ok(progress)
 }
 
+/// Moves a batch of deliveries without an ordering key, and returns their number. Skips those with a running lease.
 async fn move_unordered(
     connection: &mut PgConnection,
     from: &ChannelName,
@@ -319,6 +321,7 @@ impl KeyMoves {
         from: &ChannelName,
         to: &ChannelName,
     ) -> Result<(), sqlx::Error> {
+        // 1. Count the deliveries in the keys of the new channel.
         sqlx::query(
             "update postrider.delivery_orderings t
                 set last_ordinal = t.last_ordinal + o.unfinished, unfinished = t.unfinished + o.unfinished,
@@ -333,6 +336,7 @@ impl KeyMoves {
         .execute(&mut *connection)
         .await?;
 
+        // 2. Move the deliveries to their new places.
         sqlx::query(
             "update postrider.deliveries d
                 set channel = $1, ordinal = m.ordinal, claimable = m.head, parked = false, claim_token = null,
@@ -351,6 +355,7 @@ impl KeyMoves {
         .execute(&mut *connection)
         .await?;
 
+        // 3. Delete the keys of the old channel. A key that still waits for the end of a lease is only emptied.
         sqlx::query(
             "with empty as (
                  update postrider.delivery_orderings

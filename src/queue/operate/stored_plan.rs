@@ -156,16 +156,16 @@ impl StoredPlan {
         .bind(saturating_i32(BulkAction::BATCH))
         .fetch_optional(&mut *transaction)
         .await?;
-        let (planned_at, ids, action, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
-            (Some((planned_at, ids, action)), Some(plan)) => (planned_at, ids, action, plan),
+        let (planned_at, packed_ids, log_entry, mut plan) = match (next, Self::find(&mut transaction, id).await?) {
+            (Some((planned_at, packed_ids, log_entry)), Some(plan)) => (planned_at, packed_ids, log_entry, plan),
             (_, plan) => return transaction.commit().await.map(|()| plan),
         };
 
-        let ids = ids.as_chunks::<ID_BYTES>().0.iter();
+        let ids = packed_ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
-        // The plan of an earlier release has no action, so each of its batches is an entry in the history.
-        let action = action.and_then(|json| serde_json::from_str(&json).ok());
-        let by = &action.map_or_else(|| by.clone(), |action| by.with_action(action));
+        // The plan of an earlier release has no log entry, so each of its batches is an entry in the history.
+        let log_entry = log_entry.and_then(|json| serde_json::from_str(&json).ok());
+        let by = &log_entry.map_or_else(|| by.clone(), |log_entry| by.with_action(log_entry));
         let performed = plan.action.perform(&mut transaction, &batch, planned_at, by).await?;
         plan.result = plan.result.after_batch(&batch, &performed);
         plan.state = if plan.result.seen < plan.planned { PlanState::Running } else { PlanState::Done };

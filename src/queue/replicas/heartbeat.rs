@@ -71,6 +71,7 @@ impl Membership {
         self.other_senders.locked().get(channel.as_str()).copied().unwrap_or_default()
     }
 
+    /// Writes a heartbeat, and updates from the running replicas which channels this process leaves to others.
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
         let replicas = match self.is_registered.load(Ordering::Relaxed) {
             true => self.write_heartbeat(&mut *connection, id).await?,
@@ -89,6 +90,8 @@ impl Membership {
         *self.other_senders.locked() =
             self.services.keys().map(|channel| (channel.clone(), replicas.count_other_senders(own, channel))).collect();
 
+        // A process that lacks a setting leaves a channel to others only if one that could send there has ever run.
+        // It never does so if it `drops` the channel's deliveries.
         let mut idle_channels = BTreeMap::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| !service.is_off && !service.drops) {
             if let Some(reason) = replicas.why_idle(own, channel)
@@ -109,7 +112,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Processes register one at a time, so each sees all that are older.
+    /// Writes the first heartbeat, and notes which channels are served and from which tables of accounts. Returns the
+    /// running replicas. Processes register one at a time, so each sees all that are older.
     async fn register(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut served = Vec::new();
         let mut tables = Vec::new();

@@ -160,6 +160,7 @@ pub(crate) async fn replica_reports(connection: &mut PgConnection) -> Result<Vec
 impl ReplicaReport {
     fn new(row: ReplicaRow, running: &Replicas) -> Self {
         let ReplicaRow { replica, host, program, pid, actors, seen_at, is_silent, now } = row;
+        // The first heartbeat of a process has an empty list of actors.
         let is_starting = actors.as_ref().is_some_and(|actors| actors.is_empty());
         let stored = actors.into_iter().flat_map(|actors| actors.0);
         let actors: Vec<_> = stored.map(|actor| ActorReport::new(actor, seen_at)).collect();

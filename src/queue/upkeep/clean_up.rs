@@ -71,9 +71,10 @@ async fn run_pass(
         false => CleanedUp { more: true, ..CleanedUp::default() },
     };
 
-    // The body of a delivery that row security hides would seem to be unneeded.
-    let hidden = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
-    let sees_all_deliveries = hidden.inspect(row_security::warn_throttled).is_none()
+    // The body of a delivery that row security hides would seem to be unneeded. A delivery that is hidden only from
+    // changes causes a warning, but still keeps its body.
+    let hidden_from_changes = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
+    let sees_all_deliveries = hidden_from_changes.inspect(row_security::warn_throttled).is_none()
         || row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Read).await?.is_none();
     if !sees_all_deliveries {
         progress.events.clear();
@@ -99,6 +100,8 @@ async fn run_pass(
     Ok(cleaned)
 }
 
+/// Cleans up one batch of each kind in each channel. Leaves the events of deleted deliveries in `progress`, so that the
+/// caller can delete their bodies.
 async fn clean_up_channels(
     connection: &mut PgConnection,
     retention: &Retention,
@@ -108,7 +111,8 @@ async fn clean_up_channels(
     let limit = progress.batch.rows();
     let mut cleaned = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
-        // Claims unblock these keys too, but only in channels that a replica serves.
+        // The first delivery of these keys ended while a host had locked the key. Claims unblock them too, but only in
+        // channels that a replica serves.
         match unblock_postponed_keys(&mut *connection, &channel).await {
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")

@@ -56,6 +56,8 @@ impl DiagnosisContext {
         Ok(Self { now, recent_since, is_standby, channels, replicas, reports, successes: HashMap::new() })
     }
 
+    /// Reads the latest successes of each channel. `$2` limits them, `$3` is `now`, and `$4` is `recent_since`.
+    ///
     /// A success with an error was not sent. Cleanup keeps failures for longer than successes, so a channel without a
     /// stored success is judged only by its last day.
     pub(super) async fn read_successes(&mut self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {

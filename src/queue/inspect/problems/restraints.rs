@@ -18,6 +18,7 @@ pub(super) async fn read_restraints(
     }
 
     let (channels, owners): (Vec<_>, Vec<_>) = owners.into_iter().unzip();
+    // `errors` lists the distinct errors of unfinished deliveries by jumping from one to the next in the index.
     let query = sqlx::query_as::<_, OwnerRestrictions>(concat!(
         "with recursive errors (channel, status, error) as (
              select '', '', ''

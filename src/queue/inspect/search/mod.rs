@@ -196,6 +196,8 @@ impl DeliverySearch {
         steps
     }
 
+    /// Finds up to `limit` matches with ids below `after`. After the planned steps, it repeats the first strategy in
+    /// long steps until the time budget is spent.
     async fn scan(
         &self,
         connection: &mut PgConnection,
@@ -209,13 +211,13 @@ impl DeliverySearch {
         let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
         let long_steps =
             std::iter::repeat((steps[0].0, LONG_STEP_ROWS)).take_while(|_| began.elapsed() < self.time_budget);
-        for (strategy, budget) in steps.iter().copied().chain(long_steps) {
+        for (strategy, row_budget) in steps.iter().copied().chain(long_steps) {
             let Some(ids) = self.id_range().below(scanned.stopped_at) else {
                 return Ok(ScanResult { stopped_at: None, ..scanned });
             };
 
             let still_wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
-            let Some(step) = strategy.run_step(connection, &query, ids, budget.max(still_wanted), still_wanted).await?
+            let Some(step) = strategy.run_step(connection, &query, ids, row_budget.max(still_wanted), still_wanted).await?
             else {
                 continue;
             };

@@ -152,6 +152,7 @@ impl ScanStep<'_> {
     /// number of rows. `$4` is the ordering key, `$5` the error, `$6` and `$7` the period, and `$8` the minimum age.
     /// `$12` and `$13` list the pairs of channel and status, and `$14` has the time back to which each pair is read.
     async fn scan_by_status(mut self) -> Result<Option<ScanResult>, sqlx::Error> {
+        // If only a few pending and failed deliveries match, a second query below reads them all by key or by error.
         let has_few_unfinished = self.has_few_unfinished().await?;
         let SearchQuery { channels, statuses, .. } = self.query;
         let statuses =
@@ -160,7 +161,7 @@ impl ScanStep<'_> {
         let (channels, statuses): (Vec<String>, Vec<String>) = pairs.unzip();
 
         // Read several entries past the budget, to notice an id from a host whose clock was further ahead.
-        let ends_sql = "
+        let past_budget_sql = "
             select c.nth, e.status_since, e.id
               from pg_catalog.unnest($12) with ordinality as c (name, nth)
              cross join lateral (
@@ -170,14 +171,14 @@ impl ScanStep<'_> {
                       and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
                       and d.id between $9 and $10
                     order by d.status_since desc, d.id desc offset $11 limit 20) e";
-        let ends: Vec<(i64, DateTime<Utc>, Uuid)> = self
+        let past_budget: Vec<(i64, DateTime<Utc>, Uuid)> = self
             .query
-            .fetch_rows(self.connection, ends_sql, self.ids, self.budget, (&channels, &statuses, &[]))
+            .fetch_rows(self.connection, past_budget_sql, self.ids, self.budget, (&channels, &statuses, &[]))
             .await?;
         let highest_unreached_id =
-            ends.iter().map(|(_, since, id)| first_id_at(timestamp_of(*id).max(*since) + MAX_CLOCK_SKEW)).max();
-        let end_of = |nth| ends.iter().filter(|(pair, ..)| *pair == nth).map(|(_, since, _)| *since).max();
-        let read_to: Vec<_> = (1..).take(channels.len()).map(end_of).collect();
+            past_budget.iter().map(|(_, since, id)| first_id_at(timestamp_of(*id).max(*since) + MAX_CLOCK_SKEW)).max();
+        let cutoff_of_pair = |nth| past_budget.iter().filter(|(pair, ..)| *pair == nth).map(|(_, since, _)| *since).max();
+        let cutoffs: Vec<_> = (1..).take(channels.len()).map(cutoff_of_pair).collect();
 
         let mut candidates = vec![
             "select e.id
@@ -207,7 +208,7 @@ impl ScanStep<'_> {
               cross join lateral (select from postrider.deliveries d where d.id = m.id and {other_conditions} offset 0) d
               order by m.id desc limit $11"
         );
-        self.read_matches_above(highest_unreached_id, &matches, (&channels, &statuses, &read_to)).await
+        self.read_matches_above(highest_unreached_id, &matches, (&channels, &statuses, &cutoffs)).await
     }
 
     /// Whether the search has an ordering key or an error whose pending and failed deliveries are within the budget.
