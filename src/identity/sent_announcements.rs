@@ -162,6 +162,7 @@ pub(crate) async fn read_progress(
             "pending" => progress.waiting = counted(matching),
             "failed" => progress.failed = counted(matching),
             "cancelled" => progress.withdrawn = counted(matching),
+            // An e-mail that was skipped has succeeded too, with the reason as its last error.
             _ => (progress.sent, progress.skipped) = (counted(matching - with_error), counted(with_error)),
         }
     }

@@ -100,6 +100,7 @@ impl Destination {
             Some(Host::Domain(name)) => Host::Domain(check_dns_name(name, policy)?.to_owned()),
             Some(Host::Ipv4(v4)) => {
                 check_ip_literal(IpAddr::V4(v4), policy)?;
+                // The parser also reads `127.1` or `0x7f000001` as an address. Accept only the usual spelling.
                 if spelt_host != v4.to_string() {
                     return Err(DestinationError::BadHost);
                 }

@@ -29,11 +29,8 @@ pub(super) fn check(raw: &str, allows_http: bool) -> Result<&str, DestinationErr
     let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     if authority.is_empty() {
         let only_slashes = tail.trim_start_matches('/').is_empty();
-        let error = if tail.starts_with('/') && !only_slashes {
-            DestinationError::BadSyntax
-        } else {
-            DestinationError::BadHost
-        };
+        let has_extra_slash = tail.starts_with('/') && !only_slashes;
+        let error = if has_extra_slash { DestinationError::BadSyntax } else { DestinationError::BadHost };
         return Err(error);
     }
     if authority.contains('@') {

@@ -81,6 +81,7 @@ impl ProblemWatch {
         self.log_changes(&problems, now);
 
         let login_verdicts = LOGIN_CRITICAL_CHANNELS.iter().filter_map(|(channel, ..)| snapshot.verdicts.get(*channel));
+        // `Critical` is the least value of `Severity`.
         let worst_severity = login_verdicts.map(|verdict| verdict.health.severity_for_logins()).min();
         // This process is a replica. So an empty list means that the database has refused even its first heartbeat.
         let is_stopped = snapshot.context.why_stopped().is_some() || !snapshot.context.has_replicas();

@@ -39,7 +39,8 @@ pub async fn test(
         return Err(held_error("channel"));
     }
     let is_held = queue::is_held(connection, channel, Some(id)).await?;
-    if is_held && url.is_none() {
+    let fetches_its_messages = url.is_none();
+    if is_held && fetches_its_messages {
         return Err(held_error("receiver"));
     }
 
@@ -48,6 +49,7 @@ pub async fn test(
     if is_held {
         queue::exempt_test_from_hold(&mut transaction, channel, id, delivery).await?;
     } else {
+        // If the receiver is paused, the message goes ahead of its backlog.
         queue::make_next_probe(&mut transaction, delivery).await?;
     }
     transaction.commit().await?;

@@ -75,6 +75,7 @@ impl<'a> MigrationPlan<'a> {
                     continue;
                 }
                 ["create", "table", table, ..] => created_tables.push(table),
+                // Validation takes a lock that lets hosts read and write.
                 ["alter", "table", _, "validate", "constraint", _] => {}
                 ["alter", "table", table, ..] => locked_tables.push(table),
                 ["create" | "drop", "trigger", ..] | ["create", "constraint", "trigger", ..] => {

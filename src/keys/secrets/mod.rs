@@ -224,11 +224,11 @@ mod tests {
             assert!(secret.header_value().is_sensitive() && !format!("{secret:?}").contains("Bearer"));
         }
         std::fs::write(folder.path().join("secrets_two"), "abc").unwrap();
-        let some = LocalSecrets::new(Some(folder.path().to_owned())).with_prefix("secrets_".into());
-        assert!(some.resolve(&"file:two".parse().unwrap()).unwrap().is(b"abc"));
+        let prefixed = LocalSecrets::new(Some(folder.path().to_owned())).with_prefix("secrets_".into());
+        assert!(prefixed.resolve(&"file:two".parse().unwrap()).unwrap().is(b"abc"));
         assert!(
-            some.resolve(&"file:one".parse().unwrap()).is_err()
-                && some.resolve(&"file:secrets_two".parse().unwrap()).is_err()
+            prefixed.resolve(&"file:one".parse().unwrap()).is_err()
+                && prefixed.resolve(&"file:secrets_two".parse().unwrap()).is_err()
         );
         let too_long = "x".repeat(9000);
         for content in ["", "\n", " ", "a\nX-Admin: 1", "a\0", too_long.as_str()] {

@@ -51,6 +51,7 @@ pub(super) async fn lease_due_deliveries(
     let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
     let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
     let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
+    // A direct lease has no search for owners before it. It also returns their details, such as a webhook's endpoint.
     let owner_details_sql = context.state.policy.owner_details_sql.filter(|_| request.is_direct);
     let sent_at = Instant::now();
     let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request, owner_details_sql)))

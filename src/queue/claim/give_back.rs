@@ -211,6 +211,7 @@ impl PgQueue {
         .fetch_all(connection)
         .await?;
 
+        // A search begins at its cursor, which may have moved past these old places.
         if let Some(earliest) = ready_times.into_iter().min() {
             self.rewind_cursors(channel, Some(earliest));
             self.requeued_channels().notify_replicas(channel);

@@ -51,6 +51,7 @@ async fn apply_postponed_ends(
     keys: &[ChannelAndKey],
 ) -> Result<HashSet<ChannelAndKey>, sqlx::Error> {
     let (channels, names) = unzip_keys(keys);
+    // Every postponed end has `due_at = '-infinity'`. The condition only lets the statement use the indexes.
     let ended: Vec<EndedOrderedDelivery> = sqlx::query_as(
         "with free as materialized (
              select o.channel, o.ordering_key
@@ -81,7 +82,8 @@ async fn apply_postponed_ends(
 /// Completes the keys with the most postponed ends. It waits briefly for each, while it holds no other lock.
 pub(in crate::queue) async fn complete_contended_keys(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     let keys: Vec<ChannelAndKey> = sqlx::query_as(
-        // A key comes once for each transaction that it needs.
+        // A transaction applies up to 5000 ends, so a key comes once for each transaction that it needs. A single
+        // remaining end gets none.
         "select r.channel, r.ordering_key
            from (select r.channel, r.ordering_key, generate_series(count(*), 2, -5000) as ends
                    from postrider.delivery_releases r

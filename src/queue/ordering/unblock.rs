@@ -50,6 +50,8 @@ pub(in crate::queue) async fn unblock(
     let keys: Vec<&str> = ended.iter().map(|delivery| delivery.ordering_key.as_str()).collect();
     let held_until: Vec<Option<DateTime<Utc>>> = ended.iter().map(|delivery| delivery.held_until).collect();
     let restarts_ages: Vec<bool> = ended.iter().map(|delivery| delivery.restarts_ages).collect();
+    // The statement skips a key that another session has locked. It stores each end of that key as a row in
+    // `delivery_releases`, to be counted later.
     let updated_keys: Vec<(String, String, bool)> = statement::query_as(
         "with ended as materialized (
              select e.channel, e.ordering_key, pg_catalog.count(*) as ended, pg_catalog.bool_or(e.restarts_ages) as restarts_ages,
@@ -125,6 +127,7 @@ pub(super) async fn make_heads_claimable(
     }
 
     let (channels, names) = unzip_keys(keys);
+    // Another session has locked the heads in `taken`, so their keys are postponed.
     let statement = concat!(
         "with heads as materialized (
              select head.id, k.channel, k.ordering_key, t.ages_from, t.held_until

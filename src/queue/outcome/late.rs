@@ -31,6 +31,7 @@ pub(super) async fn store_late_outcomes(
     }
 }
 
+/// Adds each outcome to its delivery's history, if the delivery is cancelled and the attempt has no entry yet.
 async fn append_to_history(
     queue: &PgQueue,
     channel: &ChannelName,

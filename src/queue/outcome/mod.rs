@@ -59,8 +59,9 @@ pub(in crate::queue) async fn store_outcomes(
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
 
-    // Effects can take until the call's deadline, and the leases of successors would be lost with the call.
-    // An owner is paused or held only after the outcomes are written, which is too late for successors.
+    // A handover claims each key's next delivery, its successor, in the statement that stores the outcomes. Two cases
+    // rule it out. Effects can take until the call's deadline, and the successors' leases would be lost with the call.
+    // And an owner is paused or held only after the outcomes are written, which is too late for successors.
     let state = queue.channel_state(&channel.name);
     let has_automatic_holds = state.policy.limits.hold_after.is_some();
     let has_effects = plain.len() < ended.len();
@@ -80,11 +81,11 @@ pub(in crate::queue) async fn store_outcomes(
     let deadline = began + queue.pool.call_timeout() * 9 / 10;
     let _ = timeout_at(deadline, follow_up(context, ended, &recorded.settled)).await;
 
-    let (after, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
+    let (ended_tokens, successors): (Vec<_>, Vec<_>) = successors.into_iter().unzip();
     let leases = state.with_scheduler(|scheduler, now| {
         scheduler.end_attempts(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
     });
-    Ok((recorded, after.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
+    Ok((recorded, ended_tokens.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
 }
 
 /// Whether the outcome may pause or hold its owner.
@@ -123,7 +124,8 @@ async fn store_outcomes_with_effects(
             let result = store_with_effect(queue, guard.get()?, channel, &outcomes, effect).await;
             guard.finish(result)
         });
-        let (settled, released) = if recorded.settled.iter().all(|settled| *settled == Settled::Unrecorded) {
+        let has_nothing_to_report = recorded.settled.iter().all(|settled| *settled == Settled::Unrecorded);
+        let (settled, released) = if has_nothing_to_report {
             writing.await?
         } else if let Ok(Ok(written)) = timeout_at(began + queue.pool.call_timeout() * 3 / 4, writing).await {
             written

@@ -75,6 +75,9 @@ impl WriteResult {
     }
 }
 
+/// Writes the outcomes in one statement. With `handover`, that statement also unblocks their ordering keys. Without it,
+/// the caller must unblock the result's `to_unblock`.
+///
 /// Fails if a delivery stays locked for 100 ms. That limit lasts until the transaction ends.
 pub(super) async fn write_outcomes(
     connection: &mut PgConnection,
@@ -102,6 +105,7 @@ pub(super) async fn write_outcomes(
     let handover = handover.filter(|_| outcomes.iter().any(|outcome| outcome.ordered));
     let sql = if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") };
     let tokens: Vec<_> = outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect();
+    // The heads of `outcome.sql` and `go_on.sql` list the parameters.
     let statement = sqlx::query(sql)
         .bind(ids)
         .bind(tokens)
@@ -131,6 +135,7 @@ pub(super) async fn write_outcomes(
             written.unblocked.postponed = usize::try_from(row.try_get::<i64, _>("postponed")?).unwrap_or_default();
             if let Some(mut successor) = claimed_row::read_claimed_delivery(row, FIRST_SUCCESSOR_COLUMN, &channel.name)?
             {
+                // It waited behind its key until this statement, and never for a claim.
                 successor.lease.waited = Duration::ZERO;
                 written.successors.push((ClaimToken::from_uuid(token), successor));
             } else if row.try_get("unblocked")? {

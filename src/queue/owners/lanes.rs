@@ -22,7 +22,7 @@ pub(in crate::queue) async fn lock_and_read(
     owners: Vec<&str>,
     is_counted: bool,
 ) -> Result<Vec<Lane>, sqlx::Error> {
-    // A statement of its own, so that the next one sees the attempts of the last holder.
+    // A statement of its own, so that the next one sees the attempts that the lock's previous holder has claimed.
     let lock_sql = "select pg_try_advisory_xact_lock(hashtextextended('postrider lanes ' || $1, 0))";
     let has_lock = sqlx::query_scalar::<_, bool>(lock_sql).bind(channel.as_str()).fetch_one(&mut *transaction).await?;
     if !has_lock {
@@ -119,6 +119,7 @@ pub(in crate::queue) async fn write_updates(
 /// their age may count from the end of a hold. A pause, a count of failures and a probed hold last until nothing is
 /// unfinished: an answer can begin them at the moment when their receiver is removed.
 pub(in crate::queue) async fn delete_idle(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+    // Statuses compare as text, so `>= 'failed'` finds failed and pending deliveries, and no cancelled ones.
     sqlx::query(
         "with idle as materialized (
              select l.channel, l.owner

@@ -26,7 +26,7 @@ pub(in crate::queue) async fn choose_probes(
     owners: Vec<&str>,
     max_age: Option<Duration>,
 ) -> Result<Vec<ProbeChoice>, sqlx::Error> {
-    // A retry goes to the end of the line, so it can expire far from the front.
+    // A retry goes to the end of the line, so it can expire far from the front. `oldest` finds such deliveries by age.
     let probes = sqlx::query_as(concat!(
         "with oldest as materialized (
              select d.id, d.owner, d.due_at

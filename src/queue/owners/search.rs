@@ -58,7 +58,7 @@ fn read_newest_due(rows: &[PgRow]) -> Result<NewestDueOwners, sqlx::Error> {
 }
 
 /// Visits the owners with ready deliveries whose names follow `after` (`$2`), in that order. `$3` limits the owners,
-/// and `$4` is `max_body_bytes`.
+/// and `$4` is `max_body_bytes`. Returns the owners with a due delivery, and the last owner visited if more may follow.
 pub(in crate::queue) async fn sweep_owners(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -96,6 +96,7 @@ pub(in crate::queue) async fn sweep_owners(
         .await?;
 
     let last_owner = visited.get(SEARCH_LIMIT - 1).map(|(owner, ..)| owner.clone());
+    // `is_paced` is null if the owner's first delivery is not ready yet, and such an owner is left out.
     let to_due_owner = |(owner, first_ready_at, is_paced): (_, _, Option<bool>)| {
         Some(DueOwner { owner, first_ready_at, last_recorded_at: DateTime::UNIX_EPOCH, seen: 1, is_paced: is_paced? })
     };

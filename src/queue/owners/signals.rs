@@ -34,9 +34,9 @@ pub(in crate::queue) async fn apply_to_lanes(
     let is_healthy = |signals: &SignalSummary| {
         signals.change == Some(PauseChange::Recover) || (hold_after.is_some() && signals.has_responded)
     };
-    let answered: Vec<&str> = signals().filter(|(_, signals)| is_healthy(signals)).map(|(owner, _)| *owner).collect();
-    if !answered.is_empty() {
-        reset_failures(&mut *connection, channel, &answered).await?;
+    let healthy: Vec<&str> = signals().filter(|(_, signals)| is_healthy(signals)).map(|(owner, _)| *owner).collect();
+    if !healthy.is_empty() {
+        reset_failures(&mut *connection, channel, &healthy).await?;
     }
 
     // After the recoveries, which end any wait.
@@ -49,8 +49,8 @@ pub(in crate::queue) async fn apply_to_lanes(
     let failing = signals().filter(|(_, signals)| signals.failures > 0);
     let (owners, failures): (Vec<&str>, Vec<i64>) =
         failing.map(|(owner, signals)| (*owner, i64::from(signals.failures))).unzip();
-    let counts_to = hold_after.filter(|_| !owners.is_empty());
-    if let Some(hold_after) = counts_to {
+    let hold_threshold = hold_after.filter(|_| !owners.is_empty());
+    if let Some(hold_after) = hold_threshold {
         add_failures_and_hold(&mut *connection, channel, &owners, &failures, hold_after).await?;
     }
 
@@ -60,7 +60,7 @@ pub(in crate::queue) async fn apply_to_lanes(
         pause_owners(connection, channel, &down).await?;
     }
 
-    Ok(!asking.is_empty() || counts_to.is_some() || !down.is_empty())
+    Ok(!asking.is_empty() || hold_threshold.is_some() || !down.is_empty())
 }
 
 /// Makes owners wait for their `retry_after`, but not until one of their next deliveries has expired.
@@ -96,6 +96,7 @@ async fn apply_retry_after(
         .into_iter()
         .zip(times_left)
         .map(|(retry_after, left)| interval(cap_owner_wait(retry_after, from_micros(left))));
+    // The column `stands` makes the lane start again slowly after the wait.
     sqlx::query(
         "insert into postrider.delivery_lanes as l (channel, owner, turn_at, stands)
          select $1, a.owner, statement_timestamp() + a.wait, true

@@ -86,6 +86,7 @@ pub(crate) async fn insert(
         .await?;
 
         for (index, id) in call.iter().zip(ids.into_iter().map(DeliveryId::from_uuid)) {
+            // A duplicate returns the id of the delivery that exists already.
             inserted[*index] = InsertedDelivery { id, is_new: id == inserted[*index].id };
         }
     }

@@ -139,9 +139,10 @@ impl SlotAllocator {
 
         let shares =
             eligible.into_iter().zip(allocated).filter(|(_, slots)| *slots > 0).map(|((name, _, waiting), slots)| {
-                // The sweep may not have found the earlier deliveries of a late owner yet.
-                let front = waiting.from.filter(|_| preference == OwnerPreference::LongestWaiting);
-                let from = lanes.get(name).and_then(|lane| lane.probe_from).unwrap_or(front);
+                // If the latest owners go first, read from the front of each one's line (`None`). The sweep may not
+                // have found their earlier deliveries yet.
+                let known_from = waiting.from.filter(|_| preference == OwnerPreference::LongestWaiting);
+                let from = lanes.get(name).and_then(|lane| lane.probe_from).unwrap_or(known_from);
                 OwnerShare { owner: Arc::clone(name), slots, from, is_allowed: waiting.is_paced }
             });
         shares.collect()

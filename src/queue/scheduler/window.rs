@@ -144,6 +144,7 @@ impl ConcurrencyWindow {
             }
         }
 
+        // A halving may have taken the window below its initial size. Decide whether it stays there.
         let was_last_success_quick = self.last_success_latency.is_some_and(|success| success < SLOW_FAILURE_THRESHOLD);
         if signal == ReceiverSignal::Strained && took >= SLOW_FAILURE_THRESHOLD && !was_last_success_quick {
             self.observe_slow_failure(took, size_before);
