@@ -251,8 +251,12 @@ impl<Q: Queue> Claimer<Q> {
             }
         }
 
-        let delays =
-            [state.write_backoff.remaining_delay(), state.claim_backoff.remaining_delay(), aborted_write_delay, gather_delay];
+        let delays = [
+            state.write_backoff.remaining_delay(),
+            state.claim_backoff.remaining_delay(),
+            aborted_write_delay,
+            gather_delay,
+        ];
         let shortest_delay = delays.into_iter().flatten().min();
         state._retry = shortest_delay.map(|delay| state.me.send_after(delay, ClaimerMsg::Step));
 

@@ -73,7 +73,8 @@ async fn run_pass(
 
     // The body of a delivery that row security hides would seem to be unneeded. A delivery that is hidden only from
     // changes causes a warning, but still keeps its body.
-    let hidden_from_changes = row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
+    let hidden_from_changes =
+        row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Change).await?;
     let sees_all_deliveries = hidden_from_changes.inspect(row_security::warn_throttled).is_none()
         || row_security::check_hidden_rows(&mut *connection, &["deliveries"], RowAccess::Read).await?.is_none();
     if !sees_all_deliveries {

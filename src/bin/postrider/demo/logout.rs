@@ -145,16 +145,21 @@ impl LogoutDemo {
         let narrator = demo.narrator;
         let audience = id.clone();
         let jwks = self.keys.jwks();
-        let receiver = Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, earlier_requests| {
-            let reaction = match verify_logout_token(&request.body, &jwks, &audience) {
-                Some(_) => client.script.get(earlier_requests).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK)),
-                None => ClientReaction::Responds(StatusCode::UNAUTHORIZED),
-            };
-            let (description, response) = build_response(reaction);
-            narrator
-                .say(format_args!("{name} gets the token{} and {description}", if earlier_requests > 0 { " again" } else { "" }));
-            response
-        });
+        let receiver =
+            Receiver::start(demo.ca.certify(&[client.certificate_name]), move |request, earlier_requests| {
+                let reaction = match verify_logout_token(&request.body, &jwks, &audience) {
+                    Some(_) => {
+                        client.script.get(earlier_requests).copied().unwrap_or(ClientReaction::Responds(StatusCode::OK))
+                    }
+                    None => ClientReaction::Responds(StatusCode::UNAUTHORIZED),
+                };
+                let (description, response) = build_response(reaction);
+                narrator.say(format_args!(
+                    "{name} gets the token{} and {description}",
+                    if earlier_requests > 0 { " again" } else { "" }
+                ));
+                response
+            });
         let receiver = receiver.await?;
 
         let uri = format!("https://{}/logout", std::net::SocketAddr::from((client.address, receiver.address().port())));

@@ -217,7 +217,8 @@ impl DeliverySearch {
             };
 
             let still_wanted = limit - u32::try_from(scanned.found.len()).unwrap_or(limit);
-            let Some(step) = strategy.run_step(connection, &query, ids, row_budget.max(still_wanted), still_wanted).await?
+            let Some(step) =
+                strategy.run_step(connection, &query, ids, row_budget.max(still_wanted), still_wanted).await?
             else {
                 continue;
             };

@@ -177,7 +177,8 @@ impl ScanStep<'_> {
             .await?;
         let highest_unreached_id =
             past_budget.iter().map(|(_, since, id)| first_id_at(timestamp_of(*id).max(*since) + MAX_CLOCK_SKEW)).max();
-        let cutoff_of_pair = |nth| past_budget.iter().filter(|(pair, ..)| *pair == nth).map(|(_, since, _)| *since).max();
+        let cutoff_of_pair =
+            |nth| past_budget.iter().filter(|(pair, ..)| *pair == nth).map(|(_, since, _)| *since).max();
         let cutoffs: Vec<_> = (1..).take(channels.len()).map(cutoff_of_pair).collect();
 
         let mut candidates = vec![

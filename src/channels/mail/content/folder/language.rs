@@ -55,7 +55,8 @@ pub(super) fn closest_folders<'a>(tag: &str, folders: &[&'a str]) -> Vec<&'a str
 fn choose_folders<'a>(tag: &str, folders: &[&'a str], with_other_regions: bool) -> Vec<&'a str> {
     let prefixes: Vec<&str> = [tag].into_iter().chain(tag.rmatch_indices('-').map(|(at, _)| &tag[..at])).collect();
     // Extensions and private subtags, as in `de-x-formal`, match only as they are written.
-    let parsable_at = prefixes.iter().position(|prefix| !fallback_chain(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
+    let parsable_at =
+        prefixes.iter().position(|prefix| !fallback_chain(prefix).is_empty()).unwrap_or(prefixes.len() - 1);
     let (up_to_parsable, shorter_prefixes) = prefixes.split_at(parsable_at + 1);
     let tag_chain = fallback_chain(prefixes[parsable_at]);
     let folder_chains: Vec<(&str, Vec<LanguageIdentifier>)> =

@@ -149,7 +149,8 @@ fn write_parts(body: &[u8], boundary: &str, mut context: EntityContext, output: 
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let line_start = line_end;
         line_end += line.len();
-        let Some(after_delimiter @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end) else {
+        let Some(after_delimiter @ (b"" | b"--")) = line.strip_prefix(delimiter.as_bytes()).map(<[u8]>::trim_ascii_end)
+        else {
             continue;
         };
 
