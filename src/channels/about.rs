@@ -164,7 +164,7 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
 
     let original_field_count = message.len();
     let reason = if is_erased || message.contains_key("sealed") { Withheld::Sealed } else { Withheld::Secret };
-    // `body` is the id of content that is stored outside the payload. Operators see it only if the mail is large.
+    // `body` is the id of content stored outside the payload. It tells an operator something only for a large mail.
     if message.contains_key("small") {
         message.remove("body");
     }

@@ -29,8 +29,8 @@ impl Backlog {
     /// Reads the backlog of `delivery`. In the statement, `$1` is its id, `$2` its owner, `$3` its subject and `$4` its
     /// ordering key. `$5` limits how many newer deliveries are read.
     pub(super) async fn read(connection: &mut PgConnection, delivery: &Delivery) -> Result<Self, sqlx::Error> {
-        // A row of `delivery_releases` that is due at `-infinity` says that a delivery ended while a host had locked
-        // the key. The key's own row counts that end only later.
+        // Every row of `delivery_releases` has `due_at = '-infinity'`. The condition only lets the statement use the
+        // indexes.
         sqlx::query_as(
             "with own as (select d.ordinal, d.created_at from postrider.deliveries d where d.id = $1),
              newer as materialized (

@@ -400,7 +400,7 @@ impl Fence<'_> {
         query.bind(self.lease.delivery.id.as_uuid()).bind(self.lease.token.as_uuid()).bind(self.destination)
     }
 
-    /// Stores the link with the first chunk of its members. It adds none if the destination has been removed.
+    /// Stores the link with the first chunk of its members. It adds no link if the destination has been removed.
     async fn store_link(
         &self,
         connection: &mut PgConnection,
@@ -410,7 +410,7 @@ impl Fence<'_> {
         handled: HandledMarkCounts,
     ) -> Result<(), sqlx::Error> {
         // `$13` and `$14` count the handled marks of members and of attributes. Marks that were added during the
-        // attempt come after those, and stay. `$15` is `may_be_new`; without it, only an existing link is written.
+        // attempt come after those, and stay. `$15` is `may_be_new`; if false, only an existing link is written.
         let upsert = self.query(
             "insert into postrider_identity.scim_links as l
                     (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members, doubted_members,

@@ -213,7 +213,7 @@ impl Provisioner<'_> {
             outcome if !is_refusal(outcome) => return Err(outcome),
             _ => {}
         }
-        // The probe names no member. If it gets another answer, the refusal was not about the method.
+        // The probe names no member. If its answer differs from `response`, the refusal was not about the method.
         if probe.outcome() != response.outcome() && !(is_gone(&probe) && is_gone(response)) {
             return Ok(false);
         }

@@ -93,7 +93,7 @@ impl Provisioner<'_> {
             link.unread_members = match read {
                 Ok(MemberListStatus::Partial) => Some(Json(paging)),
                 Ok(MemberListStatus::Complete) if !link.members.is_empty() => None,
-                // The members are unknown, so all that the link has are marked dirty. An empty result counts as
+                // The group's members are unknown, so mark every member in the link as dirty. An empty result counts as
                 // unknown, because a search is also empty if the destination does not know its filter.
                 Ok(_) => {
                     link.members = link.members.union(&members_before);

@@ -3,7 +3,7 @@
 //! Every statement here keeps two rules. No delivery becomes due before its ordering key is free, at `held_until`. The
 //! lane of a held owner keeps the time of its next probe.
 //!
-//! `l.stands` is set in the lane of an owner that was held or paused, or whose receiver asked for a wait.
+//! A hold, a pause or a receiver's request to wait sets `l.stands`. It stays set until the lane's slow start begins.
 //!
 //! `d.status <> 'succeeded'` is a [planner hint](crate::queue::connection::plans), which allows the index
 //! `deliveries_by_owner`.

@@ -217,7 +217,6 @@ impl BulkPlanner {
             log_entry: BatchedAction::new(),
         };
 
-        // A delivery's marks have one bit for each rule that it matches. They are unrelated to the mark of a claim.
         let marks_sql = self.marks_sql();
         let query = search.build_query(connection).await?;
         let mut planned_marks = Vec::new();

@@ -321,7 +321,7 @@ impl KeyMoves {
         from: &ChannelName,
         to: &ChannelName,
     ) -> Result<(), sqlx::Error> {
-        // 1. Count the deliveries in the keys of the new channel.
+        // 1. Add the deliveries to the counters of the new channel's keys.
         sqlx::query(
             "update postrider.delivery_orderings t
                 set last_ordinal = t.last_ordinal + o.unfinished, unfinished = t.unfinished + o.unfinished,

@@ -163,7 +163,7 @@ impl StoredPlan {
 
         let ids = packed_ids.as_chunks::<ID_BYTES>().0.iter();
         let batch: Vec<DeliveryId> = ids.map(|id| DeliveryId::from_uuid(Uuid::from_bytes(*id))).collect();
-        // The plan of an earlier release has no log entry, so each of its batches is an entry in the history.
+        // A plan of an earlier release has no shared log entry, so each of its batches gets its own.
         let log_entry = log_entry.and_then(|json| serde_json::from_str(&json).ok());
         let by = &log_entry.map_or_else(|| by.clone(), |log_entry| by.with_action(log_entry));
         let performed = plan.action.perform(&mut transaction, &batch, planned_at, by).await?;

@@ -82,8 +82,8 @@ async fn apply_postponed_ends(
 /// Completes the keys with the most postponed ends. It waits briefly for each, while it holds no other lock.
 pub(in crate::queue) async fn complete_contended_keys(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     let keys: Vec<ChannelAndKey> = sqlx::query_as(
-        // A transaction applies up to 5000 ends, so a key comes once for each transaction that it needs. A single
-        // remaining end gets none.
+        // A key comes once for each transaction that it needs, at 5000 ends each. No transaction is spent on a single
+        // end.
         "select r.channel, r.ordering_key
            from (select r.channel, r.ordering_key, generate_series(count(*), 2, -5000) as ends
                    from postrider.delivery_releases r

@@ -60,8 +60,8 @@ pub(in crate::queue) async fn store_outcomes(
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
 
     // A handover claims each key's next delivery, its successor, in the statement that stores the outcomes. Two cases
-    // rule it out. Effects can take until the call's deadline, and the successors' leases would be lost with the call.
-    // And an owner is paused or held only after the outcomes are written, which is too late for successors.
+    // rule it out here. Effects can take until the call's deadline, and the successors' leases would be lost with the
+    // call. And an owner is paused or held only after the outcomes are written, which is too late for successors.
     let state = queue.channel_state(&channel.name);
     let has_automatic_holds = state.policy.limits.hold_after.is_some();
     let has_effects = plain.len() < ended.len();
@@ -244,7 +244,7 @@ async fn store_without_effects(
         recorded.settled[*index] = settled;
     }
 
-    // An end lets the next delivery of its ordering key go, and the claimer must know that there is new work.
+    // An end can make the next delivery of its ordering key claimable, and the claimer must then search again.
     recorded.released += written.unblocked.claimable;
     Ok(written.successors)
 }

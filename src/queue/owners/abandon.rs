@@ -20,8 +20,8 @@ pub(in crate::queue) async fn abandon_backlogs(
     age: Duration,
     limit: i64,
 ) -> Result<(u64, bool), sqlx::Error> {
-    // Find the owners that hold or slow their own deliveries, except those that an operator released within `age`.
-    // A customer's release does not count, or the customer could hold and release for ever.
+    // Find the owners that hold or slow their own deliveries, unless an operator's hold on them ended within `age`. The
+    // end of other holds does not count, or a customer could hold and release for ever.
     let owners: Vec<String> = sqlx::query_scalar(
         "select h.owner from postrider.delivery_holds h where h.channel = $1 and h.kind <> 'operator' and not h.is_probed
           union

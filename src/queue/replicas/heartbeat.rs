@@ -112,8 +112,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Writes the first heartbeat, and notes which channels are served and from which tables of accounts. Returns the
-    /// running replicas. Processes register one at a time, so each sees all that are older.
+    /// Notes which channels are served and from which tables of accounts, and writes a heartbeat. Returns the running
+    /// replicas. Processes register one at a time, so each sees all that are older.
     async fn register(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut served = Vec::new();
         let mut tables = Vec::new();

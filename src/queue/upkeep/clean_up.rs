@@ -112,8 +112,7 @@ async fn clean_up_channels(
     let limit = progress.batch.rows();
     let mut cleaned = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
-        // The first delivery of these keys ended while a host had locked the key. Claims unblock them too, but only in
-        // channels that a replica serves.
+        // Claims unblock keys with postponed ends too, but only in channels that a replica serves.
         match unblock_postponed_keys(&mut *connection, &channel).await {
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")

@@ -73,7 +73,8 @@ impl RefusalStreak {
         Self { since: now, refused_at: now, mails: 0, witnesses: Vec::new(), refused_domain: None, local_domain: None }
     }
 
-    /// Counts a refused mail, unless it only repeats what a witness has shown.
+    /// Counts a refused mail, and keeps it as a witness if it is independent. A weak one always counts, but is not
+    /// kept.
     fn count(&mut self, mail: &MailProfile, step: SmtpStep, is_weak_witness: bool) {
         let is_other_person = self.witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
         let is_independent = is_other_person && self.witnesses.iter().all(|other| other.call_id != mail.call_id);
@@ -145,8 +146,8 @@ impl RefusalTracker {
         if blame == Blame::Mail && is_in_doubt { Blame::Unclear } else { blame }
     }
 
-    /// Whether the mail itself is a likely cause. The retries of a few bad addresses come in a row on any quiet night,
-    /// while the relay accepts newer mail. And a newsletter may be spam.
+    /// Whether the mail itself is a likely cause. A retry is, if the relay has accepted other mail since it was
+    /// recorded: the retries of a few bad addresses come in a row on any quiet night. A newsletter may be spam.
     fn is_weak_witness(&self, error: &RelaySendError, mail: &MailProfile) -> bool {
         let was_overtaken = mail.is_retry && self.accepted_at > mail.recorded_at;
         was_overtaken || (mail.priority.is_bulk() && error.is_permanent())

@@ -280,17 +280,17 @@ impl RelayAttempt<'_> {
         RelayOutcome::Deferred(admission.reason_to_wait(&self.mail, now), None, wait)
     }
 
-    /// Offers the message over a connection. It prefers `followed`, which the previous message has handed over, then a
-    /// pooled connection, then a new one.
+    /// Offers the message over a connection. It prefers the one that the previous message has handed over, then a
+    /// pooled one, then a new one.
     async fn offer_message(
         &self,
         guard: &mut TicketGuard<'_>,
         offer: Offer<'_>,
-        followed: Option<Pooled>,
+        leaders_connection: Option<Pooled>,
     ) -> OfferOutcome {
         let began = Instant::now();
-        let is_follower = followed.is_some();
-        let acquired = match followed {
+        let is_follower = leaders_connection.is_some();
+        let acquired = match leaders_connection {
             Some(pooled) => Ok(pooled),
             None => self.acquire_connection(offer.uses_pool).await,
         };
@@ -302,8 +302,7 @@ impl RelayAttempt<'_> {
             .budget
             .update_and_notify(|admission, _| admission.observe_connection(&mut guard.ticket, !pooled.is_reused()));
 
-        // A leader sends the envelope of the next mail, its follower, behind its own content (line.rs). It frees its
-        // slot, so that another mail is claimed and waits in line to follow.
+        // A leader frees its slot, so that another mail is claimed and waits in line to follow.
         let leader = offer.position.filter(|position| offer.is_first && position.may_lead() && self.can_lead(&pooled));
         let mut follower = None;
         let next_commands = |connection: &SmtpConnection| {

@@ -129,7 +129,6 @@ impl Provisioner<'_> {
     }
 
     async fn read_once(&self, Update { content, link, .. }: &Update, has_sent: bool) -> StepResult<Read> {
-        // A success is unproven if it came without a sign of SCIM, so that a proxy may have sent it.
         let is_unproven = link.revocation.is_unproven;
         let selection = match content.subject {
             Subject::User(_) => BodySelection::Nothing,

@@ -157,7 +157,6 @@ impl Findings {
             None => facts::read_replaced(connection, context, &groups).await?,
         };
         replaced.retain(|group| group.has_fault || is_hanging(group));
-        // A replaced delivery gets no further attempt, so only the current ones can show that its fault still lasts.
         retain_unrefuted(&mut replaced, &groups);
         let replaced = context.diagnose_groups(connection, replaced).await?;
 

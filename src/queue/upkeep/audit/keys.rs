@@ -47,7 +47,7 @@ pub(super) const CHECK_HEADS_SQL: &str = "
      group by judged.channel, judged.kind";
 
 /// Checks that each key's counter and last ordinal agree with its unfinished deliveries. The counter may also include
-/// postponed ends: deliveries that ended while a host had locked the key.
+/// postponed ends: deliveries that have ended, but that the key's row subtracts only later.
 ///
 /// `$1` limits the keys, `$2` the deliveries counted for each key, and `$3` the examples.
 pub(super) async fn check_counters(

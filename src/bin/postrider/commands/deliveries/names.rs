@@ -53,7 +53,7 @@ impl OwnerNames {
         for ((channel, owner), name) in
             names.iter().filter(|((channel, _), _)| !is_mail(channel) && terminal_width().is_some())
         {
-            // Without a count the name is not unique, so the table shows the id.
+            // Removing the count marks the name as ambiguous, so the table shows the id.
             if owner_label(connection, channel, owner).await != *name {
                 owner_counts.remove(&(channel.clone(), name.clone()));
             }

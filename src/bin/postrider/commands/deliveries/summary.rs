@@ -75,8 +75,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     for incident in status.incidents.iter().chain(&status.old) {
         blocks.push(render_incident(connection, incident, &status).await);
     }
-    // Insert the replicas among the incidents, which are sorted with `Critical`, the least value, first. The later
-    // position is filled first, so that the earlier one stays valid. `1 +` skips the headline.
+    // Insert the replicas among the incidents, which are sorted with the most severe first. Fill the later position
+    // first, so that the earlier one stays valid. `1 +` skips the headline.
     for (has_recovered, after_severity) in [(true, Severity::Warning), (false, Severity::Critical)] {
         let position = 1 + status.incidents.partition_point(|incident| incident.severity <= after_severity);
         let replicas = status.replicas.iter().filter(|(_, replica)| status.has_recovered(replica) == has_recovered);

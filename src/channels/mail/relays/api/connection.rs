@@ -63,7 +63,7 @@ impl ApiConnection {
         deadline: &AttemptDeadline<'_>,
     ) -> Result<Option<ProviderMessageId>, RelaySendError> {
         let account = self.read_account()?;
-        // Click tracking would rewrite the link of a password reset, so urgent mail turns it off if the key may.
+        // Click tracking would rewrite the link of a password reset, so all but bulk mail turns it off if the key may.
         let overrides_tracking = !deadline.context.info().is_bulk && !connector.denied_overrides.contains(&self.relay);
         let mut response = self.post_message(message, overrides_tracking, &account, deadline).await?;
 

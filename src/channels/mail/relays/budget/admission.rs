@@ -76,7 +76,7 @@ impl AdmissionControl {
     /// Queues the attempt until it gets its turn or [is released](Self::release).
     pub(crate) fn try_admit(&mut self, ticket: &mut Ticket, idle: usize, now: Instant) -> AdmissionDecision {
         self.wait_queue.insert(ticket);
-        // After a refused login, only a kept connection or one in use can carry the mail. Without either, the attempt
+        // While logins are paused, only a kept connection or one in use can carry the mail. Without either, the attempt
         // does not wait.
         let login_wait = self.logins.blocked_until(now).filter(|_| idle == 0);
         if let Some((until, error)) = login_wait.filter(|_| self.connections.connected == 0) {
