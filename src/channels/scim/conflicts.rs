@@ -160,14 +160,19 @@ impl Provisioner<'_> {
 
         match owner_by_link.or(owner_by_external_id) {
             Some(owner) if owner == subject => Ok(NameHolder::Itself),
-            // This attempt has already started on the holder, so the subjects wait for each other in a circle.
+            // The holder is up to date, so it keeps what it has. The repeated request shows whether that is in the way.
+            Some(owner) if self.updated_holders.contains(&owner) => Ok(NameHolder::Vacated),
+            // This attempt is still working on the holder, so the subjects wait for each other in a circle.
             Some(owner) if self.visited.contains(&owner) => {
                 self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
             Some(owner) if owner_by_link.is_some() => match Box::pin(self.reconcile(owner)).await {
                 // The holder's own delivery has reported that access remains.
-                Ok(()) | Err(GIVEN_UP) => Ok(NameHolder::Vacated),
+                Ok(()) | Err(GIVEN_UP) => {
+                    self.updated_holders.push(owner);
+                    Ok(NameHolder::Vacated)
+                }
                 Err(outcome) => Err(outcome),
             },
             // A deletion may have ended after the search was answered, so the name is worth another try.

@@ -73,6 +73,8 @@ pub(super) struct Provisioner<'a> {
     pub(super) observations: Vec<RemoteObservation>,
     /// Subjects that this attempt has started on. Each is brought up to date only once.
     pub(super) visited: Vec<Subject>,
+    /// Those of `visited` that held a name or an address, and that this attempt has finished with.
+    pub(super) updated_holders: Vec<Subject>,
     /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from
     /// there.
     pub(super) has_progressed: bool,
@@ -130,6 +132,7 @@ impl<'a> Provisioner<'a> {
             prefetched_state: Some(state),
             observations: Vec::new(),
             visited: Vec::new(),
+            updated_holders: Vec::new(),
             has_progressed: false,
             unconfirmed_write: None,
             member_sync: None,

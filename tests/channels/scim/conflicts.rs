@@ -1,7 +1,9 @@
-//! An address moves between accounts, at a destination that lets only one user have it.
+//! A name or an address moves between accounts, at a destination that lets only one user have it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use serde_json::json;
 
 use crate::scim::fixture::{SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
@@ -96,5 +98,27 @@ async fn an_address_that_stays_taken_fails_at_once_or_after_three_retries_if_its
         subsystem.shut_down().await;
         assert_eq!((world.ends().await, world.rows().await[0].attempts), (vec!["failed 409".to_owned()], attempts));
         assert_eq!(address_of(&mock, "stranger"), "ida@rcpt.example");
+    }
+}
+
+/// The destination has changed the holder's values, for example to lower case. An attempt meets that holder twice: before
+/// and after its creation is refused, or for the name and for the address.
+#[tokio::test]
+async fn a_linked_holder_who_is_up_to_date_gets_no_temporary_name_or_address() {
+    for profile in [Profile { user_filters: &["userName"], ..PLAIN }, UNIQUE] {
+        let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
+        let front = world.front(mock.behind()).await;
+        world.destination("app", &front.url()).await;
+        world.database.execute("select postrider.put_account('1', 'New', 'ida@rcpt.example')").await;
+        world.deliver().await;
+        mock.set("New", "emails", json!([{ "value": "other@rcpt.example" }]));
+        mock.set("New", "userName", json!("new"));
+        let before = mock.resources("Users");
+
+        world.database.execute(NEW).await;
+        world.deliver().await;
+
+        assert_eq!(mock.resources("Users"), before);
+        assert_eq!(world.ends().await, ["succeeded", "failed 409"]);
     }
 }
