@@ -203,6 +203,7 @@ async fn prepare_announcement(transport: &MailTransport, lease: &Lease) -> Resul
 
     let found = read_recipient(transport, &**directory, announcement, account).await?;
     let Some(RecipientMail { mail, language }) = found else {
+        // The mail is obsolete, unless it belongs to a replica with another directory. This lookup only tests that.
         let prepared =
             transport.handle_missing_recipient(lease, directory.tables(), &NOT_A_RECIPIENT, move |connection| {
                 ReferenceDirectory.announcement(connection, announcement, account)

@@ -60,11 +60,12 @@ pub(crate) async fn has_earlier_stream_event(
 
 /// Whether a delivery of the stream `owner` that is earlier than the stream event `delivery` must go first.
 ///
-/// An earlier status event always counts. With `$3`, each earlier delivery that can be sent counts too, and with `$4`
-/// each one in flight.
+/// An earlier status event always counts. With `Sendable` (`$3`), each earlier delivery that can be sent counts too,
+/// and with `InFlight` (`$4`) each one in flight.
 ///
 /// A delivery can be sent if it is the first of its ordering key, and then it is `claimable`, `parked` or claimed. It
-/// can also be sent if the first has ended while a host had locked the key, which `delivery_releases` notes.
+/// can also be sent if the first has ended while a host had locked the key, which `delivery_releases` notes. Each row
+/// there has `due_at = '-infinity'`, and the condition only allows the indexes.
 pub(crate) async fn has_pending_predecessor(
     connection: &mut PgConnection,
     owner: &str,

@@ -74,6 +74,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         "first": after.is_none(),
         "newest": build_query(&filters, masking_params),
         "older": older_query,
+        // If the search stopped early, the time that it searched back to.
         "back_to": page.next.filter(|_| page.is_truncated).map(|next| time_view(next.at, now)),
         "toggled": build_query(&filters_and_cursor, context.toggled_masking_params()),
     }))

@@ -147,6 +147,8 @@ async fn try_change(
 ) -> Result<Response, StreamRequestError> {
     let parse_body = || RequestFields::parse(body);
     let mut connection = management.poll.0.pool.acquire().await?;
+
+    // Before a stream is disabled or deleted, cancel most of a large backlog in short transactions of its own.
     let mut preparer = StreamEditor { management, connection: &mut connection, client };
     match (uri.path(), method.as_str()) {
         (STATUS_PATH, _) => preparer.prepare_status_change(&parse_body()?).await?,
