@@ -46,6 +46,15 @@ impl UniqueAttribute {
         }
     }
 
+    /// Whether both subjects want the same value, in any letter case. That is no circle, and waiting does not end it.
+    fn is_wanted_by_both(self, one: &DesiredResource, other: &DesiredResource) -> bool {
+        let is_same = |one: &str, other: &str| one.to_lowercase() == other.to_lowercase();
+        match self {
+            Self::Name => is_same(one.name(), other.name()),
+            Self::Address => one.addresses().any(|address| other.addresses().any(|theirs| is_same(address, theirs))),
+        }
+    }
+
     /// Replaces this value in `content` by one that is made of the subject's id.
     fn with_placeholder(self, content: DesiredResource) -> DesiredResource {
         let id = content.subject.id().to_string();
@@ -160,11 +169,15 @@ impl Provisioner<'_> {
 
         match owner_by_link.or(owner_by_external_id) {
             Some(owner) if owner == subject => Ok(NameHolder::Itself),
-            // The holder is up to date, so it keeps what it has. The repeated request shows whether that is in the way.
+            // This attempt has finished with the holder. The repeated request shows whether it is still in the way.
             Some(owner) if self.updated_holders.contains(&owner) => Ok(NameHolder::Vacated),
-            // This attempt is still working on the holder, so the subjects wait for each other in a circle.
+            // This attempt is still working on the holder. If that gives the value up, they wait in a circle.
             Some(owner) if self.visited.contains(&owner) => {
-                self.write_placeholder(unique, owner).await.map(|()| NameHolder::Vacated)
+                let (wanted, _) = self.read_state(owner).await?;
+                if !wanted.is_some_and(|theirs| unique.is_wanted_by_both(content, &theirs)) {
+                    self.write_placeholder(unique, owner).await?;
+                }
+                Ok(NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
             Some(owner) if owner_by_link.is_some() => match Box::pin(self.reconcile(owner)).await {
@@ -205,6 +218,10 @@ impl Provisioner<'_> {
         let attribute = unique.attribute(content.subject);
         let waited = async {
             let (wanted, _) = self.read_state(holder).await?;
+            if wanted.as_ref().is_some_and(|theirs| unique.is_wanted_by_both(content, theirs)) {
+                return Ok(());
+            }
+
             let in_turn = wanted.is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
             let has_placeholder = unique.with_placeholder(content.clone()).is_attribute_in_sync(attribute, link);
             if !has_placeholder && (in_turn || self.age > RENAME_DEADLOCK_TIMEOUT) {

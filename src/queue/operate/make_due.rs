@@ -3,7 +3,8 @@
 //! Every statement here keeps two rules. No delivery becomes due before its ordering key is free, at `held_until`. The
 //! lane of a held owner keeps the time of its next probe.
 //!
-//! A hold, a pause or a receiver's request to wait sets `l.stands`. It stays set until the lane's slow start begins.
+//! The end of a hold, an automatic hold, a pause or a receiver's request to wait sets `l.stands`. It stays set until
+//! the lane's slow start begins.
 //!
 //! `d.status <> 'succeeded'` is a [planner hint](crate::queue::connection::plans), which allows the index
 //! `deliveries_by_owner`.

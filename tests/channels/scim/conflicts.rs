@@ -17,6 +17,7 @@ const UNIQUE: Profile = Profile {
     ..PLAIN
 };
 const WITHOUT_SEARCH: Profile = Profile { user_filters: PLAIN.user_filters, ..UNIQUE };
+const IGNORING_CASE: Profile = Profile { ignores_case: true, ..UNIQUE };
 
 const OLD: &str = "select postrider.put_account('1', 'old', 'ida@rcpt.example')";
 const NEW: &str = "select postrider.put_account('2', 'new', 'other@rcpt.example')";
@@ -101,24 +102,64 @@ async fn an_address_that_stays_taken_fails_at_once_or_after_three_retries_if_its
     }
 }
 
-/// The destination has changed the holder's values, for example to lower case. An attempt meets that holder twice: before
-/// and after its creation is refused, or for the name and for the address.
+/// Without a search by `externalId`, an attempt meets the holder twice: before its creation is refused, and after.
 #[tokio::test]
-async fn a_linked_holder_who_is_up_to_date_gets_no_temporary_name_or_address() {
-    for profile in [Profile { user_filters: &["userName"], ..PLAIN }, UNIQUE] {
-        let (world, mock) = (ScimFixture::new().await, Mock::new(profile));
+async fn a_user_keeps_her_name_if_a_new_account_needs_it() {
+    for name_there in ["old", "renamed"] {
+        let world = ScimFixture::new().await;
+        let mock = Mock::new(Profile { user_filters: &["userName", "emails.value"], ..IGNORING_CASE });
         let front = world.front(mock.behind()).await;
         world.destination("app", &front.url()).await;
-        world.database.execute("select postrider.put_account('1', 'New', 'ida@rcpt.example')").await;
+        world.database.execute(OLD).await;
         world.deliver().await;
-        mock.set("New", "emails", json!([{ "value": "other@rcpt.example" }]));
-        mock.set("New", "userName", json!("new"));
+        mock.set("old", "userName", json!(name_there));
         let before = mock.resources("Users");
 
-        world.database.execute(NEW).await;
+        let add = sqlx::query("select postrider.put_account('2', upper($1), 'other@rcpt.example')");
+        add.bind(name_there).execute(world.pool()).await.unwrap();
         world.deliver().await;
 
         assert_eq!(mock.resources("Users"), before);
         assert_eq!(world.ends().await, ["succeeded", "failed 409"]);
     }
+}
+
+/// The other account's change has failed, so it still has the address that she needs.
+#[tokio::test]
+async fn a_user_keeps_her_name_while_she_waits_for_the_address_of_an_account_that_needs_that_name() {
+    let (world, mock) = (ScimFixture::new().await, Mock::new(IGNORING_CASE));
+    let front = world.front(mock.behind()).await;
+    world.destination("app", &front.url()).await;
+    world.database.execute(OLD).await;
+    world.database.execute(NEW).await;
+    world.deliver().await;
+    world.database.execute("select postrider.put_account('2', 'Old', 'third@rcpt.example')").await;
+    world.deliver().await;
+
+    world.database.execute("select postrider.put_account('1', 'old', 'other@rcpt.example')").await;
+    world.deliver().await;
+
+    assert_eq!(mock.everything().users["1"].0, "old");
+}
+
+#[tokio::test]
+async fn an_account_keeps_its_old_name_while_it_waits_for_a_holder_who_keeps_hers() {
+    let (world, mock) = (ScimFixture::new().await, Mock::new(IGNORING_CASE));
+    let front = world.front(mock.behind()).await;
+    world.destination("app", &front.url()).await;
+    world.database.execute(OLD).await;
+    world.database.execute(NEW).await;
+    world.deliver().await;
+
+    let both = "select postrider.put_account('1', 'old', 'third@rcpt.example');
+                update postrider.deliveries set due_at = now() + interval '1 h' where status = 'pending';
+                select postrider.put_account('2', 'Old', 'other@rcpt.example');
+                update postrider.deliveries set status_since = now() - interval '1 min' where status = 'pending'";
+    world.database.execute(both).await;
+    let subsystem = world.start().await;
+    let waits = async || world.ends().await.contains(&"pending waiting_for_name".to_owned());
+    eventually(SOON, "the change waits for the name", waits).await;
+    subsystem.shut_down().await;
+
+    assert_eq!(mock.everything().users["2"].0, "new");
 }

@@ -18,6 +18,8 @@ pub struct Profile {
     pub most_emails: usize,
     /// Whether only one user may have an address.
     pub has_unique_emails: bool,
+    /// Whether `Ada` and `ada` are the same name.
+    pub ignores_case: bool,
     pub longest_user_name: usize,
     /// The attributes that a search can use.
     pub user_filters: &'static [&'static str],
@@ -78,6 +80,7 @@ pub const PLAIN: Profile = Profile {
     user_needs: &["/userName"],
     most_emails: usize::MAX,
     has_unique_emails: false,
+    ignores_case: false,
     longest_user_name: usize::MAX,
     user_filters: &["userName", "externalId"],
     group_filters: &["displayName", "externalId"],
@@ -358,7 +361,7 @@ impl Mock {
                 let has = |one: &&Map<String, Value>| match attribute {
                     "groups.value" => values(members).any(|member| *member == one["id"]),
                     "emails.value" => values(one.get("emails")).any(|theirs| *theirs == *value),
-                    _ => one.get(attribute).is_some_and(|theirs| *theirs == *value),
+                    _ => self.is_same(one.get(attribute), Some(&json!(value))),
                 };
                 all.filter(has).collect()
             }
@@ -385,6 +388,13 @@ impl Mock {
         self.profile.has_unique_emails && values(user.get("emails")).any(is_wanted)
     }
 
+    fn is_same(&self, one: Option<&Value>, other: Option<&Value>) -> bool {
+        match (one.and_then(Value::as_str), other.and_then(Value::as_str)) {
+            (Some(one), Some(other)) if self.profile.ignores_case => one.eq_ignore_ascii_case(other),
+            _ => one == other,
+        }
+    }
+
     fn has_unique_names(&self, endpoint: &str) -> bool {
         endpoint == "Users" || !self.profile.shares_group_names
     }
@@ -396,7 +406,9 @@ impl Mock {
         }
         let name = if endpoint == "Users" { "userName" } else { "displayName" };
         let is_taken = |((of, other), one): (&(String, String), &Map<String, Value>)| {
-            of == endpoint && other != id && (one.get(name) == body.get(name) || self.has_any(one, body.get("emails")))
+            of == endpoint
+                && other != id
+                && (self.is_same(one.get(name), body.get(name)) || self.has_any(one, body.get("emails")))
         };
         if self.has_unique_names(endpoint) && state.resources.iter().any(is_taken) {
             return Some(("409 Conflict".into(), Value::Null));
@@ -510,7 +522,7 @@ impl Mock {
         let is_taken = |((of, other), one): (&(String, String), &Map<String, Value>)| {
             *of == key.0
                 && *other != key.1
-                && (one.get(name) == changed.get(name) || self.has_any(one, changed.get("emails")))
+                && (self.is_same(one.get(name), changed.get(name)) || self.has_any(one, changed.get("emails")))
         };
         if self.has_unique_names(&key.0) && state.resources.iter().any(is_taken) {
             return ("409 Conflict".into(), Value::Null);

@@ -73,8 +73,8 @@ impl RefusalStreak {
         Self { since: now, refused_at: now, mails: 0, witnesses: Vec::new(), refused_domain: None, local_domain: None }
     }
 
-    /// Counts a refused mail, and keeps it as a witness if it is independent. A weak one always counts, but is not
-    /// kept.
+    /// Counts a refused mail, unless it only repeats a witness, and keeps it as a witness if it is independent. A weak
+    /// one always counts, but is not kept.
     fn count(&mut self, mail: &MailProfile, step: SmtpStep, is_weak_witness: bool) {
         let is_other_person = self.witnesses.iter().all(|other| other.recipient_hash != mail.recipient_hash);
         let is_independent = is_other_person && self.witnesses.iter().all(|other| other.call_id != mail.call_id);
