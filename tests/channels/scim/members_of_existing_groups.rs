@@ -167,6 +167,7 @@ async fn without_ada(repeats_ids: bool) -> (Imitated, AccountId) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_restored_user_gets_her_groups_with_her_old_id_and_after_a_lost_answer() {
     for (repeats_ids, loses_answer) in [(true, false), (true, true), (false, true)] {
         let (site, ada) = without_ada(repeats_ids).await;

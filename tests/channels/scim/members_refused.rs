@@ -51,6 +51,7 @@ fn puts(site: &Imitated) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_member_who_has_left_already_keeps_no_other_leaver_in_the_group_and_changes_no_method() {
     let entra = Profile { user_needs: PLAIN.user_needs, ..ENTRA_ID };
     let unreadable = Profile { shows_members: false, ..STRICT };
@@ -196,6 +197,7 @@ async fn with_unreadable_joiner(profile: Profile, head: &'static str) -> (Imitat
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_size_limit_ends_with_the_change_even_if_an_attempt_ends_at_the_refused_member() {
     for sets_members in [false, true] {
         let (site, [ada, ben, _]) =
@@ -214,6 +216,7 @@ async fn a_size_limit_ends_with_the_change_even_if_an_attempt_ends_at_the_refuse
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_new_member_who_is_not_found_only_for_a_moment_joins_the_group() {
     for sets_members in [false, true] {
         let (site, _) = with_unreadable_joiner(Profile { sets_members, ..STRICT }, NOT_FOUND).await;
@@ -223,6 +226,7 @@ async fn a_new_member_who_is_not_found_only_for_a_moment_joins_the_group() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_user_who_cannot_be_read_ends_the_attempt_only_if_the_destination_asks_for_a_pause() {
     for (head, goes_on) in [("502 Bad Gateway", true), ("403 Forbidden\r\nretry-after: 1", false)] {
         let (site, _) = with_unreadable_joiner(STRICT, head).await;

@@ -172,6 +172,7 @@ async fn of_two_stored_links_to_one_id_only_the_owners_is_used() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_stored_link_to_anothers_id_deletes_nobody_and_costs_the_owner_one_request_once() {
     let Restored { site, bob, .. } = restored(PLAIN).await;
     let (world, mock) = (&site.world, &site.mock);
@@ -205,6 +206,7 @@ async fn a_group_is_not_sent_with_an_id_that_its_member_shares_with_another() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_sync_parts_stored_links_to_one_id_with_and_without_reading() {
     for reads in [true, false] {
         let Restored { site, .. } = restored(PLAIN).await;
@@ -223,6 +225,7 @@ async fn a_sync_parts_stored_links_to_one_id_with_and_without_reading() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_sync_neither_changes_nor_deletes_a_stranger_with_a_lost_users_id() {
     let without_address = json!({ "userName": "zoe" });
     let of_another_provider = json!({ "userName": "zoe", "externalId": "00u" });
@@ -264,6 +267,7 @@ async fn a_sync_does_not_delete_a_stranger_whom_the_list_lacks() {
 
 /// No resource of the new installation shows an `externalId`, so each might be the linked one under another name.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_sync_after_a_reinstall_leaves_the_first_user_and_group_alone() {
     let with_empty_address = json!({ "userName": "root", "externalId": null, "emails": [{ "value": "" }] });
     for root in [stranger("root"), with_empty_address, stranger("ada")] {
@@ -397,6 +401,7 @@ async fn a_sync_reports_a_deletion_that_nothing_proves_and_cancels_only_one_whos
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_sync_deletes_a_user_who_was_linked_and_removed_before_any_delivery() {
     for external_id in [Value::Null, json!("00u")] {
         let site = Imitated::new(PLAIN).await;
@@ -531,6 +536,7 @@ async fn without_external_ids_a_respelled_group_is_proven_and_a_shortened_one_is
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_refused_read_of_a_shared_id_fails_the_delivery_and_deletes_no_link() {
     let refusing = Profile {
         rewrites: |request, answer| {

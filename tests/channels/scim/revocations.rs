@@ -198,6 +198,7 @@ async fn several_leavers_go_by_value_where_the_filter_is_unknown() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn members_come_back_if_a_removal_by_value_has_emptied_the_group() {
     for profile in [PLAIN, HIDDEN_MEMBERS] {
         let site = Site::new(profile).await;
@@ -247,6 +248,7 @@ async fn access_that_every_form_leaves_is_a_failure_that_names_the_user() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn put_is_the_last_form_unless_patch_is_pinned() {
     for (method, end) in [(ChangeMethod::Automatic, "succeeded"), (ChangeMethod::Patch, "failed access_remains")] {
         let site = Site::new(PLAIN).await;
@@ -356,6 +358,7 @@ async fn a_deleted_user_is_disabled_if_the_destination_does_not_delete() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_stranger_who_gets_a_deleted_users_id_at_once_is_left_alone() {
     for (external_id, end) in [(json!("other"), "succeeded"), (Value::Null, "failed access_remains")] {
         let site = Site::new(PLAIN).await;
@@ -375,6 +378,7 @@ async fn a_stranger_who_gets_a_deleted_users_id_at_once_is_left_alone() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_owner_whom_the_destination_keeps_locks_no_other_leaver_in_and_no_joiner_out() {
     for profile in [PLAIN, HIDDEN_MEMBERS] {
         let site = Site::new(profile).await;
@@ -403,6 +407,7 @@ async fn an_owner_whom_the_destination_keeps_locks_no_other_leaver_in_and_no_joi
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_destination_that_hides_the_result_or_refuses_reads_is_believed() {
     let reads_one = |request: &Request| !is_change(request) && !request.target.contains("count=");
     for (profile, refusal) in [
@@ -426,6 +431,7 @@ async fn a_destination_that_hides_the_result_or_refuses_reads_is_believed() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_proxys_200_ends_no_access_whenever_the_route_comes_back() {
     let hidden = Profile { shows_members: false, ..HIDDEN_ACTIVE };
     for (profile, page, lost_requests) in [
@@ -458,6 +464,7 @@ async fn a_proxys_200_ends_no_access_whenever_the_route_comes_back() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_empty_list_is_no_evidence_where_only_a_search_shows_members() {
     for (head, end) in [("403 Forbidden", "failed access_remains"), ("400 Bad Request", "succeeded")] {
         let site = Site::new(Profile { user_filters: &["externalId", "groups.value"], ..HIDDEN_MEMBERS }).await;
@@ -507,6 +514,7 @@ async fn a_refused_deletion_fails_although_the_external_id_was_changed_there() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn members_go_by_put_where_an_undeclared_patch_always_fails() {
     for (profile, head) in [(HIDDEN_MEMBERS, "400 Bad Request"), (PLAIN, "500 Internal Server Error")] {
         let site = Site::new(Profile { declares_patch: None, ..profile }).await;

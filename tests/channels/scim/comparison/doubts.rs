@@ -143,6 +143,7 @@ async fn a_member_in_doubt_stays_in_his_group_when_everything_is_sent_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_stranger_with_the_id_of_a_link_in_doubt_gets_no_group_back() {
     for declares_patch in [true, false] {
         let site = Imitated::new(Profile { declares_patch: Some(declares_patch), ..WITHOUT_EXTERNAL_IDS }).await;

@@ -107,6 +107,7 @@ async fn changes_at_the_destination_are_listed_and_repaired_and_unmanaged_resour
 
 /// Ben is a member at the host, and Eve is not.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn one_repair_removes_the_ids_that_a_group_has_kept_of_deleted_users() {
     for profile in [PLAIN, Profile { declares_patch: Some(false), ..PLAIN }] {
         let site = Imitated::new(profile).await;

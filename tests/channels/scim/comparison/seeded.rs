@@ -325,6 +325,7 @@ fn seeds(count: u64) -> std::ops::RangeInclusive<u64> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn after_one_sync_each_common_receiver_equals_the_host() {
     for seed in seeds(sized(1, 20)) {
         let servers = PROFILES.iter().map(|(name, profile)| (*name, Server::Imitated(Mock::new(*profile).into())));

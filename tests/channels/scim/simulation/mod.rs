@@ -24,7 +24,7 @@ use self::world::play;
 use support::sized;
 
 fn seeds() -> Vec<u64> {
-    let Ok(text) = std::env::var("SCIM_SEEDS") else { return sized(0..16, 0..160).collect() };
+    let Ok(text) = std::env::var("SCIM_SEEDS") else { return sized(0..4, 0..160).collect() };
     match text.split_once("..") {
         Some((first, end)) => (first.parse().unwrap()..end.parse().unwrap()).collect(),
         None => text.split(',').map(|seed| seed.parse().unwrap()).collect(),

@@ -230,6 +230,7 @@ async fn stage_fault(
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_fault_stops_the_pings_as_promised() {
     let stage = Stage::new().await;
     let mut wrong = Vec::new();
