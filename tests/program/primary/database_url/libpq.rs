@@ -76,7 +76,9 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
         let mut psql = Command::new(&psql);
         psql.env_clear().args(["--no-psqlrc", "--no-password", "--dbname"]);
         let program = command(&["deliveries", "list", "--database-timeout", "50s", "--database-url"]);
-        let (expected, found) = tokio::join!(login_of(psql, form), login_of(program, form));
+        // The psql of PostgreSQL 14 ignores HOME.
+        let form_for_psql = form.replace("HOME={home}", "PGPASSFILE={passwords}");
+        let (expected, found) = tokio::join!(login_of(psql, &form_for_psql), login_of(program, form));
         assert_eq!(found, expected, "{form}");
     }
 }
