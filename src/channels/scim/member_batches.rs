@@ -203,26 +203,39 @@ impl Provisioner<'_> {
             return Ok(false);
         }
 
-        let Update { content, link, .. } = &mut *update;
-        let set_name = replace_operation(content.subject.name_attribute(), content.name().into());
-        let request = build_patch(vec![set_name]).to_string();
-        let no_etag = None;
-        let probe = self.send_change(Method::PATCH, content.subject, link, no_etag, request).await?;
-        match probe.outcome() {
-            Outcome::Succeeded => link.etag = probe.etag(),
-            outcome if !is_refusal(outcome) => return Err(outcome),
-            _ => {}
+        let probe = self.probe_group(update).await?;
+        if probe.outcome() != Outcome::Succeeded && !is_refusal(probe.outcome()) {
+            return Err(probe.outcome());
         }
         // The probe names no member. If its answer differs from `response`, the refusal was not about the method.
         if probe.outcome() != response.outcome() && !(is_gone(&probe) && is_gone(response)) {
             return Ok(false);
         }
 
-        if is_gone(&probe) && self.fetch_resource(content.subject, &link.remote_id).await?.is_none() {
-            update.is_gone = true;
-            return Err(response.outcome());
-        }
+        self.end_if_group_is_gone(update, &probe).await?;
         Ok(true)
+    }
+
+    /// Sends a PATCH that only sets the group's name.
+    pub(super) async fn probe_group(&mut self, update: &mut Update) -> StepResult<ScimResponse> {
+        let Update { content, link, .. } = update;
+        let set_name = replace_operation(content.subject.name_attribute(), content.name().into());
+        let request = build_patch(vec![set_name]).to_string();
+        let no_etag = None;
+        let probe = self.send_change(Method::PATCH, content.subject, link, no_etag, request).await?;
+        if probe.outcome() == Outcome::Succeeded {
+            link.etag = probe.etag();
+        }
+        Ok(probe)
+    }
+
+    /// Ends the update if neither the `probe` nor a read finds the group.
+    pub(super) async fn end_if_group_is_gone(&mut self, update: &mut Update, probe: &ScimResponse) -> StepResult<()> {
+        if is_gone(probe) && self.fetch_resource(update.content.subject, &update.link.remote_id).await?.is_none() {
+            update.is_gone = true;
+            return Err(probe.outcome());
+        }
+        Ok(())
     }
 }
 

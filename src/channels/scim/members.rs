@@ -124,13 +124,23 @@ impl Provisioner<'_> {
     /// members.
     async fn find_unnoted_changes(&mut self, update: &mut Update) -> StepResult<bool> {
         self.peer.allow_time_for_proof();
-        let Update { content, link, .. } = update;
-        let response = self.peer.read(content.subject, &link.remote_id, BodySelection::Members).await?;
+        let response = self.peer.read(update.content.subject, &update.link.remote_id, BodySelection::Members).await?;
         if response.asks_for_pause() {
             return Err(response.outcome());
         }
 
+        // Ever smaller batches would lead to this probe too, but a rate limit could end each attempt before it. A large
+        // group is not read, and so needs up to eight writes in one attempt to be found gone.
+        if is_gone(&response) {
+            let probe = self.probe_group(update).await?;
+            if probe.asks_for_pause() {
+                return Err(probe.outcome());
+            }
+            self.end_if_group_is_gone(update, &probe).await?;
+        }
+
         // Sending the same attributes again could take a PUT.
+        let Update { content, link, .. } = update;
         if let Some(ParsedBody { resource, .. }) = response.resource_with_id(&link.remote_id)
             && resource.name(content.subject) == Some(content.name())
             && resource.external_id.as_ref().is_none_or(|theirs| theirs == content.external_id())

@@ -130,6 +130,18 @@ async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
     assert_eq!((site.mock.everything(), puts(&site)), (world.everything().await, 0));
 }
 
+/// The destination refuses every fifth write.
+#[tokio::test]
+async fn a_rate_limit_does_not_keep_a_group_that_is_gone_from_being_created_again() {
+    let site = Imitated::new(Profile { too_many: "429 Too Many Requests\r\nRetry-After: 0", ..STRICT }).await;
+    let (([ada, ben, _], staff), world) = (site.staff().await, &site.world);
+    delete(&site, "Groups", "Staff");
+    world.leave(staff, ada).await;
+    world.leave(staff, ben).await;
+    world.deliver().await;
+    assert_eq!(site.mock.everything(), world.everything().await);
+}
+
 #[tokio::test]
 async fn a_missing_new_member_is_recreated_and_sets_no_batch_limit() {
     let site = Imitated::new(STRICT).await;
