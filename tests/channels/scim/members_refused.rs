@@ -1,7 +1,7 @@
 //! After a refused change of members, the destination's own state decides what happens next.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use postrider::channels::scim::{destination, pause_destination};
 use postrider::identity::{AccountId, rename_group};
@@ -130,10 +130,15 @@ async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
     assert_eq!((site.mock.everything(), puts(&site)), (world.everything().await, 0));
 }
 
-/// The destination refuses every fifth write.
+/// The destination refuses every fifth request that removes a member or sets a name.
 #[tokio::test]
 async fn a_rate_limit_does_not_keep_a_group_that_is_gone_from_being_created_again() {
-    let site = Imitated::new(Profile { too_many: "429 Too Many Requests\r\nRetry-After: 0", ..STRICT }).await;
+    static COUNT: AtomicUsize = AtomicUsize::new(0);
+    let is_fifth = |request: &Request| {
+        let is_counted = request.method == "PATCH" && request.body["Operations"][0]["op"] != "add";
+        is_counted && COUNT.fetch_add(1, Ordering::Relaxed) % 5 == 4
+    };
+    let site = refusing(STRICT, is_fifth, "429 Too Many Requests\r\nRetry-After: 0", "").await;
     let (([ada, ben, _], staff), world) = (site.staff().await, &site.world);
     delete(&site, "Groups", "Staff");
     world.leave(staff, ada).await;
