@@ -10,7 +10,6 @@
 use std::time::Duration;
 
 use chrono::Utc;
-use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -46,7 +45,9 @@ impl UniqueAttribute {
         }
     }
 
-    /// Whether both subjects want the same value, in any letter case. That is no circle, and waiting does not end it.
+    /// Whether both subjects want the same value, so that waiting will not free it. This is wrong at the rare
+    /// destination that tells `Ada` from `ada`, or that does not store the shared address. A delivery can then fail
+    /// with 409, and needs a retry.
     fn is_wanted_by_both(self, one: &DesiredResource, other: &DesiredResource) -> bool {
         let is_same = |one: &str, other: &str| one.to_lowercase() == other.to_lowercase();
         match self {
@@ -98,7 +99,10 @@ impl Provisioner<'_> {
         };
         match (busy, link) {
             (None, _) => Ok(None),
-            (Some((unique, holder)), Some(link)) => Err(self.defer_for_holder(unique, content, link, holder).await),
+            (Some((unique, holder)), Some(link)) => {
+                let can_wait = self.prepare_wait_for_holder(unique, content, link, holder).await?;
+                Err(if can_wait { self.defer(&WAITING_FOR_NAME) } else { response.outcome() })
+            }
             (Some(_), None) => Err(self.defer(&WAITING_FOR_NAME)),
         }
     }
@@ -206,33 +210,33 @@ impl Provisioner<'_> {
         is_created || content.ownership(theirs, &found.emails, shares_name, self.links_by_name) == Ownership::Own
     }
 
-    /// Waits for `holder` to free the value that `content` needs. If `holder` waits in turn for the one that the
-    /// resource still has, the resource takes a temporary one.
-    async fn defer_for_holder(
+    /// Returns whether to wait for `holder` to free the value that `content` needs. If `holder` waits in turn for the
+    /// one that the resource still has, the resource takes a temporary one.
+    async fn prepare_wait_for_holder(
         &mut self,
         unique: UniqueAttribute,
         content: &DesiredResource,
         link: &ResourceLink,
         holder: Subject,
-    ) -> Outcome {
+    ) -> StepResult<bool> {
         let attribute = unique.attribute(content.subject);
-        let waited = async {
-            let (wanted, _) = self.read_state(holder).await?;
-            if wanted.as_ref().is_some_and(|theirs| unique.is_wanted_by_both(content, theirs)) {
-                return Ok(());
-            }
-
-            let in_turn = wanted.is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
-            let has_placeholder = unique.with_placeholder(content.clone()).is_attribute_in_sync(attribute, link);
-            if !has_placeholder && (in_turn || self.age > RENAME_DEADLOCK_TIMEOUT) {
-                self.write_placeholder(unique, content.subject).await?;
-            }
-            Ok(())
-        };
-        match waited.await {
-            Ok(()) => self.defer(&WAITING_FOR_NAME),
-            Err(outcome) => outcome,
+        let (wanted, _) = self.read_state(holder).await?;
+        let has_placeholder = unique.with_placeholder(content.clone()).is_attribute_in_sync(attribute, link);
+        if has_placeholder {
+            return Ok(true);
         }
+
+        let in_turn = wanted.as_ref().is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
+        let has_waited_long = self.age > RENAME_DEADLOCK_TIMEOUT;
+        if !in_turn && wanted.is_some_and(|theirs| unique.is_wanted_by_both(content, &theirs)) {
+            // Fail in the end, because the holder may be waiting for another value of this subject.
+            return Ok(!has_waited_long);
+        }
+
+        if in_turn || has_waited_long {
+            self.write_placeholder(unique, content.subject).await?;
+        }
+        Ok(true)
     }
 
     /// Gives a subject a temporary name or address. This breaks a circle: the subject is already on its way to a new

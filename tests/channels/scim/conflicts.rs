@@ -143,7 +143,7 @@ async fn a_user_keeps_her_name_while_she_waits_for_the_address_of_an_account_tha
 }
 
 #[tokio::test]
-async fn an_account_keeps_its_old_name_while_it_waits_for_a_holder_who_keeps_hers() {
+async fn an_account_that_has_waited_for_a_name_that_its_holder_keeps_fails_and_keeps_its_own() {
     let (world, mock) = (ScimFixture::new().await, Mock::new(IGNORING_CASE));
     let front = world.front(mock.behind()).await;
     world.destination("app", &front.url()).await;
@@ -157,8 +157,8 @@ async fn an_account_keeps_its_old_name_while_it_waits_for_a_holder_who_keeps_her
                 update postrider.deliveries set status_since = now() - interval '1 min' where status = 'pending'";
     world.database.execute(both).await;
     let subsystem = world.start().await;
-    let waits = async || world.ends().await.contains(&"pending waiting_for_name".to_owned());
-    eventually(SOON, "the change waits for the name", waits).await;
+    let has_failed = async || world.ends().await.contains(&"failed 409".to_owned());
+    eventually(SOON, "the change has failed", has_failed).await;
     subsystem.shut_down().await;
 
     assert_eq!(mock.everything().users["2"].0, "new");
