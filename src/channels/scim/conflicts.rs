@@ -24,8 +24,8 @@ use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::model::error_kinds::WAITING_FOR_NAME;
 
-/// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle. It
-/// fails instead if the holder keeps the name.
+/// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle. Its
+/// update fails instead if the holder wants the same name, unless it already has a placeholder.
 const RENAME_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How far the time of a creation at the destination may lie before the delivery, because clocks differ.
@@ -46,7 +46,7 @@ impl UniqueAttribute {
         }
     }
 
-    /// Whether both subjects want the same value, so that waiting will not free it. This is wrong if a destination
+    /// Whether both subjects want the same value, so that waiting will not free it. This can be wrong if a destination
     /// tells `Ada` from `ada`, or does not store the shared address. A delivery can then fail with 409, and needs a
     /// retry.
     fn is_wanted_by_both(self, one: &DesiredResource, other: &DesiredResource) -> bool {
@@ -230,7 +230,8 @@ impl Provisioner<'_> {
         let in_turn = wanted.as_ref().is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
         let has_waited_long = self.age > RENAME_DEADLOCK_TIMEOUT;
         if !in_turn && wanted.is_some_and(|theirs| unique.is_wanted_by_both(content, &theirs)) {
-            // Fail once the delivery is this old, because the holder may be waiting for another value of this subject.
+            // Fail after `RENAME_DEADLOCK_TIMEOUT`, because the holder may be waiting for another value of this
+            // subject.
             return Ok(!has_waited_long);
         }
 
