@@ -24,8 +24,8 @@ use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::model::error_kinds::WAITING_FOR_NAME;
 
-/// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle. Its
-/// update fails instead if the holder wants the same name, unless it already has a placeholder.
+/// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle. The
+/// update fails instead if the holder wants the same name and the subject has no placeholder yet.
 const RENAME_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How far the time of a creation at the destination may lie before the delivery, because clocks differ.
