@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use serde_json::json;
 
 use crate::scim::fixture::{SOON, ScimFixture};
-use crate::scim::front::{Behind, Request};
+use crate::scim::front::{Behind, Front, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
 use support::eventually;
 
@@ -24,6 +24,18 @@ const NEW: &str = "select postrider.put_account('2', 'new', 'other@rcpt.example'
 
 fn address_of(mock: &Mock, name: &str) -> String {
     mock.named(name)["emails"][0]["value"].as_str().unwrap_or_default().to_owned()
+}
+
+/// The destination answers until the returned `Front` is dropped.
+async fn provision_both_accounts(mock: &Mock) -> (ScimFixture, Front) {
+    let world = ScimFixture::new().await;
+    let front = world.front(mock.behind()).await;
+    world.destination("app", &front.url()).await;
+
+    world.database.execute(OLD).await;
+    world.database.execute(NEW).await;
+    world.deliver().await;
+    (world, front)
 }
 
 /// The destination puts the old holder's change off until it has refused the new holder three times.
@@ -127,12 +139,8 @@ async fn a_user_keeps_her_name_if_a_new_account_needs_it() {
 /// The other account's change has failed, so it still has the address that she needs.
 #[tokio::test]
 async fn a_user_keeps_her_name_while_she_waits_for_the_address_of_an_account_that_needs_that_name() {
-    let (world, mock) = (ScimFixture::new().await, Mock::new(IGNORING_CASE));
-    let front = world.front(mock.behind()).await;
-    world.destination("app", &front.url()).await;
-    world.database.execute(OLD).await;
-    world.database.execute(NEW).await;
-    world.deliver().await;
+    let mock = Mock::new(IGNORING_CASE);
+    let (world, _front) = provision_both_accounts(&mock).await;
     world.database.execute("select postrider.put_account('2', 'Old', 'third@rcpt.example')").await;
     world.deliver().await;
 
@@ -144,12 +152,8 @@ async fn a_user_keeps_her_name_while_she_waits_for_the_address_of_an_account_tha
 
 #[tokio::test]
 async fn an_account_that_has_waited_for_a_name_that_its_holder_keeps_fails_and_keeps_its_own() {
-    let (world, mock) = (ScimFixture::new().await, Mock::new(IGNORING_CASE));
-    let front = world.front(mock.behind()).await;
-    world.destination("app", &front.url()).await;
-    world.database.execute(OLD).await;
-    world.database.execute(NEW).await;
-    world.deliver().await;
+    let mock = Mock::new(IGNORING_CASE);
+    let (world, _front) = provision_both_accounts(&mock).await;
 
     let both = "select postrider.put_account('1', 'old', 'third@rcpt.example');
                 update postrider.deliveries set due_at = now() + interval '1 h' where status = 'pending';
