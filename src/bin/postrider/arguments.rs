@@ -142,10 +142,11 @@ pub(super) enum Command {
     /// expected one, or if a message was lost. It first deletes the deliveries and receivers of earlier demos. At its
     /// end, it cancels its waiting messages and releases the holds that were set on its page.
     ///
-    /// The demo only pretends to send, so it refuses a database in which a real service has ever started, in which
-    /// another demo or `dev` is running, or in which another program has pending deliveries, accounts or endpoints. It
-    /// stops if a service starts there, or if another program records a message during the live demo, but it may have
-    /// taken messages by then. It does not release a channel that an operator holds.
+    /// The demo only pretends to send, so it refuses a database if a real service has ever started there, if another
+    /// demo or `dev` is running, or if another program has pending deliveries, accounts or endpoints there.
+    ///
+    /// It stops if a service starts there, or if another program records a message during the live demo, but it may
+    /// have taken messages by then. It does not release a channel that an operator holds.
     Demo(DemoArguments),
     /// See what is wrong (summary); list, explain, retry, cancel, hold.
     #[command(subcommand)]

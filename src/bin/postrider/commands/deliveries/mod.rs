@@ -74,8 +74,9 @@ pub(crate) enum DeliveriesCommand {
     /// Send failed deliveries (dead letters) again, or cancelled ones that have no ordering key. Receivers may get them
     /// twice.
     ///
-    /// Without --status, the filters select failed deliveries. A delivery goes to its receiver's current URL. Its
-    /// maximum age starts over, and a maximum age of its own no longer applies.
+    /// Without --status, the filters select failed deliveries. A delivery goes to its receiver's current URL. The
+    /// channel's maximum age counts from the retry, and a maximum age that was recorded with the delivery no longer
+    /// applies.
     ///
     /// If one of several ids is wrong, nothing is changed. Ctrl-C stops the command after the current batch; run it
     /// again to continue.
