@@ -23,7 +23,7 @@ use super::tokens::Permission;
 use crate::customer::ConnectionWithPermit;
 
 const OUTSIDE_TRANSACTION_DESCRIPTION: &str = "This happens outside your own transaction, so a rollback of yours does not undo it. Call it after your \
-                       commit, and repeat it with the same Idempotency-Key until you get an answer.";
+                       commit, and repeat it with the same Idempotency-Key until you get an answer other than 408, 429 or 5xx.";
 
 /// The paths of these routes.
 pub(super) const PATHS: [&str; 2] = [event::PATH, mail::PATH];
