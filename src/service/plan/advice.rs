@@ -63,6 +63,7 @@ const ADVICE: &[(&str, &str)] = &[
     (LOGOUT, "--signing-key {rsa}"),
     (LOGOUT, "--retry-statuses 403,404"),
     (LOGOUT, "--secrets {folder}"),
+    ("--scim", "--scim-link-by-name 01a2b418-9aa7-7ee1-9ecf-fc7b008850f5"),
     (LOGOUT, "--signing-key {rsa} --ssf"),
     (LOGOUT, "--signing-key {rsa} --ssf --ssf-key {secret}"),
     (LOGOUT, STREAMS),
