@@ -48,16 +48,22 @@ async fn follow(page: &str) {
         shell
     };
     let (mut serve, mut id) = (None, EXAMPLE_ID.to_owned());
+    // Each line gets a shell of its own, so that shell must repeat the earlier exports.
+    let mut exports = String::new();
     for line in quick_start(page) {
         let line = line.replace(EXAMPLE_ID, &id);
+        if line.starts_with("export ") {
+            exports += &format!("{line}\n");
+            continue;
+        }
         if line.starts_with("postrider serve") {
-            let started = Serve::of(&scratch, shell(&format!("exec {line}"))).await;
+            let started = Serve::of(&scratch, shell(&format!("{exports}exec {line}"))).await;
             let is_ready = async || started.try_get("/health/ready").await.is_some_and(|(status, ..)| status == 200);
             support::eventually(support::program::TIMEOUT, &line, is_ready).await;
             serve = Some(started);
             continue;
         }
-        let done = run_command(shell(&line)).await;
+        let done = run_command(shell(&format!("{exports}{line}"))).await;
         // The tests' PostgreSQL does not write through to the disk, and `doctor` says so.
         let failed: Vec<&str> = done.stdout.lines().filter(|check| check.starts_with("fail ")).collect();
         let is_expected = matches!(failed[..], [only] if only.contains("durability"));
