@@ -68,7 +68,9 @@ async fn a_delivery_that_fails_between_two_reads_of_a_view_is_shown_in_one_state
         // Each view reads the row, then the replicas, and then the facts for the diagnosis.
         execute(&mut sender, "begin; lock table postrider.replicas").await;
         let fail_meanwhile = async {
+            // The replica's heartbeat may wait for the lock too, but it has read no delivery.
             let is_waiting = "select exists (select from pg_locks l join pg_database d on d.oid = l.database
+                  join pg_locks held on held.pid = l.pid and held.relation = 'postrider.deliveries'::regclass
                  where d.datname = current_database() and not l.granted
                    and l.relation = 'postrider.replicas'::regclass)";
             eventually(TIMEOUT, "the view waits", async || site.server.database.scalar(is_waiting).await).await;
