@@ -235,11 +235,20 @@ impl ScimFixture {
 
     pub async fn settled_within(&self, deadline: Duration) {
         let waiting = "select count(*) from postrider.deliveries where status = 'pending'";
-        eventually(deadline, "everything is settled", async || {
+        let settled = eventually(2 * deadline, "everything is settled", async || {
             self.skip_waits_for_evidence().await;
             sqlx::query_scalar::<_, i64>(waiting).fetch_one(self.pool()).await.unwrap() == 0
-        })
-        .await;
+        });
+        if tokio::time::timeout(deadline, settled).await.is_ok() {
+            return;
+        }
+
+        let unsent = "select concat_ws(' ', s.name, d.payload -> 'subject', d.status, d.attempt, d.last_error)
+                        from postrider.deliveries d
+                        left join postrider_identity.scim_destinations s on s.id::text = d.owner
+                       where d.status in ('pending', 'failed') order by d.id limit 50";
+        let unsent: Vec<String> = sqlx::query_scalar(unsent).fetch_all(self.pool()).await.unwrap();
+        panic!("not settled within {deadline:?}: {unsent:#?}");
     }
 
     /// Ends the time that a destination's reads get to catch up with a revocation.

@@ -246,6 +246,7 @@ impl Destination {
 }
 
 async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn ProvisioningDirectory>) {
+    println!("seed {seed}");
     let (world, mut host, mut destinations) = (ScimFixture::new().await, Host::default(), Vec::new());
     let (rng, tampering) = (&mut SeededRng::new(seed, 0), &mut SeededRng::new(seed, 1));
     for (name, server) in servers {
