@@ -44,6 +44,7 @@ impl AttemptReport {
         if let Some((written, link)) = provisioner.unconfirmed_write.take() {
             provisioner.observe(RemoteObservation::Linked(written, link.invalidate_with_etag(None)));
         }
+        provisioner.note_interrupted_group(outcome);
         provisioner.save_member_progress(None);
 
         Self {

@@ -67,6 +67,8 @@ pub(super) struct MemberBatches {
     refused: Vec<String>,
     /// The members of the request that is being sent.
     in_flight: Vec<String>,
+    /// Whether the destination has refused a single member, and has accepted no request since.
+    was_last_refused: bool,
     /// Whether the destination has shown that it knows PATCH, or was asked already.
     is_patch_known: bool,
 }
@@ -83,6 +85,7 @@ impl MemberBatches {
             cursor: String::new(),
             refused: Vec::new(),
             in_flight: Vec::new(),
+            was_last_refused: false,
             is_patch_known: false,
         }
     }
@@ -116,9 +119,17 @@ impl MemberBatches {
 
 impl Provisioner<'_> {
     pub(super) fn begin_batches(&mut self, update: &Update, change: MemberChange, ids: RemoteIds) {
-        let size = *change.batch_size(&mut self.peer.quirks());
+        let group = update.content.subject;
+        let mut quirks = self.peer.quirks();
+        let was_last_refused = quirks.interrupted_group == Some(group) && !ids.is_empty();
+        if was_last_refused {
+            self.peer.update_quirks(|quirks| quirks.interrupted_group = None);
+        }
+        let size = if was_last_refused { 1 } else { *change.batch_size(&mut quirks) };
+
         self.note_link(update);
-        self.member_sync = Some(MemberBatches::new(update.content.subject, &update.link, change, ids, size));
+        self.member_sync =
+            Some(MemberBatches { was_last_refused, ..MemberBatches::new(group, &update.link, change, ids, size) });
     }
 
     /// Sends the next members, in smaller requests if the destination refuses a large one. Returns the first of them
@@ -143,11 +154,14 @@ impl Provisioner<'_> {
 
             if response.outcome() == Outcome::Succeeded {
                 update.link.etag = response.etag();
-                self.member_sync.iter_mut().for_each(|batches| batches.is_patch_known = true);
+                if let Some(batches) = &mut self.member_sync {
+                    batches.is_patch_known = true;
+                    batches.was_last_refused = false;
+                }
             } else if is_refused {
-                // A refused member explains the refusals of larger requests, so later attempts need not keep them
-                // small.
+                // A refused member explains the refusals of larger requests, so they show no limit of the destination.
                 self.peer.update_quirks(DestinationQuirks::reset_member_limits);
+                self.member_sync.iter_mut().for_each(|batches| batches.was_last_refused = true);
             }
             return Ok(Some((ids.swap_remove(0), response)));
         }
@@ -156,6 +170,15 @@ impl Provisioner<'_> {
     pub(super) fn finish_batch(&mut self, update: &Update, is_done: bool) {
         self.member_sync.iter_mut().for_each(|batches| batches.finish_batch(is_done));
         self.note_link(update);
+    }
+
+    /// If the attempt was interrupted at a refused member, lets the next one begin with single members. Larger requests
+    /// could use up the destination's rate limit, and each attempt would end at the same place.
+    pub(super) fn note_interrupted_group(&self, outcome: Outcome) {
+        let Some(batches) = &self.member_sync else { return };
+        if batches.was_last_refused && !is_refusal(outcome) {
+            self.peer.update_quirks(|quirks| quirks.interrupted_group = Some(batches.group));
+        }
     }
 
     /// Brings the link up to date with the requests so far.

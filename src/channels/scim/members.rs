@@ -129,8 +129,7 @@ impl Provisioner<'_> {
             return Err(response.outcome());
         }
 
-        // Ever smaller batches would lead to this probe too, but a rate limit could end each attempt before it. A large
-        // group is not read, and so needs up to eight writes in one attempt to be found gone.
+        // Ever smaller batches would lead to this probe too, but with more writes, which a rate limit may refuse.
         if is_gone(&response) {
             let probe = self.probe_group(update).await?;
             if probe.asks_for_pause() {

@@ -1,4 +1,4 @@
-//! Remembers how destinations differ from most others. This only saves requests, so it is not stored.
+//! Remembers how destinations differ from most others. An attempt can learn it again, so it is not stored.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
@@ -29,6 +30,8 @@ pub(super) struct DestinationQuirks {
     pub(super) max_additions: usize,
     /// The most members that one request removes.
     pub(super) max_removals: usize,
+    /// The latest group whose attempt was interrupted at a refused member. Its next attempt sends single members.
+    pub(super) interrupted_group: Option<Subject>,
     /// Whether it declares support for PATCH, if it says. `None` until it has been asked.
     pub(super) declared_patch: Option<Option<bool>>,
     /// It takes no PATCH of a group.
@@ -61,6 +64,7 @@ impl Default for DestinationQuirks {
             patches_users: None,
             max_additions: 100,
             max_removals: 100,
+            interrupted_group: None,
             declared_patch: None,
             refuses_group_patch: false,
             has_needed_put: false,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use postrider::channels::scim::{destination, pause_destination};
-use postrider::identity::{AccountId, rename_group};
+use postrider::identity::{AccountId, GroupId, rename_group};
 use serde_json::{Value, json};
 
 use crate::scim::fixture::Imitated;
@@ -19,7 +19,12 @@ const STRICT: Profile = Profile { no_member: NOT_FOUND, no_user: NOT_FOUND, sets
 const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
 
 /// A destination that answers the requests for which `refuses` is true with `head` and `body`.
-async fn refusing(profile: Profile, refuses: fn(&Request) -> bool, head: &'static str, body: &'static str) -> Imitated {
+async fn refusing(
+    profile: Profile,
+    refuses: impl Fn(&Request) -> bool + Send + Sync + 'static,
+    head: &'static str,
+    body: &'static str,
+) -> Imitated {
     let mock = Mock::new(profile);
     let Behind::Script(script) = mock.behind() else { panic!("a script") };
     let answer = move |request: &Request| if refuses(request) { (head.into(), body.into()) } else { script(request) };
@@ -130,15 +135,67 @@ async fn a_group_that_is_gone_is_created_again_by_a_change_of_members() {
     assert_eq!((site.mock.everything(), puts(&site)), (world.everything().await, 0));
 }
 
-/// The destination refuses every fifth request that removes a member or sets a name.
+/// A destination that answers every `nth` request that removes a member or sets a name with 429.
+async fn rate_limited(nth: usize) -> Imitated {
+    let count = AtomicUsize::new(0);
+    let is_over_limit = move |request: &Request| {
+        let is_counted = request.method == "PATCH" && request.body["Operations"][0]["op"] != "add";
+        is_counted && count.fetch_add(1, Ordering::Relaxed) % nth == nth - 1
+    };
+    refusing(STRICT, is_over_limit, "429 Too Many Requests\r\nRetry-After: 0", "").await
+}
+
+/// Sends `count` new accounts as members of `group`.
+async fn add_members(site: &Imitated, group: GroupId, count: usize) -> Vec<AccountId> {
+    let mut accounts = Vec::new();
+    for number in 0..count {
+        let account = site.world.account(&format!("user{number}")).await;
+        site.world.join(group, account).await;
+        accounts.push(account);
+    }
+    site.world.deliver().await;
+    accounts
+}
+
+#[tokio::test]
+async fn a_rate_limit_does_not_stall_the_removal_of_members_who_have_left_already() {
+    let site = rate_limited(5).await;
+    let ((_, staff), world) = (site.staff().await, &site.world);
+    let leavers = add_members(&site, staff, 12).await;
+
+    site.mock.set("Staff", "members", site.users(&["ada", "ben"]));
+    for account in leavers {
+        world.leave(staff, account).await;
+    }
+    site.front.requests();
+    world.deliver().await;
+
+    // Each 404 is asked for twice, so this is one batch.
+    let is_batch = |request: &Request| removes_member(request) && request.body["Operations"][1].is_object();
+    assert_eq!(site.front.requests().into_iter().filter(is_batch).count(), 2);
+    assert_eq!(failures(&site).await, Vec::<String>::new());
+    assert_eq!(world.sync(site.destination).await.recorded, 0);
+}
+
+/// A retry does not read so large a group, so only the refusals show that it is gone. Six writes lead to a single
+/// member, and the seventh is the probe.
+#[tokio::test]
+async fn a_rate_limit_does_not_keep_a_large_group_that_is_gone_from_being_created_again() {
+    let site = rate_limited(7).await;
+    let ((_, staff), world) = (site.staff().await, &site.world);
+    let members = add_members(&site, staff, 121).await;
+
+    delete(&site, "Groups", "Staff");
+    for &account in &members[..22] {
+        world.leave(staff, account).await;
+    }
+    world.deliver().await;
+    assert_eq!(site.mock.everything(), world.everything().await);
+}
+
 #[tokio::test]
 async fn a_rate_limit_does_not_keep_a_group_that_is_gone_from_being_created_again() {
-    static COUNT: AtomicUsize = AtomicUsize::new(0);
-    let is_fifth = |request: &Request| {
-        let is_counted = request.method == "PATCH" && request.body["Operations"][0]["op"] != "add";
-        is_counted && COUNT.fetch_add(1, Ordering::Relaxed) % 5 == 4
-    };
-    let site = refusing(STRICT, is_fifth, "429 Too Many Requests\r\nRetry-After: 0", "").await;
+    let site = rate_limited(5).await;
     let (([ada, ben, _], staff), world) = (site.staff().await, &site.world);
     delete(&site, "Groups", "Staff");
     world.leave(staff, ada).await;
