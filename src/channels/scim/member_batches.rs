@@ -67,7 +67,8 @@ pub(super) struct MemberBatches {
     refused: Vec<String>,
     /// The members of the request that is being sent.
     in_flight: Vec<String>,
-    /// Whether the destination has refused a single member, and has accepted no request since.
+    /// Whether the destination has refused a single member, in this attempt or the interrupted one, and has accepted no
+    /// member since.
     was_last_refused: bool,
     /// Whether the destination has shown that it knows PATCH, or was asked already.
     is_patch_known: bool,

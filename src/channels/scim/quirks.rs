@@ -30,7 +30,8 @@ pub(super) struct DestinationQuirks {
     pub(super) max_additions: usize,
     /// The most members that one request removes.
     pub(super) max_removals: usize,
-    /// The latest group whose attempt was interrupted at a refused member. Its next attempt sends single members.
+    /// The latest group whose attempt was interrupted at a refused member. Its next change of members sends them
+    /// singly. If that is another change by then, one attempt is slower than it need be.
     pub(super) interrupted_group: Option<Subject>,
     /// Whether it declares support for PATCH, if it says. `None` until it has been asked.
     pub(super) declared_patch: Option<Option<bool>>,

@@ -189,8 +189,12 @@ async fn a_rate_limit_does_not_keep_a_large_group_that_is_gone_from_being_create
     for &account in &members[..22] {
         world.leave(staff, account).await;
     }
+    site.front.requests();
     world.deliver().await;
+
     assert_eq!(site.mock.everything(), world.everything().await);
+    let adds_member = |request: &Request| request.body["Operations"][0]["op"] == "add";
+    assert_eq!(site.front.requests().into_iter().filter(adds_member).count(), 2, "101 members take two batches");
 }
 
 #[tokio::test]
