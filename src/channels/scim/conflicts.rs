@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use chrono::Utc;
+use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
@@ -77,8 +78,10 @@ pub(super) enum NameHolder {
     Busy(Subject),
     /// The subject's own resource.
     Itself,
-    /// A resource that keeps the name, or an unknown one at a destination that cannot be searched.
+    /// A resource that keeps the name.
     Other,
+    /// The destination cannot search by name.
+    Unknown,
 }
 
 impl Provisioner<'_> {
@@ -96,7 +99,16 @@ impl Provisioner<'_> {
             (NameHolder::Vacated, _) | (NameHolder::Itself, Some(_)) => {
                 self.free_addresses(content).await?.map(|holder| (UniqueAttribute::Address, holder))
             }
-            (NameHolder::Adoptable(_) | NameHolder::Itself | NameHolder::Other, _) => return Err(response.outcome()),
+            // The holder may be the result of an earlier attempt whose response was lost.
+            (NameHolder::Unknown, None) if self.is_retry => {
+                return match self.peer.find_in_list(content.subject, content.external_id()).await {
+                    Ok(None) | Err(Outcome::Failed { .. }) => Err(response.outcome()),
+                    found_or_retry => found_or_retry,
+                };
+            }
+            (NameHolder::Adoptable(_) | NameHolder::Itself | NameHolder::Other | NameHolder::Unknown, _) => {
+                return Err(response.outcome());
+            }
         };
         match (busy, link) {
             (None, _) => Ok(None),
@@ -139,7 +151,7 @@ impl Provisioner<'_> {
             .find(subject, SearchFilter { attribute: subject.name_attribute(), value: content.name(), preferred })
             .await
         {
-            Err(SearchError::Unsupported(_)) => Ok(NameHolder::Other),
+            Err(SearchError::Unsupported(_)) => Ok(NameHolder::Unknown),
             // Another delivery may have deleted or renamed the holder since the name was refused.
             Ok(None) => Ok(NameHolder::Vacated),
             Err(SearchError::Failed(outcome)) => Err(outcome),

@@ -274,7 +274,7 @@ impl<'a> Provisioner<'a> {
         match self.find_name_holder(content).await? {
             NameHolder::Adoptable(found) => Ok(Some(found)),
             NameHolder::Busy(_) => Err(self.defer(&WAITING_FOR_NAME)),
-            NameHolder::Vacated | NameHolder::Itself | NameHolder::Other => Ok(None),
+            NameHolder::Vacated | NameHolder::Itself | NameHolder::Other | NameHolder::Unknown => Ok(None),
         }
     }
 

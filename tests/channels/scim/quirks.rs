@@ -3,6 +3,9 @@
 //! With each of them, a full synchronisation, a change, a removal and a second synchronisation must end right. An account
 //! whose creation was never noted and that is then deleted must be gone there, or its delivery must say that it may not.
 
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+
 use postrider::channels::scim::Subject;
 use postrider::identity::{delete_group, disable_account, rename_group};
 use postrider::queue;
@@ -10,8 +13,8 @@ use postrider_actors::{DeliveryId, Outcome};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
-use crate::scim::fixture::{SOON, ScimFixture};
-use crate::scim::front::{Lost, Request};
+use crate::scim::fixture::{Imitated, SOON, ScimFixture};
+use crate::scim::front::{Behind, Lost, Request};
 use crate::scim::mock::{Answer, Mock, PLAIN, Profile};
 use crate::scim::played::{Played, attempt};
 use support::eventually;
@@ -120,6 +123,43 @@ async fn provisioning_converges_under_every_server_quirk() {
         } else {
             assert_eq!((deleted, mock.named("zoe")), (Outcome::Succeeded, Value::Null), "{habit}");
         }
+    }
+}
+
+/// A destination behind a proxy that replaces the first answer to each creation by a 502.
+async fn losing_first_answers(profile: Profile) -> Imitated {
+    let (mock, seen) = (Mock::new(profile), Mutex::new(HashSet::new()));
+    let Behind::Script(script) = mock.behind() else { panic!("a script") };
+    let answer = move |request: &Request| {
+        let answer = script(request);
+        let is_lost = request.method == "POST" && seen.lock().unwrap().insert(request.body.to_string());
+        if is_lost { ("502 Bad Gateway".into(), String::new()) } else { answer }
+    };
+    Imitated::behind(Behind::Script(Arc::new(answer)), mock).await
+}
+
+#[tokio::test]
+async fn a_creation_without_an_answer_is_found_in_the_list_if_names_cannot_be_searched() {
+    for profile in [Profile { group_filters: &[], ..PLAIN }, Profile { ignores_filters: true, page: 1, ..PLAIN }] {
+        let site = losing_first_answers(profile).await;
+        site.staff().await;
+
+        let ends = site.world.ends().await;
+        assert!(!ends.iter().any(|end| end.starts_with("failed")), "{ends:?}");
+        assert_eq!(site.mock.everything(), site.world.everything().await);
+    }
+}
+
+#[tokio::test]
+async fn a_group_of_someone_else_in_the_list_is_not_taken_for_a_creation_without_an_answer() {
+    for theirs in [json!({ "displayName": "Staff" }), json!({ "displayName": "Staff", "externalId": "theirs" })] {
+        let site = losing_first_answers(Profile { group_filters: &[], ..PLAIN }).await;
+        site.mock.put("Groups", &theirs);
+        site.world.group("Staff").await;
+        site.world.deliver().await;
+
+        assert_eq!(site.world.ends().await, ["failed 409"]);
+        assert_eq!(site.mock.named("Staff")["externalId"], theirs["externalId"]);
     }
 }
 
