@@ -326,10 +326,10 @@ impl ScimPeer<'_> {
     /// request, and then give the 404 again, because it may have come back in between. That proof also covers a GET of
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
-    /// The destination's rate limit must still allow four requests in a row. It must allow more to find a group gone,
-    /// and to get past members whom it keeps refusing, because each attempt sends those again. If an empty destination
-    /// answers 404 to every query, a deletion is retried until it has a resource again. A load balancer that sends only
-    /// some requests to a server without the application can defeat the proof.
+    /// The destination's rate limit must still allow four requests in a row. The limit must allow more to find a group
+    /// gone, and to get past members whom the destination keeps refusing, because each attempt sends those again. If an
+    /// empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
+    /// balancer that sends only some requests to a server without the application can defeat the proof.
     async fn send(
         &self,
         method: Method,

@@ -30,8 +30,9 @@ pub(super) struct DestinationQuirks {
     pub(super) max_additions: usize,
     /// The most members that one request removes.
     pub(super) max_removals: usize,
-    /// The latest group whose attempt was interrupted at a refused member. Its next change of members sends them
-    /// singly. If that is another change by then, one attempt is slower than it need be.
+    /// The latest group whose attempt was interrupted at a refused member. The group's next attempt sends single
+    /// members, even if other members have to change by then. Another interrupted group takes its place, and it expires
+    /// with the other quirks. Then the group begins with large requests again.
     pub(super) interrupted_group: Option<Subject>,
     /// Whether it declares support for PATCH, if it says. `None` until it has been asked.
     pub(super) declared_patch: Option<Option<bool>>,

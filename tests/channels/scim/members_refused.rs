@@ -177,6 +177,30 @@ async fn a_rate_limit_does_not_stall_the_removal_of_members_who_have_left_alread
     assert_eq!(world.sync(site.destination).await.recorded, 0);
 }
 
+#[tokio::test]
+async fn batches_return_if_a_member_was_accepted_between_the_refusal_and_the_rate_limit() {
+    // Each 404 is asked for twice: for the batch, and for its first member. The second member is accepted.
+    let removals = AtomicUsize::new(0);
+    let is_sixth = move |request: &Request| removes_member(request) && removals.fetch_add(1, Ordering::Relaxed) == 5;
+    let site = refusing(STRICT, is_sixth, "429 Too Many Requests\r\nRetry-After: 0", "").await;
+    let ((_, staff), world) = (site.staff().await, &site.world);
+    let leavers = add_members(&site, staff, 6).await;
+
+    let mut names = ["user0", "user1", "user2", "user3", "user4", "user5"];
+    names.sort_by_key(|name| site.mock.named(name)["id"].to_string());
+    site.mock.set("Staff", "members", site.users(&[&["ada", "ben"], &names[1..]].concat()));
+    for account in leavers {
+        world.leave(staff, account).await;
+    }
+    site.front.requests();
+    world.deliver().await;
+
+    let size = |request: Request| request.body["Operations"].as_array().unwrap().len();
+    let sizes: Vec<_> = site.front.requests().into_iter().filter(removes_member).map(size).collect();
+    assert_eq!(sizes, [6, 6, 1, 1, 1, 1, 4]);
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+}
+
 /// A retry does not read so large a group, so only the refusals show that it is gone. Six writes lead to a single
 /// member, and the seventh is the probe.
 #[tokio::test]
