@@ -99,8 +99,9 @@ impl Provisioner<'_> {
             (NameHolder::Vacated, _) | (NameHolder::Itself, Some(_)) => {
                 self.free_addresses(content).await?.map(|holder| (UniqueAttribute::Address, holder))
             }
-            // The holder may be the result of an earlier attempt whose response was lost.
-            (NameHolder::Unknown, None) if self.is_retry => {
+            // The holder may be the result of an earlier attempt whose response was lost. If the list is too slow or
+            // keeps failing, a real conflict is retried until the delivery expires.
+            (NameHolder::Unknown, None) if self.is_retry && self.peer.quirks().ignores_external_ids => {
                 return match self.peer.find_in_list(content.subject, content.external_id()).await {
                     Ok(None) | Err(Outcome::Failed { .. }) => Err(response.outcome()),
                     found_or_retry => found_or_retry,
