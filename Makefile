@@ -56,8 +56,8 @@ chaos: prerequisites
 ## Check: Run the formatters, linters and type checkers.
 lint: lint-source lint-workspace lint-features lint-packages
 
-## Check: Compare the crates, the HTTP API and the packages with earlier releases. RENEW=yes promises new public items, and
-## KEEP=VERSION adds a new release to the lists.
+## Check: Compare the crates, the HTTP API and the packages with the last release. RENEW=yes promises new public items, and
+## KEEP=VERSION replaces the lists with those of a new release.
 api: compare-interfaces
 
 # Each step chooses the number of threads for its own size.

@@ -42,7 +42,7 @@ test-libraries: prerequisites peers
 	TEST_PROGRAM="$(or $(PROGRAM),target/debug/postrider)" \
 		target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py --from-git
 
-## Test an installation: Run the tests of earlier releases' packages on today's schema. Takes PROGRAM=FILE.
+## Test an installation: Run the tests of the last release's packages on today's schema. Takes PROGRAM=FILE.
 test-released-packages: prerequisites peers
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	scripts/with-postgres.sh python3 -B tests/install/released_packages.py $(or $(PROGRAM),target/debug/postrider)

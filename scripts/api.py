@@ -11,8 +11,8 @@ variants of an enum that others match, and what implementations of a trait must 
 An item may move and be renamed, as long as its old path still leads to it: by `pub use` or by a type alias. Whether types
 are UnwindSafe, and the values of constants, are not compared.
 
-A new list leaves out every `#[doc(hidden)]` path. If an earlier release offered such a path, its own list still promises it,
-and the comparison sees it because rustdoc runs with `--document-hidden-items`. So keep the list of every release.
+A list leaves out every `#[doc(hidden)]` path, because those are not promised. Rustdoc still runs with
+`--document-hidden-items`, or it would lose each visible item that is defined in a hidden module.
 
 cargo-semver-checks cannot replace this script, because it ignores the types of arguments.
 

@@ -79,7 +79,7 @@ compare-interfaces: prerequisites peers
 	@python3 scripts/interfaces/exhaustive.py target/api/lists $(RELEASES)
 	@python3 scripts/api.py target/api $(RELEASES)/*.api.gz
 	@python3 scripts/interfaces/compare.py target/api/lists $(addprefix $(RELEASES)/all.,$(LISTS))
-	@$(if $(KEEP),gzip --best --no-name <target/api/lists/now.api >$(RELEASES)/$(KEEP).api.gz)
+	@$(if $(KEEP),rm $(RELEASES)/*.api.gz && gzip --best --no-name <target/api/lists/now.api >$(RELEASES)/$(KEEP).api.gz)
 	@for list in $(if $(KEEP),$(LISTS)); do cp target/api/lists/now.$$list $(RELEASES)/all.$$list || exit 1; done
 	@python3 scripts/interfaces/unreleased.py target/api/lists $(RELEASES) tests/data/unreleased $(if $(KEEP)$(RENEW),--renew)
 

@@ -49,7 +49,7 @@ def read(file: Path) -> list[str]:
 
 
 def released(kind: str, folder: str) -> list[list[str]]:
-    """The lists of earlier releases. They share one list of each kind, except for the crates."""
+    """The lists of the last release."""
     if kind != "api":
         return [read(Path(folder, f"all.{kind}"))]
     return [gzip.decompress(file.read_bytes()).decode().splitlines() for file in Path(folder).glob("*.api.gz")]

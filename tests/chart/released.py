@@ -1,4 +1,4 @@
-"""Renders the chart with the values of each release in tests/data/releases, and checks what each value does."""
+"""Renders the chart with the values of the last release in tests/data/releases, and checks what each value does."""
 
 import json
 import shutil
@@ -164,16 +164,15 @@ def check(cluster: Cluster, chart: Path) -> None:
                 assert at(objects, place) == expected, (chart.name, name, place, at(objects, place))
 
 
-def the_values_of_each_release_do_what_they_did(cluster: Cluster, chart: Path) -> None:
+def the_values_of_the_last_release_do_what_they_did(cluster: Cluster, chart: Path) -> None:
     check(cluster, chart)
-    releases = sorted(RELEASES.glob("*.values.yaml"))
-    assert releases
-    for defaults in releases:
-        missing = without_row(read_yaml(cluster, chart.parent / "json", defaults.read_text()))
-        assert not missing, f"add rows for {missing} of {defaults.name}"
-        # `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release.
-        reused = chart.parent / f"with-{defaults.stem}"
-        shutil.unpack_archive(chart, chart.parent)
-        (chart.parent / "postrider").rename(reused)
-        shutil.copy(defaults, reused / "values.yaml")
-        check(cluster, reused)
+    [defaults] = RELEASES.glob("*.values.yaml")
+    missing = without_row(read_yaml(cluster, chart.parent / "json", defaults.read_text()))
+    assert not missing, f"add rows for {missing} of {defaults.name}"
+
+    # `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release.
+    reused = chart.parent / f"with-{defaults.stem}"
+    shutil.unpack_archive(chart, chart.parent)
+    (chart.parent / "postrider").rename(reused)
+    shutil.copy(defaults, reused / "values.yaml")
+    check(cluster, reused)

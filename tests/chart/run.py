@@ -122,8 +122,8 @@ class Scenario:
     def the_migration_has_a_deadline_and_the_variables(self) -> None:
         rendering.the_migration_has_a_deadline_and_the_variables(self.cluster, self.chart, self.values_of("Install"))
 
-    def the_values_of_each_release_do_what_they_did(self) -> None:
-        released.the_values_of_each_release_do_what_they_did(self.cluster, self.chart)
+    def the_values_of_the_last_release_do_what_they_did(self) -> None:
+        released.the_values_of_the_last_release_do_what_they_did(self.cluster, self.chart)
 
     def the_namespace_refuses_a_pod_that_is_not_restricted(self) -> None:
         self.cluster.start()
@@ -277,7 +277,7 @@ def main() -> None:
             scenario.a_key_in_the_settings_gets_a_warning_and_a_path_gets_none,
             scenario.the_migration_waits_for_no_object_of_the_release,
             scenario.the_migration_has_a_deadline_and_the_variables,
-            scenario.the_values_of_each_release_do_what_they_did,
+            scenario.the_values_of_the_last_release_do_what_they_did,
             scenario.the_namespace_refuses_a_pod_that_is_not_restricted,
             scenario.an_installation_migrates_each_database_and_then_serves_it,
             scenario.each_database_delivers_with_its_settings_and_the_keys_of_the_secret,

@@ -1,8 +1,8 @@
-"""Runs the Python and Node.js packages of earlier releases, with their own tests, on the schema of PROGRAM.
+"""Runs the Python and Node.js packages of the last release, with their own tests, on the schema of PROGRAM.
 
 The tests also get PROGRAM for `serve` and `dev`. Python runs with the newest libraries only.
 
-usage: released_packages.py PROGRAM [VERSION...]
+usage: released_packages.py PROGRAM
 """
 
 import os
@@ -20,29 +20,12 @@ from run import ROOT, new_database
 
 PEERS = ROOT / "target/peers"
 PATIENCE = 900
-
-
-@dataclass
-class Release:
-    commit: str
-    folder_of_tests: str
-
-
-RELEASES = {
-    "0.10.0": Release("871f6a8f", "tests/channels/interop/packages"),
-    "0.9.0": Release("dd94edd8", "tests/channels/interop/packages"),
-    "0.8.0": Release("45e2ebc7", "tests/channels/interop/packages"),
-    "0.7.0": Release("c9a8c7d9", "tests/channels/interop/packages"),
-    "0.6.0": Release("bec60d90", "tests/channels/interop/packages"),
-    "0.5.0": Release("2618819d", "tests/channels/interop/packages"),
-    "0.4.0": Release("5d12e26c", "tests/channels/interop/packages"),
-    "0.3.0": Release("bf0734d", "tests/interop/packages"),
-}
+RELEASE = "425a3316"  # 0.11.0
 
 
 @dataclass
 class Excepted:
-    """Tests that expect a result that a later release has corrected.
+    """Tests that expect a result that this release has corrected.
 
     They run with the corrected expectation, so they fail if the old result returns. Skipping them would hide their
     other checks, and one test of try_tarball.py leaves mail behind for the next if it stops early.
@@ -54,45 +37,7 @@ class Excepted:
     edits: list[tuple[str, str, str]]
 
 
-LANGUAGES = '{"template": "join", "fields": {"name": "Ada"}, "language": "de-CH,en;q=0.5"}'
-EXCEPTED = {
-    "0.4.0": [
-        Excepted(
-            ["try_tarball.py: test_own_templates_follow_the_language_of_the_browser"],
-            "A browser's second language counts only if the language of the default templates is named.",
-            [("try_tarball.py", '[f"Grüezi {kind}" for', '[f"Hello {kind}" for')],
-        ),
-    ],
-    "0.3.0": [
-        Excepted(
-            [
-                "python_content.py: test_ten_megabytes_are_recorded_and_read_back_sealed_or_not",
-                "content.test.ts: ten megabytes are recorded and read back, sealed or not",
-            ],
-            "Large mail stays in `email`. In `announcement`, cancelling a newsletter erased it.",
-            [(file, '"7", "announcement"', '"7", "email"') for file in ("python_content.py", "content.test.ts")],
-        ),
-        Excepted(
-            [
-                "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
-                "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
-            ],
-            "Unsealed mail takes a whole Accept-Language header as its language. 0.3.0 refused it.",
-            [
-                ("mail_verdicts.json", f",\n    {LANGUAGES}", ""),
-                ("mail_verdicts.json", '"accepted": [', f'"accepted": [{LANGUAGES},'),
-            ],
-        ),
-    ],
-}
-EXCEPTED_IN_ALL = Excepted(
-    [
-        "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
-        "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
-    ],
-    "The database removes a mark of direction from a domain. The packages up to 0.10.0 refuse it before they seal.",
-    [("mail_verdicts.json", r'"a@b.test\u200e"', r'"a@b.test\ue000"')],
-)
+EXCEPTED: list[Excepted] = []
 
 
 def output(*command: str | Path) -> bytes:
@@ -132,22 +77,18 @@ def start_relay(maildir: Path) -> str:
     return f"smtp+plain://127.0.0.1:{server.server_address[1]}"
 
 
-def unpack(version: str, folder: Path) -> None:
+def unpack(folder: Path) -> None:
     """Takes the whole commit, because its tests also read its manual and its test data."""
     folder.mkdir()
-    commit = RELEASES[version].commit
-    subprocess.run(["tar", "-x", "-C", folder], input=output("git", "-C", ROOT, "archive", commit), check=True)
+    subprocess.run(["tar", "-x", "-C", folder], input=output("git", "-C", ROOT, "archive", RELEASE), check=True)
     (folder / "target").symlink_to(ROOT / "target")
-    # The build of 0.3.0 takes its version from the program. It takes Django's SQL from there too, so that is today's.
-    build = folder / "scripts/build-packages.sh"
-    build.write_text(build.read_text().replace('"$program" --version', "echo postrider 0.3.0"))
-    for excepted in [*EXCEPTED.get(version, []), EXCEPTED_IN_ALL]:
+    for excepted in EXCEPTED:
         for name, old, new in excepted.edits:
             [file] = (folder / "tests").rglob(name)
-            assert file.read_text().count(old) == 1, f"{name} of {version} must have {old} once"
+            assert file.read_text().count(old) == 1, f"{name} must have {old} once"
             file.write_text(file.read_text().replace(old, new))
         for test in excepted.tests:
-            print(f"{version}, excepted: {test}\n    {excepted.reason}", flush=True)
+            print(f"excepted: {test}\n    {excepted.reason}", flush=True)
 
 
 def passes(program: Path, command: list[str | Path], folder: Path) -> bool:
@@ -159,7 +100,7 @@ def passes(program: Path, command: list[str | Path], folder: Path) -> bool:
     subprocess.run(["openssl", *request.split(), "-keyout", key, "-out", roots], check=True, capture_output=True)
     (folder / "server.pem").write_text(key.read_text() + roots.read_text())
     variables = {
-        "DATABASE_URL": new_database(folder.name.replace(".", "_")),
+        "DATABASE_URL": new_database(f"released_{folder.name}"),
         "POSTRIDER_NAME_SERVER": "127.0.0.1:9",
         "TEST_MAILDIR": str(folder / "mail"),
         "TEST_PEERS": str(PEERS),
@@ -185,19 +126,17 @@ def passes(program: Path, command: list[str | Path], folder: Path) -> bool:
     return has_passed
 
 
-def main(program: Path, versions: list[str]) -> bool:
+def main(program: Path) -> bool:
     # Every new database copies template1, also the one that Django's test runner creates.
     template = os.environ["POSTRIDER_TEST_DATABASE_URL"].replace("/postgres?", "/template1?")
     output(program, "migrate", "--database-url", template)
-    results = []
     with tempfile.TemporaryDirectory() as scratch:
-        for version in versions:
-            unpack(version, Path(scratch, version))
-            tests = Path(scratch, version, RELEASES[version].folder_of_tests)
-            results.append(passes(program, [tests / "try_wheel.py", "newest"], Path(scratch, f"python_{version}")))
-            results.append(passes(program, [tests / "try_tarball.py"], Path(scratch, f"node_{version}")))
-    return all(results)
+        unpack(Path(scratch, "release"))
+        tests = Path(scratch, "release/tests/channels/interop/packages")
+        has_python_passed = passes(program, [tests / "try_wheel.py", "newest"], Path(scratch, "python"))
+        has_node_passed = passes(program, [tests / "try_tarball.py"], Path(scratch, "node"))
+    return has_python_passed and has_node_passed
 
 
 if __name__ == "__main__":
-    sys.exit(not main(Path(sys.argv[1]).resolve(), sys.argv[2:] or list(RELEASES)))
+    sys.exit(not main(Path(sys.argv[1]).resolve()))

@@ -14,9 +14,6 @@ use crate::ssf::fixture::{SOON, SsfFixture, bodies, claims};
 use support::eventually;
 use support::outbound::{Receiver, Step, http};
 
-/// The central statements of the first release, as it prepares them.
-const OLDER_RELEASE: &str = include_str!("../../data/releases/0.1.0-schema10.statements.sql");
-
 /// A receiver that answers each token by its claims.
 async fn answering_by(world: &SsfFixture, status: impl Fn(&Value) -> &'static str + Send + Sync + 'static) -> Receiver {
     let answer = move |request: &str| {
@@ -152,8 +149,7 @@ async fn an_accounts_events_stay_in_order_whichever_release_recorded_them() {
     let receiver = answering_by(&world, late).await;
     let stream = world.pushing("rp", &receiver).await;
     let older = &mut world.database.connect().await;
-    let (prepared, _) = OLDER_RELEASE.split_once("\nexecute ").unwrap();
-    sqlx::raw_sql(AssertSqlSafe(prepared.to_owned())).execute(&mut *older).await.unwrap();
+    sqlx::raw_sql(include_str!("first_release.sql")).execute(&mut *older).await.unwrap();
 
     let mut expected = Vec::new(); // of each account
     record_as_before(older, stream, ada, "ada 1").await;

@@ -1,6 +1,6 @@
-//! SQL that hosts and operators wrote for a release works on an upgraded and on a new database.
+//! SQL that hosts and operators wrote for the last release works on an upgraded and on a new database.
 
-use support::releases;
+use support::releases::{self, LAST};
 
 use crate::schema::fixture::{SchemaFixture, Way};
 
@@ -11,17 +11,9 @@ const FUNCTIONS: &str = "
       from pg_proc
      where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype";
 
-/// Release 0.3.0 gave these more arguments. The earlier forms cannot come back, as the last test shows. This list never grows.
-const LOST_IN_0_3: [&str; 2] = [
-    "postrider.send_mail(text[],text,text,text,text,text,jsonb,text,jsonb,text,bytea,bytea,interval,text,text,interval,text)",
-    "postrider.send_webhook(text,text,jsonb,interval,text)",
-];
-
-/// A running statement reads a function's new text in its old language. The `group_id` of 0.2.0 is safe, because the planner
-/// puts its expression in the place of each call.
-const IN_ANOTHER_LANGUAGE: &str = "
-    select p.proname::text from pg_proc p join languages l using (oid)
-     where p.prolang <> l.prolang and not (p.proname = 'group_id' and l.prolang = (select oid from pg_language where lanname = 'sql'))";
+/// A running statement reads a function's new text in its old language.
+const IN_ANOTHER_LANGUAGE: &str =
+    "select p.proname::text from pg_proc p join languages l using (oid) where p.prolang <> l.prolang";
 
 /// The part of a release's `.hosts.sql` under a heading.
 fn part<'a>(text: &'a str, heading: &str) -> &'a str {
@@ -33,13 +25,12 @@ async fn functions(site: &mut SchemaFixture) -> Vec<(String, String)> {
 }
 
 /// Compares the functions, and grants each as `doctor` prints it and as the manual does.
-async fn grant_each(site: &mut SchemaFixture, release: &str, promised: &[(String, String)]) {
+async fn grant_each(site: &mut SchemaFixture, promised: &[(String, String)]) {
     let now = functions(site).await;
-    let kept = promised.iter().filter(|(_, types)| !LOST_IN_0_3.contains(&types.as_str()));
-    let changed: Vec<_> = kept.clone().filter(|function| !now.contains(function)).collect();
-    assert!(changed.is_empty(), "functions of {release} have changed; give the new form a new name: {changed:#?}");
+    let changed: Vec<_> = promised.iter().filter(|function| !now.contains(function)).collect();
+    assert!(changed.is_empty(), "functions of {LAST} have changed; give the new form a new name: {changed:#?}");
     let names = promised.iter().map(|(_, types)| types.split('(').next().unwrap());
-    let grants = kept.map(|(_, types)| types.as_str()).chain(names);
+    let grants = promised.iter().map(|(_, types)| types.as_str()).chain(names);
     site.run(
         "none",
         &grants.map(|one| format!("grant execute on function {one} to :app;")).collect::<Vec<_>>().concat(),
@@ -48,37 +39,35 @@ async fn grant_each(site: &mut SchemaFixture, release: &str, promised: &[(String
 }
 
 #[tokio::test]
-async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgraded_and_on_a_new_database() {
-    for (release, _) in releases::dumps() {
-        let text = std::fs::read_to_string(releases::file(&release, ".hosts.sql")).expect(&release);
-        let [grants, objects, calls] = ["Grants", "Objects", "Calls"].map(|heading| part(&text, heading));
-        let mut upgraded = SchemaFixture::restored(&release).await;
-        let promised = functions(&mut upgraded).await;
-        // A dump has no privileges, so close the functions as the release did.
-        let close = "select format('revoke execute on function %s from public;', oid::regprocedure) from pg_proc
+async fn the_grants_calls_and_dependent_objects_of_the_last_release_work_on_an_upgraded_and_on_a_new_database() {
+    let text = std::fs::read_to_string(releases::file(LAST, ".hosts.sql")).unwrap();
+    let [grants, objects, calls] = ["Grants", "Objects", "Calls"].map(|heading| part(&text, heading));
+    let mut upgraded = SchemaFixture::restored(LAST).await;
+    let promised = functions(&mut upgraded).await;
+    // A dump has no privileges, so close the functions as the release did.
+    let close = "select format('revoke execute on function %s from public;', oid::regprocedure) from pg_proc
                       where prosecdef and pronamespace::regnamespace::text like 'postrider%'";
-        let close = upgraded.texts(close).await.concat();
-        upgraded.run(":owner", &close).await;
-        upgraded.run(":owner", objects).await;
-        let before = "create temporary table languages as select oid, prolang from pg_proc";
-        upgraded.run("none", before).await;
-        upgraded.migrate(":owner", Way::Migrate).await.unwrap();
-        assert_eq!(upgraded.texts(IN_ANOTHER_LANGUAGE).await, [""; 0], "{release}: give the new form a new name");
+    let close = upgraded.texts(close).await.concat();
+    upgraded.run(":owner", &close).await;
+    upgraded.run(":owner", objects).await;
+    let before = "create temporary table languages as select oid, prolang from pg_proc";
+    upgraded.run("none", before).await;
+    upgraded.migrate(":owner", Way::Migrate).await.unwrap();
+    assert_eq!(upgraded.texts(IN_ANOTHER_LANGUAGE).await, [""; 0], "give the new form a new name");
 
-        let mut new = SchemaFixture::of(support::database().await).await;
-        new.run("none", objects).await;
-        let dumped = "select format('create or replace view %I as %s', viewname, definition) from pg_views where schemaname = 'public'
+    let mut new = SchemaFixture::of(support::database().await).await;
+    new.run("none", objects).await;
+    let dumped = "select format('create or replace view %I as %s', viewname, definition) from pg_views where schemaname = 'public'
                        union all select pg_get_functiondef(oid) || ';' from pg_proc where pronamespace = 'public'::regnamespace";
-        let dumped = upgraded.texts(dumped).await.concat();
-        for mut site in [upgraded, new] {
-            site.run("none", grants).await;
-            site.run("none", "grant all on all tables in schema public to :app; revoke execute on all functions in schema postrider from :app").await;
-            grant_each(&mut site, &release, &promised).await;
-            site.run(":app", calls).await;
-            site.run("none", &dumped).await;
-            site.run(":app", calls).await;
-            site.close().await;
-        }
+    let dumped = upgraded.texts(dumped).await.concat();
+    for mut site in [upgraded, new] {
+        site.run("none", grants).await;
+        site.run("none", "grant all on all tables in schema public to :app; revoke execute on all functions in schema postrider from :app").await;
+        grant_each(&mut site, &promised).await;
+        site.run(":app", calls).await;
+        site.run("none", &dumped).await;
+        site.run(":app", calls).await;
+        site.close().await;
     }
 }
 
@@ -86,7 +75,7 @@ async fn the_grants_calls_and_dependent_objects_of_each_release_work_on_an_upgra
 async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions() {
     let database = support::empty_database().await;
     let (host, operator) = (&mut database.connect().await, &mut database.connect().await);
-    sqlx::raw_sql(sqlx::AssertSqlSafe(releases::dump("0.2.0"))).execute(&mut *operator).await.unwrap();
+    sqlx::raw_sql(sqlx::AssertSqlSafe(releases::dump(LAST))).execute(&mut *operator).await.unwrap();
     let begin = "begin;
                  declare running cursor for
                      select postrider.new_id(), postrider.group_id(n::text), postrider.account_id(n::text),
@@ -96,21 +85,4 @@ async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions
     postrider::migrate(operator).await.unwrap();
     // The session learns of the new functions when it locks a table.
     sqlx::raw_sql("select from postrider.channels; fetch all from running").execute(host).await.unwrap();
-}
-
-/// A grant finds a function by its exact types, or by a name that no other function has.
-#[tokio::test]
-async fn no_overload_can_serve_the_grants_of_both_0_2_and_0_3() {
-    let mut site = SchemaFixture::of(support::database().await).await;
-    let earlier = LOST_IN_0_3[1];
-    for (kind, result, statement, refusal) in [
-        ("function", "returns int", "grant execute on function postrider.send_webhook to :app", "is not unique"),
-        ("function", "returns int", "select postrider.send_webhook('a', 'b', '1', '0', null)", "is not unique"),
-        ("procedure", "", &format!("grant execute on function {earlier} to :app"), "is not a function"),
-    ] {
-        let both = format!("create {kind} {earlier} {result} language sql as 'select 1'; {statement}");
-        let refused = site.try_run("none", &both).await.unwrap_err();
-        assert!(refused.contains(refusal), "{refused}");
-    }
-    site.close().await;
 }

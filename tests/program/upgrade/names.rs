@@ -54,7 +54,7 @@ const PATHS: [&str; 19] = [
 ];
 
 #[tokio::test]
-async fn the_names_of_earlier_releases_are_still_there() {
+async fn the_names_of_the_last_release_are_still_there() {
     let metrics = record_metrics();
     let site = UpgradedServer::start().await;
     let mut names = site.fields().await;
@@ -71,8 +71,8 @@ async fn the_names_of_earlier_releases_are_still_there() {
         missing = promised.difference(&names).cloned().collect();
     }
     subsystem.shut_down().await;
-    assert_eq!(missing, [""; 0], "names of an earlier release are gone: keep each beside its new one");
-    keep_names(&names);
+    assert_eq!(missing, [""; 0], "names of the last release are gone");
+    keep_names(Part::Served, &names);
 }
 
 /// Installs a metrics recorder like that of `serve`, for a subsystem of this process.
@@ -102,7 +102,7 @@ impl UpgradedServer {
         let (url, relay) = (database.url(), format!("smtp+plain://{}", world.mailbox.address()));
         let key = signing_key_files()[0].to_str().unwrap().to_owned();
         let link = scratch.arg("link.key");
-        run(&["keys", "generate-link-key", &link]).await.ok();
+        run(&["keys", "generate-secret", &link]).await.ok();
         let arguments = [
             &["--database-url", &url, "--issuer", ISSUER, "--signing-key", &key, "--name-server", "127.0.0.1:9"][..],
             &["--allow-network-for-tests-and-demos", "127.0.0.0/8", "--ssf", "--scim"],
@@ -129,7 +129,7 @@ impl UpgradedServer {
             &["webhooks", "list"],
             &["tokens", "list"],
             &["streams", "list"],
-            &["scim", "destinations", "list"],
+            &["scim", "list"],
             &["audit", "--older-than", "0s"],
             &["doctor", "--name-server", &asked],
             &["health", "--listen", self.serve.address()],

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The release whose interfaces are promised, and whose replicas may run beside this one.
+pub const LAST: &str = "0.11.0";
+
 /// The ending of a release's database.
 pub const DUMP: &str = ".sql.gz";
 
@@ -98,15 +101,17 @@ fn names() -> BTreeSet<String> {
     std::fs::read_to_string(folder().join(NAMES)).unwrap().lines().map(str::to_owned).collect()
 }
 
-/// This part of the names that earlier releases have.
+/// This part of the names that the last release has.
 pub fn promised(part: Part) -> BTreeSet<String> {
     names().into_iter().filter(|name| Part::of(name) == part).collect()
 }
 
-/// Adds today's names to the list if a release's files are being written.
-pub fn keep_names(today: &BTreeSet<String>) {
+/// Replaces this part of the list with today's names if a release's files are being written.
+pub fn keep_names(part: Part, today: &BTreeSet<String>) {
     if kept().is_some() {
-        let text: String = names().union(today).flat_map(|name| [name, "\n"]).collect();
+        let mut names = names();
+        names.retain(|name| Part::of(name) != part);
+        let text: String = names.union(today).flat_map(|name| [name, "\n"]).collect();
         std::fs::write(folder().join(NAMES), text).unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Tests that the program still has every command, flag, flag value and environment variable of earlier releases.
+//! Tests that the program still has every command, flag, flag value and environment variable of the last release.
 //! `tests/program/upgrade/names.rs` describes how these names are recorded.
 #![allow(clippy::unwrap_used)]
 
@@ -23,14 +23,15 @@ fn a_host_warns_of_no_variable_that_a_command_reads() {
 }
 
 #[test]
-fn the_names_of_earlier_releases_are_still_there() {
+fn the_names_of_the_last_release_are_still_there() {
     let names = command_line_names();
     let missing: Vec<_> = promised(Part::CommandLine).difference(&names).cloned().collect();
-    assert_eq!(missing, [""; 0], "names of an earlier release are gone: keep each beside its new one");
-    keep_names(&names);
+    assert_eq!(missing, [""; 0], "names of the last release are gone");
+    keep_names(Part::CommandLine, &names);
 }
 
-/// All commands, flags, flag values and environment variables of this release.
+/// The commands, flags, flag values and environment variables of this release. Hidden commands and aliases are left
+/// out, because they are not promised.
 fn command_line_names() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let mut program = Arguments::command();
@@ -50,8 +51,8 @@ fn collect_names(command: &Command, path: &str, names: &mut BTreeSet<String>) {
             }
         }
     }
-    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
-        for name in [inner.get_name()].into_iter().chain(inner.get_all_aliases()) {
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help" && !inner.is_hide_set()) {
+        for name in [inner.get_name()].into_iter().chain(inner.get_visible_aliases()) {
             collect_names(inner, &format!("{path} {name}"), names);
         }
     }
@@ -61,7 +62,7 @@ fn spellings(argument: &Arg) -> Vec<String> {
     if argument.is_positional() {
         return vec![format!("<{}>", argument.get_index().unwrap())];
     }
-    let long = argument.get_long().into_iter().chain(argument.get_all_aliases().into_iter().flatten());
-    let short = argument.get_short().into_iter().chain(argument.get_all_short_aliases().into_iter().flatten());
+    let long = argument.get_long().into_iter().chain(argument.get_visible_aliases().into_iter().flatten());
+    let short = argument.get_short().into_iter().chain(argument.get_visible_short_aliases().into_iter().flatten());
     long.map(|name| format!("--{name}")).chain(short.map(|name| format!("-{name}"))).collect()
 }

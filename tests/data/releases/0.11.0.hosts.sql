@@ -43,6 +43,9 @@ select postrider.send_mail(
 select postrider.send_mail(array['ada@rcpt.example'], template => 'new_sign_in',
     fields => '{"handle": "ada", "device": "Firefox on Linux", "page": "https://id.example/account"}');
 select postrider.send_webhook('acme', 'invoice.paid', '{"invoice": 7}');
+select postrider.put_account('42', 'ada', 'ada@rcpt.example');
+select postrider.put_group('bakers', 'Bakers'), postrider.put_member('bakers', '42');
+select postrider.remove_member('millers', '42');
 select postrider.put_account('42', 'ada', 'ada@rcpt.example', 'Ada', 'Lovelace');
 select postrider.put_account('42', 'ada', 'ada@rcpt.example', 'Ada', 'Lovelace', active => false);
 select postrider.send_mail(array['ada@example.com'], 'Reset your password', 'Open this link.', reference => 'password reset');
@@ -79,3 +82,10 @@ select postrider.send_mail(
     template => 'invitation',
     language => 'de-CH',
     fields   => '{"team": {"name": "Talmühle"}, "roles": null, "address": "uli@rcpt.example", "token": "Zq71"}');
+select postrider.log_out_client('shop', 'https://shop.example/logout', 'ada', session => 's1');
+select postrider.enqueue_replacing('audit_witness', 'witness', 'witness.jsonl', '{"size": 8}', 'latest size', max_age => '1 hour');
+select postrider.account_id('42')::text;
+select postrider.put_account('42', 'ada', 'ada@rcpt.example', active => true);
+select relay, provider_message_id from postrider.deliveries where channel = 'email';
+select postrider.enqueue('audit_witness', 'witness', 'witness.jsonl', '{"size": 7}', ordering_key => 'audit log');
+select postrider.try_call('select to_jsonb(postrider.log_out($1[1]))', array['']) #>> '{error,message}';
