@@ -129,7 +129,8 @@ CREATE TABLE postrider.deliveries (
     payload             jsonb NOT NULL,
     -- pending, succeeded, failed or cancelled. A delivery stays pending during an attempt.
     status              text NOT NULL DEFAULT 'pending',
-    -- While pending, the time of recording or of an operator's last retry. The maximum age counts from then.
+    -- While pending, the time of recording, the end of a delay, or the time of an operator's last retry. The maximum
+    -- age counts from then.
     status_since        timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- False while it waits behind the head of its ordering key.
     claimable           boolean NOT NULL DEFAULT true,
@@ -261,9 +262,14 @@ CREATE CONSTRAINT TRIGGER deliveries_claimed_are_claimable AFTER UPDATE OF claim
     FOR EACH ROW WHEN (new.claim_token IS NOT NULL AND (new.status <> 'pending' OR new.parked AND NOT new.claimable))
     EXECUTE FUNCTION postrider.refuse_broken_rule();
 
--- Erases the sealed part of a mail or a simple message, or schedules that, however the delivery ends.
+-- Erases the content of a mail or a simple message at its success. Erases sealed content, or schedules that, however
+-- the delivery ends.
 CREATE TRIGGER deliveries_erase_sealed_body AFTER UPDATE OF status ON postrider.deliveries
-    FOR EACH ROW WHEN (new.status <> 'pending' AND new.status <> old.status AND ((new.channel = ANY (ARRAY['announcement', 'email'])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ? 'sealed')
+    FOR EACH ROW WHEN (new.status <> 'pending' AND new.status <> old.status AND ((new.channel = ANY (ARRAY['announcement', 'email'])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ?|
+        CASE
+            WHEN new.status = 'succeeded' THEN '{body,clear,fields,mime,notice,sealed,subject}'::text[]
+            ELSE '{sealed}'::text[]
+        END)
     EXECUTE FUNCTION postrider.erase_sealed_body();
 
 CREATE CONSTRAINT TRIGGER deliveries_error_is_a_kind AFTER UPDATE OF last_error ON postrider.deliveries
@@ -474,20 +480,22 @@ CREATE TABLE postrider.identity_migrations (
 
 -- The argument of record_deliveries.
 CREATE TYPE postrider.new_delivery AS (
-    id           uuid,
-    channel      text,
-    owner        text,
-    subject      text,
-    ordering_key text,
-    dedup_key    text,
-    destination  text,
-    payload      jsonb,
-    delay        interval,
-    max_age      interval,
-    metadata     jsonb,
-    traceparent  text,
+    id            uuid,
+    channel       text,
+    owner         text,
+    subject       text,
+    ordering_key  text,
+    dedup_key     text,
+    destination   text,
+    payload       jsonb,
+    delay         interval,
+    max_age       interval,
+    metadata      jsonb,
+    traceparent   text,
     -- Cancels the waiting delivery with the same dedup key, instead of yielding to it.
-    replaces     boolean
+    replaces      boolean,
+    -- The maximum age counts from the end of the delay. It does not for a delivery that waits to be fetched.
+    ages_from_due boolean
 );
 
 -- The bulk retries and cancels that the admin page and the API have offered, and their results.

@@ -30,7 +30,7 @@ pub struct Topic {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Withheld {
-    /// The content is sealed, or was sealed and has been erased.
+    /// The content is sealed, or has been erased.
     Sealed,
     /// The content of an e-mail or a simple message can hold a link or a code that signs its reader in.
     Secret,
@@ -170,8 +170,8 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
     }
     message.retain(|name, _| ENVELOPE_FIELDS.contains(&name.as_str()));
 
-    // A link never has content. If a host's own mail has none left, its sealed content was erased.
-    let had_content = message.get("kind").is_some_and(|kind| kind == "mail");
+    // A link never has content. If any other mail has none left, its content was erased.
+    let had_content = is_erased || message.get("kind").is_some_and(|kind| kind == "mail");
     let withheld = if message.len() < original_field_count || message.contains_key("body") {
         Some(reason)
     } else {

@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 20;
+pub(crate) const REVISION: i32 = 21;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type SqlFunction = (&'static str, &'static str);
@@ -36,6 +36,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "hold_with_customer",
         "hold_without_customer",
         "is_next",
+        "last_age_start",
         "last_delivery_ids",
         "last_unfinished_ordinal",
         "lower_forms",
@@ -93,6 +94,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "age_start",
         "built_in_channels",
         "built_in_max_age",
+        "has_content",
         "index_key",
         "key_of_mail",
         "lane_state",
@@ -101,6 +103,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "new_id",
         "periods",
         "wake_channel",
+        "without_content",
     ]
 };
 

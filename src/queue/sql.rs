@@ -16,6 +16,15 @@ macro_rules! is_ready {
 }
 pub(super) use is_ready;
 
+/// When the delivery `d` entered its status. During a delay, `status_since` is the end of that delay instead.
+macro_rules! entered_status_at {
+    () => {
+        "case when d.status = 'pending' and d.status_since > pg_catalog.statement_timestamp()
+              then d.created_at else d.status_since end"
+    };
+}
+pub(super) use entered_status_at;
+
 /// Whether an owner's lane must allow each attempt: the owner is held, has a rate, is paused, or starts again slowly.
 /// Planner hint: unlike `exists`, these subqueries never read all rows of the channel.
 macro_rules! is_paced {

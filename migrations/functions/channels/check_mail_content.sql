@@ -23,7 +23,7 @@ begin
     elsif sealed is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
             and (fields is null or template is not null)
-            -- Beside a seal, headers can only repeat these two of a MIME message, so that their domains are checked.
+            -- Hosts of earlier releases repeat these two headers of a sealed MIME message. They are ignored.
             and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;
@@ -52,9 +52,6 @@ begin
         perform postrider.check_mail_attachments(attachments);
     end if;
     if sealed is not null then
-        if headers is not null then
-            perform postrider.check_mail_offered(h.value, null, null) from jsonb_each_text(headers) h;
-        end if;
         if octet_length(sealed) < seal_bytes or substring(sealed for 1) <> decode('01', 'hex') then
             raise exception 'postrider: sealed is not a sealed message'
                 using errcode = 'invalid_parameter_value', hint = 'Pass its bytes, not hex or base64. The first byte is 1.';
@@ -80,12 +77,12 @@ begin
         end if;
         notice := postrider.checked_notice(template, fields);
     end if;
-    -- Each call costs time, so leave out those that have nothing to check.
-    if sender is not null or (template is not null and notice is null) then
-        perform postrider.check_mail_offered(sender, case when notice is null then template end, fields);
+    -- The sender's domain is not checked. Frameworks hide the error of a reset, so its mail must wait instead.
+    if template is not null and notice is null then
+        perform postrider.check_mail_offered(null, template, fields);
     end if;
     if mime is not null then
-        perform postrider.check_mail_offered(postrider.sender_of_mime(mime), null, null);
+        perform postrider.sender_of_mime(mime);
     end if;
     return coalesce(notice, fields);
 end

@@ -13,6 +13,12 @@ declare
     ids      pg_catalog.uuid[];
 begin
     delay := postrider.schedule('webhook', least(delay, interval '3599 days'), null) - statement_timestamp();
+    if delay > interval '0' then
+        -- A reminder for next month must not hold up all other messages of an ordered endpoint, so it takes no place in the order.
+        if delay >= coalesce((select c.max_age from postrider.channels c where c.name = 'webhook'), postrider.built_in_max_age('webhook')) then
+            are_ordered := null;
+        end if;
+    end if;
     for nth in 1 .. cardinality(endpoints) loop
         if wanted is not null then
             next_id := postrider.new_id();

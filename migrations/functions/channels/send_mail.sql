@@ -36,8 +36,8 @@ declare
     -- mail_address returns such a text unchanged, if it has at most 64 bytes.
     plain_address constant text := '^[A-Za-z0-9_+-][A-Za-z0-9._+-]*@[A-Za-z0-9]+(?:[.-][A-Za-z0-9]+)*$';
     mailbox  text := recipients[1];
-    -- The address whose domain a replica must allow.
-    origin   text := sender;
+    -- The sender's address without its name.
+    origin   text;
     id       uuid;
     owner    text;
     own_key  text;
@@ -62,22 +62,16 @@ begin
                              or get_byte(sealed, 0) <> 1;
         end if;
 
-        if sender is not null or headers is not null then
+        if sender is not null then
+            origin := sender;
             if sender like '%>' then
                 exit short_way when octet_length(sender) > 998 or sender !~ E'^[^[:cntrl:]\\u2028\\u2029@<>]*<[^<>]+>$';
                 origin := rtrim(split_part(sender, '<', 2), '>');
             end if;
-            if headers is not null then
-                origin := coalesce(origin, headers ->> 'From');
-                exit short_way when (headers = jsonb_build_object('From', headers ->> 'From')
-                                     and split_part(headers ->> 'From', '@', -1) = split_part(origin, '@', -1)) is not true;
-            end if;
             exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
-            origin := lower(split_part(origin, '@', 2) collate "C");
-            perform from postrider.replicas r
-              where r.seen_at > statement_timestamp() - interval '15 seconds'
-                and r.channels #> '{email,offers,domains}' ?| array[origin, '*'];
-            exit short_way when not found;
+        end if;
+        if headers is not null then
+            exit short_way when headers <> jsonb_build_object('From', headers ->> 'From');
         end if;
 
         if max_age is not null then

@@ -1,5 +1,5 @@
--- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message
--- or the domain in its Sender header. message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
+-- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message.
+-- message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
 create or replace function postrider.sender_of_mime(mime bytea) returns text
     language plpgsql stable strict set search_path = pg_catalog, pg_temp set jit = off
 as $$
@@ -55,9 +55,6 @@ begin
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. '
                              || 'Quote a name that contains @ or parentheses.';
-        end if;
-        if name = 'Sender' then
-            perform postrider.check_mail_offered(address, null, null);
         end if;
     end loop;
     return address;

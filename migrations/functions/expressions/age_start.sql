@@ -1,4 +1,5 @@
--- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner.
+-- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner. During a delay,
+-- status_since is in the future: see record_deliveries.
 --
 -- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
 create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz

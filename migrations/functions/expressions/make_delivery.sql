@@ -2,6 +2,7 @@
 --
 -- PostgreSQL stores this expression parsed, and fills a field that the type gains later with null. So hosts go on recording
 -- between a migration and the new functions. The same cast in PL/pgSQL would fail.
+do $$ begin alter type postrider.new_delivery add attribute ages_from_due boolean; exception when duplicate_column then null; end $$;
 create or replace function postrider.make_delivery(
     id           uuid,
     channel      text,
@@ -19,4 +20,4 @@ create or replace function postrider.make_delivery(
 ) returns postrider.new_delivery
     language sql immutable parallel safe
 return row(id, channel, owner, subject, ordering_key, dedup_key, destination, payload, delay, max_age, metadata, traceparent,
-           replaces)::postrider.new_delivery;
+           replaces, true /* ages_from_due */)::postrider.new_delivery;

@@ -17,6 +17,8 @@ create or replace function postrider.checked_delivery(
     language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
 #variable_conflict use_variable
+declare
+    one postrider.new_delivery;
 begin
     if pg_collation_for(channel) <> '"default"' then
         return postrider.checked_delivery(
@@ -70,11 +72,14 @@ begin
         raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
             using errcode = 'invalid_parameter_value';
     end if;
-    return postrider.make_delivery(
+    one := postrider.make_delivery(
         id => postrider.new_id(), channel => channel, owner => owner, destination => destination, payload => payload, subject => subject,
         ordering_key => ordering_key, dedup_key => dedup_key,
         delay => postrider.schedule(channel, delay, max_age) - statement_timestamp(),
         max_age => case when max_age is not null then least(max_age, interval '876000 hours') end,
         metadata => metadata, traceparent => postrider.read_traceparent(traceparent));
+    -- A delivery that waits to be fetched is due only at its maximum age: see schedule.
+    one.ages_from_due := delay < interval '3600 days';
+    return one;
 end
 $$;

@@ -6,6 +6,9 @@
 -- in sorted order, so two calls that share keys cannot deadlock.
 --
 -- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
+--
+-- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of every release then
+-- agree on its age. The deliveries behind it in its ordering key get that time too, or they would expire while they wait for it.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as $$
@@ -23,6 +26,8 @@ declare
     ordinals  bigint[];
     waits     boolean[];
     held      timestamptz[];
+    ages_from timestamptz[];
+    latest    timestamptz;
     waiting   uuid;
     token     uuid;
     inserted  bigint;
@@ -60,7 +65,7 @@ begin
     end if;
     if has_order then
         for key in
-            select k.members, p.last_ordinal - cardinality(k.members) as before, p.waits, p.held_until
+            select k.channel, k.ordering_key, k.members, p.last_ordinal - cardinality(k.members) as before, p.waits, p.held_until
               from (select w.channel, w.ordering_key, array_agg(w.ordinality order by w.ordinality) as members
                       from unnest(wanted) with ordinality w
                      where w.ordering_key is not null
@@ -68,11 +73,16 @@ begin
                      order by w.channel collate "C", w.ordering_key collate "C") k
              cross join lateral postrider.draw_ordinals(k.channel, k.ordering_key, cardinality(k.members)) p
         loop
+            latest := case when key.waits then postrider.last_age_start(key.channel, key.ordering_key) end;
             for place in 1 .. cardinality(key.members) loop
                 nth := key.members[place];
                 ordinals[nth] := key.before + place;
                 waits[nth] := key.waits or place > 1;
                 held[nth] := key.held_until;
+                ages_from[nth] := latest;
+                if (wanted[nth]).ages_from_due then
+                    latest := greatest(latest, (utc_now + (wanted[nth]).delay) at time zone 'UTC');
+                end if;
             end loop;
         end loop;
     end if;
@@ -87,10 +97,12 @@ begin
         end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, ordering_key, ordinal, claimable, dedup_key, dedup_after, destination,
-                payload, due_at, ready_at, expires_at, metadata, traceparent)
+                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent)
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
+               greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
+                        ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
                (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
           from unnest(wanted) with ordinality w

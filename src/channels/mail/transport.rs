@@ -173,7 +173,6 @@ impl AttemptContext for MailAttempt<'_> {
         AttemptInfo {
             is_bulk: self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT,
             age: Some(self.lease.age),
-            delay: Duration::from_secs(row.delay_seconds.into()),
             expires_at: expires.map(Instant::from_std),
             was_unanswered: row.was_unanswered,
             call_id: row.event,

@@ -71,6 +71,8 @@ pub enum InvalidDelivery {
 }
 
 const DELAY_FIELD_NAME: &str = "delay";
+/// A delivery with a delay of ten years is not meant to be sent. It waits to be fetched.
+const MIN_DELAY_TO_BE_FETCHED: Duration = Duration::from_secs(3600 * 86_400);
 
 impl InvalidDelivery {
     /// Hosts may match all variants, so this case cannot have one of its own.
@@ -98,6 +100,8 @@ pub struct NewDelivery {
     pub(crate) ordering_key: Option<String>,
     pub(crate) destination: String,
     pub(crate) delay: Duration,
+    /// It is due only at its maximum age, to fail then. The recorder shortens its delay to that age.
+    pub(crate) waits_to_be_fetched: bool,
     pub(crate) max_age: Option<Duration>,
     pub(crate) dedup_key: Option<String>,
     pub(crate) metadata: Option<Metadata>,
@@ -136,6 +140,7 @@ impl NewDelivery {
             ordering_key: None,
             destination: destination.into(),
             delay: Duration::ZERO,
+            waits_to_be_fetched: false,
             max_age: None,
             dedup_key: None,
             metadata: None,
@@ -205,6 +210,7 @@ impl NewDelivery {
     /// delay of ten years or more, for deliveries that wait to be [fetched](crate::queue::fetch).
     pub fn after(mut self, delay: Duration) -> Self {
         self.delay = delay;
+        self.waits_to_be_fetched = delay >= MIN_DELAY_TO_BE_FETCHED;
         self
     }
 

@@ -110,7 +110,9 @@ claimed as (
                            else greatest($2, least($2 * (1 << least(d.lapsed_leases + 1, 6)), interval '1 hour')) end,
            -- A suspect goes to the end of the line. If it ends this process, the other suspects come first next time.
            ready_at = case when d.claim_token is not null and d.lapsed_leases > 0 then statement_timestamp() else d.ready_at end,
-           status_since = (select a from postrider.age_start(since => d.status_since, channel => $1, owner => d.owner) a),
+           -- If an operator has ended a delay early, the age counts from this attempt.
+           status_since = (select a from postrider.age_start(
+                               since => least(d.status_since, statement_timestamp()), channel => $1, owner => d.owner) a),
            claimable = true,
            -- On a claimed delivery, `parked` means that other replicas count this attempt for --owner-in-flight.
            parked = d.parked or $5

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::model::error_kinds::KindTrait;
 use crate::queue::inspect::filter::{Filter, Period};
 use crate::queue::inspect::search::{DeliverySearch, SearchPage, first_id_at};
-use crate::queue::sql::is_paced;
+use crate::queue::sql::{entered_status_at, is_paced};
 
 /// Statements that read the latest deliveries of each channel and status stop after this many.
 pub(in crate::queue) const SCAN_LIMIT: i64 = 20_000;
@@ -96,7 +96,8 @@ macro_rules! waits_in_lane {
 macro_rules! delivery_row_columns {
     () => {
         concat! {
-            "d.id, d.channel, d.status, d.status_since, d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
+            "d.id, d.channel, d.status, ", entered_status_at!(), " as status_since,
+             d.owner, d.subject, d.ordering_key, d.ordinal, d.destination,
              (d.claimable and not ", waits_in_lane!(), ") or d.claim_token is not null as claimable,
              ", waits_in_lane!(), " as in_lane, d.attempt as attempts, d.last_error, d.created_at, d.dedup_key,
              -- Earlier releases stored numbers and depths that serde_json cannot read. One such row must not break a list.

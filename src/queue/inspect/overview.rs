@@ -12,7 +12,8 @@ pub struct ChannelOverview {
     pub channel: String,
     /// Deliveries that wait or are being attempted.
     pub pending: Counted,
-    /// When the oldest of them was created or last retried by an operator.
+    /// When the oldest of them was created, reached the end of its delay, or was last retried by an operator. Those
+    /// that are still delayed do not count.
     pub oldest_pending: Option<DateTime<Utc>>,
     /// Deliveries that failed and have not been retried or cancelled yet.
     pub failed: Counted,
@@ -37,7 +38,7 @@ pub async fn overview(connection: &mut PgConnection, channels: &[String]) -> Res
                         select from postrider.deliveries d where d.channel = $1 and d.status = 'pending' limit $2) w) as pending,
                     (select d.status_since
                        from postrider.deliveries d
-                      where d.channel = $1 and d.status = 'pending'
+                      where d.channel = $1 and d.status = 'pending' and d.status_since <= pg_catalog.statement_timestamp()
                       order by d.status_since
                       limit 1) as oldest_pending,
                     (select pg_catalog.count(*) from (

@@ -49,7 +49,8 @@ pub async fn backlogs(
            from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[])) with ordinality as o (channel, owner, nth)
           cross join lateral (
                 select pg_catalog.count(*) filter (where s.status = 'pending') as pending,
-                       pg_catalog.min(d.status_since) filter (where s.status = 'pending') as oldest_pending,
+                       pg_catalog.min(d.status_since) filter (
+                           where s.status = 'pending' and d.status_since <= pg_catalog.statement_timestamp()) as oldest_pending,
                        pg_catalog.mode() within group (order by d.error) filter (where s.status = 'pending' and d.was_tried) as retried_for,
                        pg_catalog.count(*) filter (where s.status = 'failed') as failed,
                        pg_catalog.mode() within group (order by d.error) filter (where s.status = 'failed') as failed_for

@@ -1,6 +1,9 @@
 -- Writes the successes of sends without an ordering key. It stores the same rows as outcome.sql, but computes no retry, so
 -- PostgreSQL starts it faster.
 --
+-- In a mail channel, `for_mail` in braces becomes true, and the update also erases the content. Otherwise the trigger
+-- deliveries_erase_sealed_body would do that, with a second update of each row.
+--
 -- $1 to $6: the outcomes, as columns   $7: the replica
 update postrider.deliveries d
    set status = 'succeeded',
@@ -8,6 +11,10 @@ update postrider.deliveries d
        earliest_retry_at = null,
        claim_token = null,
        last_error = null,
+       payload = case when {for_mail} and postrider.has_content(payload => d.payload)
+                      then postrider.without_content(payload => d.payload) else d.payload end,
+       erased_at = case when {for_mail} and postrider.has_content(payload => d.payload)
+                        then statement_timestamp() else d.erased_at end,
        success_millis = o.took,
        success_code = o.code,
        relay = o.relay,

@@ -19,6 +19,7 @@
 //! The commit waits for the disk, so an outcome is durable before the next delivery of its key is sent.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Settled, Status, Verdict};
@@ -38,6 +39,9 @@ const WRITE_AND_HAND_OVER_SQL: &str =
     concat!("with written as (", include_str!("outcome.sql"), "),", include_str!("go_on.sql"));
 /// The position of `next.*` among its columns.
 const FIRST_SUCCESSOR_COLUMN: usize = 6;
+
+static SUCCESS_SQL: LazyLock<String> = LazyLock::new(|| include_str!("success.sql").replace("{for_mail}", "false"));
+static MAIL_SUCCESS_SQL: LazyLock<String> = LazyLock::new(|| include_str!("success.sql").replace("{for_mail}", "true"));
 
 /// Lets keys go on in the statement itself, which waits if another session has locked a key's next delivery.
 pub(super) struct HandoverOptions<'a> {
@@ -87,7 +91,9 @@ pub(super) async fn write_outcomes(
     handover: Option<HandoverOptions<'_>>,
 ) -> Result<WriteResult, sqlx::Error> {
     if outcomes.iter().all(|outcome| is_plain_success(outcome)) {
-        return write_successes(connection, outcomes, &queue.replica).await;
+        let is_mail = queue.channel_state(&channel.name).policy.is_mail;
+        let sql = if is_mail { MAIL_SUCCESS_SQL.as_str() } else { SUCCESS_SQL.as_str() };
+        return write_successes(connection, sql, outcomes, &queue.replica).await;
     }
 
     let (ids, outcome_names, errors, took, codes) = outcome_columns(outcomes);
@@ -160,12 +166,13 @@ fn is_plain_success(outcome: &Ended<Effect>) -> bool {
 
 async fn write_successes(
     connection: &mut PgConnection,
+    sql: &'static str,
     outcomes: &[&Ended<Effect>],
     replica: &str,
 ) -> Result<WriteResult, sqlx::Error> {
     let (ids, _, _, took, codes) = outcome_columns(outcomes);
     let (relays, provider_message_ids) = receipt_columns(outcomes);
-    let tokens: Vec<Uuid> = sqlx::query_scalar(include_str!("success.sql"))
+    let tokens: Vec<Uuid> = sqlx::query_scalar(sql)
         .bind(ids)
         .bind(outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect::<Vec<_>>())
         .bind(took)

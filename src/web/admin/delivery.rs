@@ -122,7 +122,7 @@ fn log_url_read_error(error: &sqlx::Error) {
 
 const fn withheld_message(reason: Withheld) -> &'static str {
     match reason {
-        Withheld::Sealed => "The content was sealed, so this page cannot show it.",
+        Withheld::Sealed => "The content is sealed or erased, so this page cannot show it.",
         Withheld::Secret => {
             "The content of this message is not shown, because it can hold a link or a code that signs in."
         }

@@ -182,11 +182,15 @@ async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
 }
 
 #[tokio::test]
-async fn without_a_key_a_message_is_stored_in_clear_but_not_shown_to_operators() {
+async fn a_clear_message_is_not_shown_to_operators_and_only_its_success_erases_it() {
     let world = SimpleChannelFixture::start(|settings| settings.seal_keys.clear()).await;
     let id = world.send(Sms { text: "a\0ü".into(), ..sms() }).await;
     world.until(id, "status = 'succeeded'").await;
     assert_eq!(world.texts(), ["a\0ü"]);
+    assert!(!support::reveals(&world.dump().await, PHONE));
+
+    let id = world.send(Sms { status: 400, ..sms() }).await;
+    world.until(id, "status = 'failed'").await;
     assert!(world.dump().await.contains(PHONE));
     let shown = about(&mut world.database.connect().await, id).await.unwrap().unwrap();
     assert!(shown.withheld.is_some() && !format!("{shown:?}").contains(PHONE), "{shown:?}");

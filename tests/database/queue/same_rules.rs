@@ -140,11 +140,13 @@ async fn declared() -> TestDatabase {
     database
 }
 
-/// Every column of each delivery but its ids and channel. Times count from its creation.
+/// Every column of each delivery but its ids and channel. Times count from its creation. A delivery that waits behind
+/// others may take the start of its age from an earlier call, so that time is left out.
 async fn rows(connection: &mut PgConnection, ids: &[Uuid]) -> Vec<String> {
     let rows = "select (to_jsonb(d) - '{id,event_id,channel,created_at}'::text[] || jsonb_build_object(
                             'due_at', d.due_at - d.created_at, 'ready_at', d.ready_at - d.due_at between '0' and '1 min',
-                            'expires_at', d.expires_at - d.created_at, 'status_since', d.status_since - d.created_at))::text
+                            'expires_at', d.expires_at - d.created_at,
+                            'status_since', case when d.claimable then d.status_since - d.created_at end))::text
                   from unnest($1) with ordinality as i (id, nth) join postrider.deliveries d using (id)
                  order by i.nth";
     sqlx::query_scalar(rows).bind(ids).fetch_all(connection).await.unwrap()
@@ -226,13 +228,12 @@ async fn a_webhook_has_the_rows_that_a_recorder_would_write() {
 }
 
 #[tokio::test]
-async fn every_call_refuses_a_delay_that_reaches_the_maximum_age() {
+async fn every_call_refuses_a_delay_that_reaches_its_own_maximum_age() {
     let database = declared().await;
     let connection = &mut database.connect().await;
     let minutes = |count: u64| Duration::from_secs(count * 60);
     let says_why = |error: String| error.contains("would never be sent");
-    for (delay, max_age, is_refused) in
-        [(59, 999, false), (60, 999, true), (9, 10, false), (10, 10, true), (3650 * 24 * 60, 10, false)]
+    for (delay, max_age, is_refused) in [(59, 999, false), (9, 10, false), (10, 10, true), (3650 * 24 * 60, 10, false)]
     {
         let late = delivery("owner", "subject").after(minutes(delay)).with_max_age(minutes(max_age)).unwrap();
         let rust = recorder().record(connection, &Asked(vec![(name("laws"), late)])).await;
@@ -255,9 +256,8 @@ async fn every_call_refuses_a_delay_that_reaches_the_maximum_age() {
         "select postrider.send_webhook('acme', 'a.b', '1', delay => $1)",
         r#"select postrider.send_email('ada@rcpt.example', 'address_added', '{"handle": "ada", "page": "https://id.example"}', delay => $1)"#,
     ] {
-        for days in [3, 5000] {
-            let refused = sqlx::query(call).bind(minutes(days * 24 * 60)).execute(&mut *connection).await.unwrap_err();
-            assert!(says_why(refused.to_string()), "{call}: {refused}");
-        }
+        sqlx::query(call).bind(minutes(30 * 24 * 60)).execute(&mut *connection).await.expect(call);
+        let refused = sqlx::query(call).bind(minutes(5000 * 24 * 60)).execute(&mut *connection).await.unwrap_err();
+        assert!(refused.to_string().contains("the delay is too long"), "{call}: {refused}");
     }
 }

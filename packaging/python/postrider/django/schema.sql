@@ -1496,6 +1496,20 @@ create constraint trigger delivery_holds_uncover_at_commit
     execute function postrider.check_customer_hold('at commit');
 $text$),
 
+(0, 'postrider.queue_migrations', true, -60, $text$erasure at success$text$,
+'89d38f5b991c19055a7a434625c4e00cf3f6d658317e3390f14f2cf127d94ffe0b47401c3a8c6e08450b2da24c0a9b0a',
+'{postrider.deliveries,postrider.deliveries}'::text[],
+$text$drop trigger deliveries_erase_sealed_body on postrider.deliveries;
+create trigger deliveries_erase_sealed_body
+    after update of status on postrider.deliveries
+    for each row when (new.status <> 'pending' and new.status <> old.status
+                       and (new.channel in ('announcement', 'email') or (new.owner = 'provider' and new.payload ? 'postrider_simple'))
+                       and new.payload -> 'message' ?| case when new.status = 'succeeded'
+                                                            then '{body,clear,fields,mime,notice,sealed,subject}'::text[]
+                                                            else '{sealed}'::text[] end)
+    execute function postrider.erase_sealed_body();
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2268,7 +2282,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 59 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 60 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2294,7 +2308,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2328,7 +2342,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2421,11 +2435,11 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 20 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 21 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2436,8 +2450,8 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 20 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 21 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2656,6 +2670,8 @@ create or replace function postrider.checked_delivery(
     language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
 #variable_conflict use_variable
+declare
+    one postrider.new_delivery;
 begin
     if pg_collation_for(channel) <> '"default"' then
         return postrider.checked_delivery(
@@ -2709,12 +2725,15 @@ begin
         raise exception 'postrider: a delivery has an ordering key or a dedup key, not both'
             using errcode = 'invalid_parameter_value';
     end if;
-    return postrider.make_delivery(
+    one := postrider.make_delivery(
         id => postrider.new_id(), channel => channel, owner => owner, destination => destination, payload => payload, subject => subject,
         ordering_key => ordering_key, dedup_key => dedup_key,
         delay => postrider.schedule(channel, delay, max_age) - statement_timestamp(),
         max_age => case when max_age is not null then least(max_age, interval '876000 hours') end,
         metadata => metadata, traceparent => postrider.read_traceparent(traceparent));
+    -- A delivery that waits to be fetched is due only at its maximum age: see schedule.
+    one.ages_from_due := delay < interval '3600 days';
+    return one;
 end
 $$;
 $text$;
@@ -3190,6 +3209,25 @@ end
 $$;
 $text$;
 
+execute $text$-- The time from which the age of a key's last unfinished delivery counts. It is in the future until all delays in the key have ended.
+-- last_unfinished_ordinal explains the planner's settings.
+create or replace function postrider.last_age_start(of_channel text, of_key text) returns timestamptz
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
+as $$
+begin
+    if pg_collation_for(of_channel) <> '"default"' then
+        return postrider.last_age_start(of_channel collate "default", of_key);
+    end if;
+    return (select d.status_since
+              from postrider.deliveries d
+             where d.channel = of_channel and d.ordering_key = of_key and d.status in ('pending', 'failed')
+             order by d.ordinal desc
+             limit 1);
+end
+$$;
+$text$;
+
 execute $text$-- The deliveries of this transaction's last call of log_out, send_webhook or tell_streams. These functions return counts, so
 -- each leaves its ids in a setting. It ends with the transaction, and so reaches no other client of a pooler.
 create or replace function postrider.last_delivery_ids() returns uuid[]
@@ -3278,6 +3316,9 @@ execute $text$-- Inserts deliveries, for Rust and for SQL. Only record_one inser
 -- in sorted order, so two calls that share keys cannot deadlock.
 --
 -- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
+--
+-- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of every release then
+-- agree on its age. The deliveries behind it in its ordering key get that time too, or they would expire while they wait for it.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as $$
@@ -3295,6 +3336,8 @@ declare
     ordinals  bigint[];
     waits     boolean[];
     held      timestamptz[];
+    ages_from timestamptz[];
+    latest    timestamptz;
     waiting   uuid;
     token     uuid;
     inserted  bigint;
@@ -3332,7 +3375,7 @@ begin
     end if;
     if has_order then
         for key in
-            select k.members, p.last_ordinal - cardinality(k.members) as before, p.waits, p.held_until
+            select k.channel, k.ordering_key, k.members, p.last_ordinal - cardinality(k.members) as before, p.waits, p.held_until
               from (select w.channel, w.ordering_key, array_agg(w.ordinality order by w.ordinality) as members
                       from unnest(wanted) with ordinality w
                      where w.ordering_key is not null
@@ -3340,11 +3383,16 @@ begin
                      order by w.channel collate "C", w.ordering_key collate "C") k
              cross join lateral postrider.draw_ordinals(k.channel, k.ordering_key, cardinality(k.members)) p
         loop
+            latest := case when key.waits then postrider.last_age_start(key.channel, key.ordering_key) end;
             for place in 1 .. cardinality(key.members) loop
                 nth := key.members[place];
                 ordinals[nth] := key.before + place;
                 waits[nth] := key.waits or place > 1;
                 held[nth] := key.held_until;
+                ages_from[nth] := latest;
+                if (wanted[nth]).ages_from_due then
+                    latest := greatest(latest, (utc_now + (wanted[nth]).delay) at time zone 'UTC');
+                end if;
             end loop;
         end loop;
     end if;
@@ -3359,10 +3407,12 @@ begin
         end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, ordering_key, ordinal, claimable, dedup_key, dedup_after, destination,
-                payload, due_at, ready_at, expires_at, metadata, traceparent)
+                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent)
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
+               greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
+                        ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
                (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
           from unnest(wanted) with ordinality w
@@ -3557,7 +3607,7 @@ $$;
 $text$;
 
 execute $text$-- Returns when a new delivery is due, and wakes the claimers at the commit if that is now. A caller whose deliveries
--- cannot be fetched passes a delay of at most 3599 days, so that its delay is compared with the maximum age.
+-- cannot be fetched passes a delay of at most 3599 days, so that a longer one is refused.
 create or replace function postrider.schedule(of_channel text, delay interval, max_age interval) returns timestamptz
     language plpgsql volatile set search_path = pg_catalog, pg_temp
 as $$
@@ -3582,24 +3632,15 @@ begin
         end if;
     end if;
     if delay > interval '0' then
-        oldest := least(schedule.max_age, oldest);
         -- A delay of ten years is deliberate: the delivery waits to be fetched, and is due at its maximum age to fail then.
         if delay >= interval '3600 days' then
-            delay := oldest;
-        elsif delay >= schedule.max_age or delay >= oldest and exists (
-            -- Only a real service knows the channel's age. `postrider dev` and a test's database have a default in its place.
-            select from postrider.channels c, postrider.compatibility k
-             where c.name = of_channel
-               and (c.declared_at > coalesce(k.dev_started_at, '-infinity') or postrider.built_in_max_age(c.name) is null)
-        ) then
+            delay := least(schedule.max_age, oldest);
+        elsif delay >= schedule.max_age then
             raise exception 'postrider: the delay reaches the maximum age of % s, so the delivery would never be sent',
-                    trim_scale(extract(epoch from oldest))
-                using errcode = 'invalid_parameter_value',
-                      hint = format('The age counts from the recording. Record it later, or raise %s.',
-                                    case when oldest = schedule.max_age then 'max_age' else '--max-age for ' || of_channel end);
-        elsif delay >= oldest then
-            raise warning 'postrider: the delay reaches the maximum age of % s', trim_scale(extract(epoch from oldest))
-                using hint = format('The delivery will fail unsent, unless the service that sends it has a longer --max-age for %s.', of_channel);
+                    trim_scale(extract(epoch from schedule.max_age))
+                using errcode = 'invalid_parameter_value', hint = 'max_age counts from the call. Add the delay to it, or leave it out.';
+        elsif delay >= interval '3599 days' then
+            raise exception 'postrider: the delay is too long' using errcode = 'invalid_parameter_value', hint = 'Use less than 3599 days.';
         end if;
         -- In the caller's time zone, a day may not have 24 hours.
         return (statement_timestamp() at time zone 'UTC' + delay) at time zone 'UTC';
@@ -4000,7 +4041,7 @@ begin
     elsif sealed is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
             and (fields is null or template is not null)
-            -- Beside a seal, headers can only repeat these two of a MIME message, so that their domains are checked.
+            -- Hosts of earlier releases repeat these two headers of a sealed MIME message. They are ignored.
             and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;
@@ -4029,9 +4070,6 @@ begin
         perform postrider.check_mail_attachments(attachments);
     end if;
     if sealed is not null then
-        if headers is not null then
-            perform postrider.check_mail_offered(h.value, null, null) from jsonb_each_text(headers) h;
-        end if;
         if octet_length(sealed) < seal_bytes or substring(sealed for 1) <> decode('01', 'hex') then
             raise exception 'postrider: sealed is not a sealed message'
                 using errcode = 'invalid_parameter_value', hint = 'Pass its bytes, not hex or base64. The first byte is 1.';
@@ -4057,12 +4095,12 @@ begin
         end if;
         notice := postrider.checked_notice(template, fields);
     end if;
-    -- Each call costs time, so leave out those that have nothing to check.
-    if sender is not null or (template is not null and notice is null) then
-        perform postrider.check_mail_offered(sender, case when notice is null then template end, fields);
+    -- The sender's domain is not checked. Frameworks hide the error of a reset, so its mail must wait instead.
+    if template is not null and notice is null then
+        perform postrider.check_mail_offered(null, template, fields);
     end if;
     if mime is not null then
-        perform postrider.check_mail_offered(postrider.sender_of_mime(mime), null, null);
+        perform postrider.sender_of_mime(mime);
     end if;
     return coalesce(notice, fields);
 end
@@ -4124,7 +4162,8 @@ $$;
 $text$;
 
 execute $text$-- Refuses a sender's domain or a template of the operator's that no running replica has. If none runs, the call cannot
--- know, and the mail waits for a replica that has it. Each send checks again.
+-- know, and the mail waits for a replica that has it. Each send checks again. Only the HTTP API passes a sender, because its
+-- caller sees the refusal.
 --
 -- It also refuses fields that the template cannot render. It judges only their shape, because the fields of sealed mail
 -- come with their values blanked.
@@ -4606,8 +4645,8 @@ end
 $$;
 $text$;
 
-execute $text$-- Trigger after a sealed mail has ended. Erases its body, unless it has failed before its maximum age: an operator can still
--- retry that one, so erase_overdue erases it later.
+execute $text$-- Trigger after a mail or a simple message has succeeded, or after a sealed one has ended in any way. Erases its content, unless it
+-- has failed before its maximum age: an operator can still retry that one, so erase_overdue erases it later.
 create or replace function postrider.erase_sealed_body() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
@@ -4616,6 +4655,12 @@ as $$
 declare
     kept_until timestamptz;
 begin
+    if new.erased_at is not null then
+        -- success.sql has erased the payload in its own update, and has left only the body.
+        perform postrider.release_bodies(array[new.event_id]);
+        return null;
+    end if;
+
     if new.status = 'failed' and new.last_error is distinct from 'expired' then
         kept_until := least(new.expires_at, old.status_since + coalesce(
             (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
@@ -5026,6 +5071,12 @@ declare
     ids      pg_catalog.uuid[];
 begin
     delay := postrider.schedule('webhook', least(delay, interval '3599 days'), null) - statement_timestamp();
+    if delay > interval '0' then
+        -- A reminder for next month must not hold up all other messages of an ordered endpoint, so it takes no place in the order.
+        if delay >= coalesce((select c.max_age from postrider.channels c where c.name = 'webhook'), postrider.built_in_max_age('webhook')) then
+            are_ordered := null;
+        end if;
+    end if;
     for nth in 1 .. cardinality(endpoints) loop
         if wanted is not null then
             next_id := postrider.new_id();
@@ -5083,8 +5134,8 @@ declare
     -- mail_address returns such a text unchanged, if it has at most 64 bytes.
     plain_address constant text := '^[A-Za-z0-9_+-][A-Za-z0-9._+-]*@[A-Za-z0-9]+(?:[.-][A-Za-z0-9]+)*$';
     mailbox  text := recipients[1];
-    -- The address whose domain a replica must allow.
-    origin   text := sender;
+    -- The sender's address without its name.
+    origin   text;
     id       uuid;
     owner    text;
     own_key  text;
@@ -5109,22 +5160,16 @@ begin
                              or get_byte(sealed, 0) <> 1;
         end if;
 
-        if sender is not null or headers is not null then
+        if sender is not null then
+            origin := sender;
             if sender like '%>' then
                 exit short_way when octet_length(sender) > 998 or sender !~ E'^[^[:cntrl:]\\u2028\\u2029@<>]*<[^<>]+>$';
                 origin := rtrim(split_part(sender, '<', 2), '>');
             end if;
-            if headers is not null then
-                origin := coalesce(origin, headers ->> 'From');
-                exit short_way when (headers = jsonb_build_object('From', headers ->> 'From')
-                                     and split_part(headers ->> 'From', '@', -1) = split_part(origin, '@', -1)) is not true;
-            end if;
             exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
-            origin := lower(split_part(origin, '@', 2) collate "C");
-            perform from postrider.replicas r
-              where r.seen_at > statement_timestamp() - interval '15 seconds'
-                and r.channels #> '{email,offers,domains}' ?| array[origin, '*'];
-            exit short_way when not found;
+        end if;
+        if headers is not null then
+            exit short_way when headers <> jsonb_build_object('From', headers ->> 'From');
         end if;
 
         if max_age is not null then
@@ -5500,8 +5545,8 @@ end
 $$;
 $text$;
 
-execute $text$-- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message
--- or the domain in its Sender header. message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
+execute $text$-- The address in the From header of a finished message, if it has one. It is an error if the sender would refuse the message.
+-- message/raw_mime.rs has the same rules in Rust. The time grows linearly with the size.
 create or replace function postrider.sender_of_mime(mime bytea) returns text
     language plpgsql stable strict set search_path = pg_catalog, pg_temp set jit = off
 as $$
@@ -5557,9 +5602,6 @@ begin
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. '
                              || 'Quote a name that contains @ or parentheses.';
-        end if;
-        if name = 'Sender' then
-            perform postrider.check_mail_offered(address, null, null);
         end if;
     end loop;
     return address;
@@ -5624,12 +5666,12 @@ end
 $$;
 $text$;
 
-execute $text$-- A payload without the part that erase_secret erases. Only sealed mail has one.
+execute $text$-- A payload without the part that erase_secret erases. A host that calls enqueue can store a `message` of any type.
 create or replace function postrider.without_secret(payload jsonb) returns jsonb
     language plpgsql immutable parallel safe set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return payload #- '{message,sealed}' #- '{message,recipients}';
+    return case when jsonb_typeof(payload -> 'message') = 'object' then postrider.without_content(payload) else payload end;
 end
 $$;
 $text$;
@@ -5652,7 +5694,8 @@ return string_to_array(btrim(regexp_replace(lower(words),
     chr(92) || '1' || chr(92) || '2 ', 'g')), ' ');
 $text$;
 
-execute $text$-- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner.
+execute $text$-- A pending delivery's age counts from status_since, or from the end of a later hold of the channel or the owner. During a delay,
+-- status_since is in the future: see record_deliveries.
 --
 -- It returns a set of one row, because PostgreSQL then puts its text into the statement that calls it.
 create or replace function postrider.age_start(since timestamptz, channel text, owner text) returns setof timestamptz
@@ -5676,6 +5719,13 @@ create or replace function postrider.built_in_max_age(of_channel text) returns i
 return case when of_channel = 'backchannel_logout' then interval '1 hour'
             when of_channel = 'announcement' then interval '72 hours'
             when of_channel = any (postrider.built_in_channels()) then interval '24 hours' end;
+$text$;
+
+execute $text$-- Whether the payload of a mail or a simple message has content, or names a body. Each kind of content has one of these members.
+-- The trigger deliveries_erase_sealed_body has the same list.
+create or replace function postrider.has_content(payload jsonb) returns boolean
+    language sql immutable parallel safe
+return payload -> 'message' ?| '{body,clear,fields,mime,notice,sealed,subject}'::text[];
 $text$;
 
 execute $text$-- The first column of the indexes deliveries_period_*: the period of the id, and then a hash of the key. Keys can share a hash, so
@@ -5711,6 +5761,7 @@ execute $text$-- The only place that lists the fields of a new_delivery by posit
 --
 -- PostgreSQL stores this expression parsed, and fills a field that the type gains later with null. So hosts go on recording
 -- between a migration and the new functions. The same cast in PL/pgSQL would fail.
+do $$ begin alter type postrider.new_delivery add attribute ages_from_due boolean; exception when duplicate_column then null; end $$;
 create or replace function postrider.make_delivery(
     id           uuid,
     channel      text,
@@ -5728,7 +5779,7 @@ create or replace function postrider.make_delivery(
 ) returns postrider.new_delivery
     language sql immutable parallel safe
 return row(id, channel, owner, subject, ordering_key, dedup_key, destination, payload, delay, max_age, metadata, traceparent,
-           replaces)::postrider.new_delivery;
+           replaces, true /* ages_from_due */)::postrider.new_delivery;
 $text$;
 
 execute $text$-- A UUID of version 7, as the Rust interface makes them. The twelve bits after the milliseconds are their fraction, so that
@@ -5773,9 +5824,19 @@ return case when current_setting('postrider.notify', true) ~* '^ *(off?|no?|0|f|
             else pg_notify('postrider_wake', channel) is not null end;
 $text$;
 
-update postrider.compatibility set queue_functions = 20;
+execute $text$-- The payload of a mail or a simple message without its content. Its `message` must be an object. The subject goes too, because
+-- codes stand there. The addresses and the template's name stay for searches, and so does the id of a body that is yet to be deleted.
+create or replace function postrider.without_content(payload jsonb) returns jsonb
+    language sql immutable parallel safe
+return jsonb_set(payload, '{message}', case
+    when payload #> '{message,notice,content}' is null
+    then (payload -> 'message') - '{attachments,clear,fields,headers,html,mime,recipients,reply_to,sealed,subject,text}'::text[]
+    else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
+$text$;
+
+update postrider.compatibility set queue_functions = 21;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 20 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 21 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -6572,7 +6633,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 20;
+update postrider.compatibility set identity_functions = 21;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
@@ -6593,7 +6654,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) n
           join (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -6605,7 +6666,7 @@ end if;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
           join pg_proc p on p.oid = o.oid
          where n.oid <> all (existing)
@@ -6723,7 +6784,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -6755,7 +6816,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own

@@ -13,7 +13,7 @@ use super::parts::MailParts;
 use super::{JSON_CONTENT_TAG, MIME_CONTENT_TAG};
 use crate::channels::mail::Attachment;
 use crate::channels::mail::content::FieldValues;
-use crate::channels::mail::message::raw_mime::{RawMessage, SenderHeaders};
+use crate::channels::mail::message::raw_mime::RawMessage;
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::keys::seal_key::SealKey;
 use crate::queue::record::{Refusal, Statement, run_or_raise};
@@ -308,8 +308,7 @@ impl<'a> Mail<'a> {
 
     /// Delays the mail, as [`NewDelivery::after`](crate::NewDelivery::after) does.
     ///
-    /// The delay must be shorter than the maximum age. By default, that is a day, or three days for [bulk](Self::bulk)
-    /// mail.
+    /// The channel's maximum age counts from the end of the delay, so a reminder can wait for weeks.
     ///
     /// ```
     /// use postrider::Mail;
@@ -371,6 +370,16 @@ impl<'a> Mail<'a> {
         texts + files + self.arguments.mime.as_ref().map_or(0, Vec::len)
     }
 
+    /// The addresses whose domains a replica must allow. Those of a MIME message have a placeholder as their local
+    /// part, because they may be meant to stay inside a seal.
+    #[cfg(feature = "http")]
+    pub(crate) fn senders(&self) -> Vec<String> {
+        let raw = self.arguments.mime.as_deref().and_then(|mime| RawMessage::parse(mime).ok());
+        let in_headers = ["Sender", "From"].into_iter().filter_map(|name| raw.as_ref()?.header_address(name).ok()?);
+        let in_headers = in_headers.map(|address| format!("a@{}", address.domain()));
+        self.arguments.sender.iter().cloned().chain(in_headers).collect()
+    }
+
     /// Seals it for a transaction that ends at any error. A large mail needs less memory this way than in a
     /// [`Statement`].
     #[cfg(feature = "http")]
@@ -390,15 +399,14 @@ impl<'a> Mail<'a> {
 
     fn into_arguments(self, default_key: Option<&SealKey>) -> Result<SendMailArguments, &'static str> {
         let Some(key) = self.key.or(default_key) else { return Ok(self.arguments) };
-        let (sealed, origin) = self.seal(key)?;
-        let parts = MailParts { headers: origin, ..self.arguments.parts.redact_values() };
+        let sealed = self.seal(key)?;
+        let parts = self.arguments.parts.redact_values();
         Ok(SendMailArguments { parts, mime: None, sealed: Some(sealed), ..self.arguments })
     }
 
-    /// Also returns the [origin](RawMessage::checked_sender_headers) of a MIME message.
-    fn seal(&self, key: &SealKey) -> Result<(Vec<u8>, Option<SenderHeaders>), &'static str> {
+    fn seal(&self, key: &SealKey) -> Result<Vec<u8>, &'static str> {
         let MailParts { html, reply_to, headers, language, attachments, .. } = &self.arguments.parts;
-        let (plaintext, origin) = match &self.arguments.mime {
+        let plaintext = match &self.arguments.mime {
             Some(_)
                 if [html, reply_to, language].iter().any(|part| part.is_some())
                     || headers.is_some()
@@ -407,19 +415,22 @@ impl<'a> Mail<'a> {
                 return Err("a MIME message takes no further content or headers: write them into it");
             }
             Some(mime) if mime.len() > MAX_MAIL_BYTES => return Err(TOO_LARGE_MESSAGE),
-            Some(mime) => ([&[MIME_CONTENT_TAG][..], mime].concat(), Some(RawMessage::checked_sender_headers(mime)?)),
+            Some(mime) => {
+                RawMessage::check_before_sealing(mime)?;
+                [&[MIME_CONTENT_TAG][..], mime].concat()
+            }
             None => {
                 self.arguments.parts.check_before_sealing()?;
                 let json =
                     serde_json::to_vec(&self.arguments.parts).map_err(|_| "the fields cannot be written as JSON")?;
-                ([&[JSON_CONTENT_TAG][..], &json].concat(), None)
+                [&[JSON_CONTENT_TAG][..], &json].concat()
             }
         };
         if plaintext.len() > 1 + MAX_MAIL_BYTES {
             return Err(TOO_LARGE_MESSAGE);
         }
         let sealed = key.seal(self.arguments.sender.as_deref(), &self.arguments.recipients, &plaintext);
-        Ok((sealed.map_err(|_| "the operating system provides no randomness for the seal")?, origin))
+        sealed.map_err(|_| "the operating system provides no randomness for the seal")
     }
 }
 

@@ -3,12 +3,9 @@
 //!
 //! The sender applies only [`MailParts::check`], because earlier releases sealed mail without checking the other rules.
 //!
-//! The database can still check two things, if the host passes them beside `sealed` as Rust and the packages do:
-//!
-//! - `template`, and its `fields` with every text, number and truth value blanked (`""`, `0`, `false`). The call checks
-//!   their shape, and stores only the template's name.
-//! - `From` and `Sender` of a MIME message in `headers`, each with its domain, as in `{"From": "a@shop.example"}`. They
-//!   are not stored.
+//! The database can still check a template, if the host passes two things beside `sealed` as Rust and the packages do:
+//! the `template`, and its `fields` with every text, number and truth value blanked (`""`, `0`, `false`). The call
+//! checks their shape, and stores only the template's name.
 
 use chrono::{DateTime, Datelike, Utc};
 use serde::Deserialize;

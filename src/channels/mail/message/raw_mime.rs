@@ -2,8 +2,6 @@
 //! recipients are removed, and the headers that every message needs are added. `postrider.sender_of_mime` refuses in
 //! SQL what this file refuses.
 
-use std::collections::BTreeMap;
-
 use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Reason};
 
@@ -42,9 +40,6 @@ impl RawHeader<'_> {
         self.lines.iter().map(|line| line.len()).sum::<usize>() - self.name.len() - ":".len()
     }
 }
-
-/// The headers `From` and `Sender` with nothing but their domains, which only the database can check.
-pub(in crate::channels::mail) type SenderHeaders = BTreeMap<String, String>;
 
 #[derive(Clone, Copy)]
 pub(in crate::channels::mail) enum ParseMimeError {
@@ -103,9 +98,8 @@ impl<'a> RawMessage<'a> {
         Ok(Self { fields, body })
     }
 
-    /// Applies the rules of `postrider.send_mail` before a message is sealed. Returns `From` and `Sender` with a
-    /// placeholder as their local part, because they stay outside the seal and the database checks only their domains.
-    pub(in crate::channels::mail) fn checked_sender_headers(bytes: &'a [u8]) -> Result<SenderHeaders, &'static str> {
+    /// Applies the rules of `postrider.send_mail` before a message is sealed.
+    pub(in crate::channels::mail) fn check_before_sealing(bytes: &'a [u8]) -> Result<(), &'static str> {
         // This check is stricter than `parse`, which must accept what earlier releases sealed: a CR at the very end,
         // and long lines that can be encoded.
         let has_bad_line =
@@ -126,16 +120,16 @@ impl<'a> RawMessage<'a> {
             }
         })?;
 
-        let mut sender_headers = SenderHeaders::new();
         for (name, mistake) in [
             ("Sender", "the header Sender of the MIME message is not one e-mail address: pass one, without comments"),
             ("From", "the header From of the MIME message is not one e-mail address: pass one, without comments"),
         ] {
             let is_long = raw.fields.iter().any(|field| field.has_name(name) && field.value_len() > MAX_LINE_BYTES);
-            let address = raw.header_address(name).ok().filter(|_| !is_long).ok_or(mistake)?;
-            sender_headers.extend(address.map(|address| (name.to_owned(), format!("a@{}", address.domain()))));
+            if is_long || raw.header_address(name).is_err() {
+                return Err(mistake);
+            }
         }
-        Ok(sender_headers)
+        Ok(())
     }
 
     /// The address in the header `name`, if the message has that header.

@@ -96,10 +96,8 @@ pub(crate) enum RetryPace {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct AttemptInfo {
     pub(crate) is_bulk: bool,
-    /// `None` outside a channel.
+    /// Counts from the end of the mail's delay. `None` outside a channel.
     pub(crate) age: Option<Duration>,
-    /// The delay that the mail was recorded with.
-    pub(crate) delay: Duration,
     pub(crate) expires_at: Option<Instant>,
     /// An earlier attempt got no reply to the whole message.
     pub(crate) was_unanswered: bool,
@@ -170,10 +168,7 @@ impl AttemptInfo {
             return None;
         }
 
-        // A mail is younger than its delay if an operator has retried it, or sent it early.
-        let age = self.age?;
-        let due_for = age.checked_sub(self.delay).unwrap_or(age);
-        max_backoff_before_stall(backoff, due_for + took)
+        max_backoff_before_stall(backoff, self.age? + took)
     }
 
     /// The wait for a reply leaves half of the message's time to another attempt.
@@ -248,13 +243,6 @@ mod tests {
     fn a_backoff_ends_before_a_stall_and_later_within_the_time_so_far() {
         let delays = [0, 240, 259, 270, 3600].map(|age| max_delay(reset_at(age), RetryPace::BeforeStall));
         assert_eq!(delays, [260, 20, 269, 280, 3610].map(Some));
-    }
-
-    #[test]
-    fn the_time_until_a_stall_counts_from_the_end_of_a_delay() {
-        let delayed = |age| AttemptInfo { delay: Duration::from_secs(3600), ..reset_at(age) };
-        let delays = [60, 1000, 3660, 3900].map(|age| max_delay(delayed(age), RetryPace::BeforeStall));
-        assert_eq!(delays, [200, 1010, 200, 310].map(Some));
     }
 
     #[test]

@@ -23,14 +23,20 @@ use super::DeliverySearch;
 use super::ids::IdRange;
 use crate::model::error_kinds::KindTrait;
 use crate::queue::rows::interval;
+use crate::queue::sql::entered_status_at;
 
 const FIRST_TERM_PARAMETER: usize = 15;
 
 /// The part of the condition that every search has. Each term adds a condition of its own.
-const FILTER_CONDITION_SQL: &str = "d.channel = any ($1) and d.status = any ($2) and ($3 is null or d.subject = $3)
+///
+/// A delivery that is still delayed belongs to the period of its recording, but is not older than any time.
+/// Planner hint: the first comparison with `$6` is the one that an index can serve.
+const FILTER_CONDITION_SQL: &str = concat! {"d.channel = any ($1) and d.status = any ($2) and ($3 is null or d.subject = $3)
     and ($4 is null or d.ordering_key = $4) and ($5 is null or d.last_error = $5)
     and d.status_since >= coalesce($6, '-infinity')
-    and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')";
+    and ($6 is null or ", entered_status_at!(), " >= $6)
+    and ($7 is null or ", entered_status_at!(), " < $7)
+    and d.status_since < coalesce(pg_catalog.statement_timestamp() - $8, 'infinity')"};
 
 /// The parameters `$12` to `$14`.
 pub(super) type ArrayParameters<'a> = (&'a [String], &'a [String], &'a [Option<DateTime<Utc>>]);
@@ -103,6 +109,7 @@ impl<'a> SearchQuery<'a> {
         limit: u32,
     ) -> Result<(Vec<Uuid>, Vec<i32>, Option<DateTime<Utc>>), sqlx::Error> {
         let condition = &self.condition;
+        let entered_status_at = entered_status_at!();
         // Arrays are read much faster than as many rows.
         let statement = format!(
             "select coalesce(pg_catalog.array_agg(m.id order by m.status_since, m.id), '{{}}'),
@@ -110,7 +117,10 @@ impl<'a> SearchQuery<'a> {
                from (select d.id, d.status_since, {marks} as marks
                        from postrider.deliveries d
                       where d.channel = $13[1] and d.status = $13[2] and d.status <> 'succeeded'
-                        and (d.status_since, d.id) > (coalesce($14[1], '-infinity'), $12[1]::uuid) and d.status_since <= $14[2]
+                        and (d.status_since, d.id) > (coalesce($14[1], '-infinity'), $12[1]::uuid)
+                        and {entered_status_at} <= $14[2]
+                        -- Planner hint: this ends the scan of the index early, unless it may have delayed deliveries.
+                        and ($13[2] = 'pending' or d.status_since <= least($7, $14[2]))
                         and d.id between $9 and $10 and {condition}
                       order by d.status_since, d.id limit $11) m"
         );

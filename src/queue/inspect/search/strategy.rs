@@ -168,7 +168,7 @@ impl ScanStep<'_> {
                    select d.status_since, d.id from postrider.deliveries d
                     where d.channel = c.name and d.status = $13[c.nth]
                       and d.status_since >= coalesce($6, '-infinity')
-                      and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
+                      and d.status_since < least($7, pg_catalog.statement_timestamp() - coalesce($8, interval '0'))
                       and d.id between $9 and $10
                     order by d.status_since desc, d.id desc offset $11 limit 20) e";
         let past_budget: Vec<(i64, DateTime<Utc>, Uuid)> = self
@@ -188,9 +188,18 @@ impl ScanStep<'_> {
                     select d.status_since, d.id from postrider.deliveries d
                      where d.channel = c.name and d.status = $13[c.nth]
                        and d.status_since >= coalesce($6, '-infinity')
-                       and d.status_since < coalesce(least($7, pg_catalog.statement_timestamp() - $8), 'infinity')
+                       and d.status_since < least($7, pg_catalog.statement_timestamp() - coalesce($8, interval '0'))
                        and d.id between $9 and $10
                        and d.status_since >= coalesce($14[c.nth], '-infinity')
+                    offset 0) e",
+            // A delayed delivery stands in the index at the end of its delay, which does not bound its id.
+            "select e.id
+               from pg_catalog.unnest($12) with ordinality as c (name, nth)
+              cross join lateral (
+                    select d.id from postrider.deliveries d
+                     where d.channel = c.name and d.status = $13[c.nth]
+                       and d.status_since >= pg_catalog.statement_timestamp() and $8 is null
+                       and d.id between $9 and $10
                     offset 0) e",
         ];
         if has_few_unfinished {

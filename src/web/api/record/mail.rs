@@ -8,6 +8,7 @@ use axum::http::header::CONTENT_LENGTH;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -16,6 +17,7 @@ use super::{AcceptedResponse, ApiContext, ApiError, RecordTransaction, seconds, 
 use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::{self, Mail};
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
+use crate::queue::pooler::statement;
 use crate::web::api::inputs::whole_number;
 
 pub(super) const PATH: &str = "/mail";
@@ -197,9 +199,8 @@ pub(super) async fn record(
     let content_length = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let encode = move || {
         let size_check = new.fields.iter().try_for_each(|fields| fields.check_size(owned_key.is_some()));
-        size_check
-            .and_then(|()| new.into_mail())
-            .map(|mail| mail.within(traceparent(&headers)).into_sealed_arguments(owned_key.as_ref()))
+        let mail = size_check.and_then(|()| new.into_mail())?.within(traceparent(&headers));
+        Ok::<_, ApiError>((mail.senders(), mail.into_sealed_arguments(owned_key.as_ref())?))
     };
     let mail =
         if content_length.is_some_and(|bytes| bytes < MIN_OFFLOAD_BYTES) { encode() } else { offload(encode).await };
@@ -214,6 +215,19 @@ pub(super) async fn record(
         ));
     }
 
-    let deliveries = mail??.execute(&mut recording.transaction).await?;
+    let (senders, arguments) = mail?;
+    let deliveries = arguments.execute(&mut recording.transaction).await?;
+    refuse_other_domains(&mut recording.transaction, senders).await?;
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
+}
+
+/// Fails if no running replica allows the domain of a sender. `send_mail` lets such a mail wait, but the caller of the
+/// API sees a refusal and can correct its request.
+async fn refuse_other_domains(connection: &mut PgConnection, senders: Vec<String>) -> Result<(), sqlx::Error> {
+    for sender in senders {
+        let check =
+            statement::query("select postrider.check_mail_offered(sender => $1, template => null, fields => null)");
+        check.bind(sender).execute(&mut *connection).await?;
+    }
+    Ok(())
 }

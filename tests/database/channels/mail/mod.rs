@@ -1,3 +1,4 @@
 //! Tests of `src/channels/mail`.
 
+mod erasure;
 mod links;

@@ -13,8 +13,7 @@ insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri, l
 values ('shop', 'Shop', 'https://shop.example/out', true), ('wiki', 'Wiki', 'https://wiki.example/out', false);
 
 insert into postrider.replicas (id, release, channels, started_at, seen_at)
-values ('running', '', '{"email": {"offers": {"domains": ["shop.example"]}}}', now(), 'infinity'),
-       ('stopped', '', '{"email": {"offers": {"domains": ["stopped.example"]}}}', now(), now() - interval '1 min');
+values ('running', '', '{"email": {"offers": {"domains": ["shop.example"]}}}', now(), 'infinity');
 
 create table waiting as select (postrider.send_mail('{ada@rcpt.example}', 'Your code', 'It is 6.', dedup_key => 'code'))[1] as id;
 

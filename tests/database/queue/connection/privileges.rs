@@ -151,7 +151,9 @@ async fn a_long_delay_is_judged_for_a_role_with_the_grants_of_any_release() {
             mail.clone().send(connection).await.unwrap();
             let declare = "insert into postrider.channels values ('email', '1 day', '{}', now())";
             sqlx::query(declare).execute(database.pool()).await.unwrap();
-            let refused = format!("{:?}", mail.send(connection).await.unwrap_err());
+            mail.clone().send(connection).await.unwrap();
+            let too_short = mail.with_max_age(std::time::Duration::from_secs(86_400));
+            let refused = format!("{:?}", too_short.send(connection).await.unwrap_err());
             assert!(refused.contains("the delay reaches the maximum age"), "{refused}");
         })
         .await;

@@ -86,11 +86,11 @@ async fn both_statements_store_the_same_for_a_success_whatever_came_before_it() 
         "'replica'",
         "interval '1 day'",
     ];
-    let (written, rows) = stored_by(pool, SUCCESS_SQL, &short).await;
+    let (written, rows) = stored_by(pool, &SUCCESS_SQL.replace("{for_mail}", "true"), &short).await;
     let (expected_written, expected_rows) = stored_by(pool, OUTCOME_SQL, &full).await;
 
     assert_eq!([written, expected_written], [128; 2], "the other half has lost its lease");
-    assert_eq!(rows.iter().filter(|row| row["erased_at"] == true).count(), 64);
+    assert_eq!(rows.iter().filter(|row| row["erased_at"] == true).count(), 128);
     for (row, expected) in rows.iter().zip(&expected_rows) {
         assert_eq!(row, expected);
     }
@@ -114,7 +114,8 @@ async fn a_batch_is_one_statement_and_the_short_one_if_it_has_only_successes_wit
         assert_eq!(recorded.settled, [Status::Succeeded, status].map(Settled::Recorded));
 
         let plans = explained.plans.take();
-        let are_short: Vec<_> = plans.iter().map(|plan| plan["Query Text"] == SUCCESS_SQL).collect();
+        let are_short: Vec<_> =
+            plans.iter().map(|plan| plan["Query Text"] == SUCCESS_SQL.replace("{for_mail}", "false")).collect();
         assert_eq!(are_short, [is_short], "{verdict:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of `src/queue/record`.
 
 mod dedup_keys;
+mod delays;
 pub mod enqueue;
 mod pages;

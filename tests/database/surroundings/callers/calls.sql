@@ -30,6 +30,8 @@ select (postrider.checked_delivery('letters'::label, 'ida', 'home', '1')).channe
 select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
 select postrider.record_deliveries(postrider.new_id(), array(select postrider.make_delivery(postrider.new_id(), 'letters', 'ida', 'home', '1', ordering_key => k.o, dedup_key => k.d, delay => '100 days', max_age => '200 days') from (values ('Key'::label, null::label), ('key', null), (null, 'Once'), (null, 'ONCE'), (null, null)) k (o, d)))
 select postrider.last_unfinished_ordinal('letters', 'key'::label)
+select postrider.last_age_start('letters', 'key'::label) is null
+select postrider.has_content('{"message": {"Subject": "a"}}'), postrider.without_content('{"message": {"text": "a", "Text": "b"}}')
 select postrider.earlier_mail('letters', 'IDA'::label, 'infinity', '1 minute', 100, true) is null
 select a > '-infinity' from postrider.age_start('2026-01-01', 'letters', 'IDA') a
 select postrider.lane_state(null)

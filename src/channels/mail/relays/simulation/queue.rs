@@ -208,7 +208,6 @@ impl SimulatedQueue {
                 reply_timeout: REPLY_TIMEOUT,
                 is_bulk,
                 age: Some(began - plan.recorded),
-                delay: Duration::ZERO,
                 expires_at: Some(ends),
                 was_unanswered,
                 call_id: Some(uuid::Uuid::from_u128(relays.world.call_id(mail) as u128)),
