@@ -4,7 +4,7 @@ use std::{env, error::Error, time::Duration};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::{Router, extract::State, http::StatusCode, routing};
-use postrider::{Mail, Postrider, Settings};
+use postrider::{Mail, Postrider};
 use sqlx::PgPool;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -22,12 +22,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let pool = PgPool::connect(&env::var("DATABASE_URL")?).await?;
     sqlx::raw_sql(YOUR_TABLES).execute(&pool).await?;
 
-    let settings = Settings::from_env()?;
-    if settings.seal_keys.is_empty() {
-        return Err("set POSTRIDER_SEAL_KEY, or reset links are stored in clear".into());
-    }
     // Creates Postrider's tables, starts the actors, and serves health and metrics on POSTRIDER_LISTEN.
-    let post = Postrider::builder(settings).install_metrics().start().await?;
+    let post = Postrider::from_env()?.install_metrics().start().await?;
     eprintln!("health is on {}", post.address().ok_or("set POSTRIDER_LISTEN")?);
 
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);

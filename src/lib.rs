@@ -9,7 +9,7 @@
 //! // First in `main`. Otherwise rustls can panic if another dependency turns on its feature `ring`.
 //! let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 //!
-//! // Set POSTRIDER_SEAL_KEY, or codes and links are stored in clear.
+//! // Reads DATABASE_URL, POSTRIDER_SMTP_URLS, POSTRIDER_SEAL_KEY and the other variables.
 //! let post = Postrider::from_env()?.start().await?;
 //!
 //! // In a request, beside your own changes:

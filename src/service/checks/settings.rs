@@ -84,15 +84,16 @@ fn check_custom_mail(settings: &Settings) -> Option<CheckResult> {
     })
 }
 
-/// `None` if there is a seal key, or no mail is sent.
+/// `None` if there is a seal key or `none`, or no mail is sent.
 pub(crate) fn check_missing_seal_key(settings: &Settings) -> Option<CheckResult> {
     (settings.has_relay() && settings.seal_keys.is_empty()).then(|| {
         CheckResult::warn(
             "seal keys",
-            "there is no seal key, so whoever reads the database or a backup can read the links and codes in your own \
-             mail, also for days after it was sent",
+            "there is no seal key, so whoever reads the database or a backup can read the links and codes in mail \
+             that is not sent yet",
             "create a key with `postrider keys generate-secret FILE`, set --seal-key (POSTRIDER_SEAL_KEYS) to that \
-             file, and seal mail with the same key in each other program that records it",
+             file, and seal mail with the same key in each other program that records it; if no program can seal, \
+             use `none` in place of the file",
         )
     })
 }

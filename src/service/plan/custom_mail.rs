@@ -1,13 +1,12 @@
-//! Reads the settings for mail whose content the host chooses: seal keys, senders' domains and templates.
+//! Reads the settings for mail whose content the host chooses: senders' domains and templates.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::channels::mail::content::{Letterhead, Renderer};
-use crate::channels::mail::{DkimSigner, Mailer, SealKey};
+use crate::channels::mail::{DkimSigner, Mailer};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
-use crate::service::settings::given_keys;
 use crate::service::settings::given_keys::Key;
 
 impl Settings {
@@ -17,16 +16,6 @@ impl Settings {
 
     pub(crate) fn build_renderer(&self, letterhead: &Letterhead) -> Result<Renderer, Failure> {
         build_renderer(letterhead, self.mail_templates.as_deref())
-    }
-
-    pub(crate) fn read_seal_keys(&self) -> Result<Vec<SealKey>, Failure> {
-        let secrets = given_keys::read_secrets(&self.seal_keys).map_err(|error| {
-            let file = error.path.display();
-            let problem = error.problem;
-            Failure::new(Exit::Usage, format!("cannot use --seal-key (POSTRIDER_SEAL_KEYS): {file} {problem}"))
-                .advise("create one with `postrider keys generate-secret FILE`, and give your application the same key")
-        })?;
-        secrets.iter().map(|secret| SealKey::new(secret).map_err(|error| Failure::of(Exit::Failed, &error))).collect()
     }
 
     /// Lets `mailer` send from the domains. `adjust` applies the settings that all signatures share.

@@ -12,6 +12,7 @@ pub(super) mod relay_url;
 #[cfg(test)]
 mod released;
 mod scim;
+mod seal_keys;
 pub(super) mod ssf;
 pub(super) mod switched_off;
 pub(crate) mod webhooks;
@@ -28,7 +29,6 @@ use super::monitor::Monitor;
 use super::settings::naming::SettingNameStyle;
 use super::settings::{Settings, redaction};
 use crate::channels::BackchannelLogout;
-use crate::channels::mail::SealKey;
 use crate::channels::mail::links::LinkKeys;
 use crate::channels::webhook::WebhookKey;
 use crate::host::channel::{Channel, Channels};
@@ -55,6 +55,9 @@ pub(super) struct HostComponents {
     pub(super) primary: Option<Primary>,
     pub(super) directory: Option<Arc<dyn Directory>>,
     pub(super) channels: Vec<ChannelFactory>,
+    pub(super) has_simple_channel: bool,
+    /// A host has started Postrider, and `serve` or `dev` has not.
+    pub(super) is_embedded: bool,
     pub(super) observers: Vec<Arc<dyn Observer>>,
     pub(super) parent: Option<ractor::ActorCell>,
     pub(super) installs_metrics: bool,
@@ -96,6 +99,11 @@ impl Settings {
         flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }
 
+    /// Without a relay, the mail channels drop their deliveries or leave them to other processes.
+    pub(super) fn has_mail_channels(&self) -> bool {
+        self.is_signing_enabled() || self.has_relay()
+    }
+
     /// Whether any channel is switched on.
     pub(super) fn has_enabled_channel(&self) -> bool {
         self.needs_identity().is_some() || self.is_signing_enabled() || self.has_relay() || !self.webhook_key.is_empty()
@@ -104,16 +112,10 @@ impl Settings {
     /// The number of built-in channels in a [`StartupPlan`]. It reads no key, so it also works if one is missing.
     pub(super) fn count_built_in_channels(&self) -> usize {
         let logout = usize::from(self.is_signing_enabled());
-        let email_and_announcement = if self.is_signing_enabled() || self.has_relay() { 2 } else { 0 };
+        let email_and_announcement = if self.has_mail_channels() { 2 } else { 0 };
         let push_and_poll = if self.ssf { 2 } else { 0 };
         let webhook = usize::from(!self.webhook_key.is_empty());
         logout + email_and_announcement + push_and_poll + usize::from(self.scim) + webhook
-    }
-
-    /// The ids of the seal keys; none if one cannot be read.
-    #[doc(hidden)]
-    pub fn seal_key_ids(&self) -> Vec<String> {
-        self.read_seal_keys().unwrap_or_default().iter().map(SealKey::id).collect()
     }
 
     /// The secrets of receivers: in the folder of --secrets, or else among the credentials that systemd passed.
@@ -177,7 +179,7 @@ impl StartupPlan {
                 BackchannelLogout::new(parts.directory(), build_client(settings)?, issuer.clone(), keys.clone());
             channels.push(Arc::new(logout.with_limits(settings.shared_limits())));
         }
-        if identity.is_some() || settings.has_relay() {
+        if settings.has_mail_channels() {
             let mail_plan = MailChannels::new(settings, parts.directory.clone())?;
             channels.extend(mail_plan.channels);
             (link_keys, mail_description) = (mail_plan.link_keys, mail_plan.description);
@@ -205,6 +207,9 @@ impl StartupPlan {
         settings.check_channel_names(&channels)?;
         let channels = channels.with_policies(|policy| settings.apply_to_policy(policy));
         config.prove(&channels).map_err(|error| engine::invalid_config_failure(&error))?;
+
+        settings.read_seal_keys()?;
+        settings.check_host_seals(parts)?;
 
         Ok(Self {
             channels,

@@ -15,15 +15,6 @@ pub(crate) type ChannelFactory =
 pub(crate) fn simple_channel_factory<M: SimpleMessage>(send: SendFn<M>) -> ChannelFactory {
     Box::new(move |settings, client| {
         let keys = settings.read_seal_keys()?;
-        if keys.is_empty() {
-            let next =
-                "create a key with `openssl rand -hex 32`, and put it in POSTRIDER_SEAL_KEY or Settings.seal_keys";
-            tracing::warn!(
-                channel = M::CHANNEL,
-                next,
-                "there is no seal key, so this channel's messages are stored in clear"
-            );
-        }
         let channel = SimpleChannel::new(Arc::clone(&send), client.get()?, keys);
         Ok(Arc::new(channel.map_err(|rule| Failure::new(Exit::Usage, rule))?))
     })

@@ -16,6 +16,8 @@ use crate::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, Sig
 use crate::keys::text_file::{is_random_base64, shown};
 use crate::service::settings::redaction;
 
+const NO_KEY: &str = "none";
+
 /// `None` stands for a value that is neither a key nor a file.
 static INLINE_KEYS: RwLock<BTreeMap<PathBuf, Option<String>>> = RwLock::new(BTreeMap::new());
 
@@ -28,7 +30,7 @@ pub(crate) fn register_inline_keys(variable: &str, value: &str) -> Vec<PathBuf> 
         let file = Path::new(part.split('#').next().unwrap_or_default());
         let (name, text) = match (Path::new(part).exists(), is_inline_key(part)) {
             (false, true) => (name, Some((*part).to_owned())),
-            (false, false) if shown(file) != file => {
+            (false, false) if shown(file) != file && *part != NO_KEY => {
                 (format!("{name} (taken as a path: add = at the end of a key in base64)"), None)
             }
             _ => return PathBuf::from(part),
@@ -95,6 +97,7 @@ impl Key {
     }
 
     /// The key itself, as its file would have it: hex digits or base64 for a secret, PEM or a JWK for a key that signs.
+    /// As the only seal key, `none` stores messages in clear.
     pub fn text(text: impl Into<String>) -> Self {
         Self { name: "Key::text".into(), text: Some(Some(text.into())) }
     }
@@ -107,6 +110,15 @@ impl Key {
     #[doc(hidden)]
     pub fn name(&self) -> &Path {
         &self.name
+    }
+
+    /// Whether this is the word `none`, which stands for no seal key on purpose. `./none` is a file.
+    #[doc(hidden)]
+    pub fn is_none(&self) -> bool {
+        match &self.text {
+            Some(text) => text.as_deref().is_some_and(|text| text.trim() == NO_KEY),
+            None => self.name.as_os_str() == NO_KEY,
+        }
     }
 
     /// Reads a seal, link, webhook or stream key.

@@ -15,7 +15,7 @@ use support::program::{Serve, TIMEOUT, run_command};
 use support::relay::{Line, Relay};
 
 /// Runs the calling test again in a process of its own, with `variables`. Returns true in that process.
-async fn is_alone_with(variables: &[(&str, &str)]) -> bool {
+pub(super) async fn is_alone_with(variables: &[(&str, &str)]) -> bool {
     if std::env::var_os("TEST_IS_ALONE").is_some() {
         return true;
     }

@@ -6,6 +6,7 @@ mod http;
 mod linked;
 mod own_mistakes;
 mod running;
+mod seal_keys;
 mod sending;
 
 use postrider::keys::link_key::LinkKey;

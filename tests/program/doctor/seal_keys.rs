@@ -4,7 +4,28 @@ use postrider::channels::mail::Mail;
 
 use crate::channels::mail::custom::{Post, secret};
 use crate::doctor::doctor;
-use support::{TempDirExt, temp_dir};
+use support::program::TIMEOUT;
+use support::{TempDirExt, eventually, temp_dir};
+
+#[tokio::test]
+async fn serve_and_doctor_take_none_but_no_hangup_loses_the_key() {
+    let (key, _) = secret(0x8a);
+    let post = Post::start(temp_dir(), &format!("POSTRIDER_SEAL_KEY={key}\n")).await;
+    for (lines, logged) in [
+        (String::new(), "the new settings have no seal key"),
+        (format!("POSTRIDER_SEAL_KEY=none,{key}\n"), "has both `none` and a key"),
+        ("POSTRIDER_SEAL_KEY=none\n".to_owned(), "were read again"),
+    ] {
+        std::fs::write(post.scratch.join("settings"), lines).unwrap();
+        post.serve.signal("HUP");
+        eventually(TIMEOUT, logged, async || post.serve.stderr().contains(logged)).await;
+    }
+
+    let check = async |value| doctor(&post.database, &[("POSTRIDER_SEAL_KEY", value)], "mail settings").await.concat();
+    assert!(check("none").await.starts_with("pass"));
+    let mixed = format!("{key},none");
+    assert!(check(&mixed).await.contains("has both `none` and a key"));
+}
 
 #[tokio::test]
 async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
@@ -18,6 +39,7 @@ async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     assert!(check(&[]).await.starts_with("pass"));
     let too_early = check(&[("POSTRIDER_SEAL_KEY", &other)]).await;
     assert!(too_early.starts_with("fail") && too_early.contains(&of_own.id()), "{too_early}");
+    assert!(check(&[("POSTRIDER_SEAL_KEY", "none")]).await.starts_with("fail"));
 
     let id = post.send(Mail::new("Code", "493817").to("ada@rcpt.example").sealed(&of_other)).await;
     let found = check(&[]).await;

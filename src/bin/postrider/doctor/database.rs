@@ -68,8 +68,7 @@ async fn run_connected_checks(
         let lacks_rights = checks.iter().any(|check| check.name == "rights" && !check.is_pass());
         if !lacks_rights {
             checks.extend(run_with_timeout("replicas", replicas::run_checks(connection)).await);
-            checks
-                .extend(run_with_timeout("seal keys", seal_keys::run_checks(connection, &serve.seal_key_ids())).await);
+            checks.extend(run_with_timeout("seal keys", seal_keys::run_checks(connection, serve)).await);
             // The check of the settings reports a key that cannot be read.
             if let Ok(Some(key)) = webhook_key(&serve.webhook_key) {
                 checks.extend(run_with_timeout("webhook key", receivers::check_webhook_key(connection, &key)).await);

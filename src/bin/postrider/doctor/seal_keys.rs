@@ -1,5 +1,6 @@
 //! Checks that a replica can open the sealed mail that waits.
 
+use postrider::Settings;
 use postrider::channels::mail::{NeededKey, needed_keys};
 use sqlx::PgConnection;
 
@@ -7,13 +8,13 @@ use super::check::CheckResult;
 
 const CHECK_NAME: &str = "seal keys";
 
-/// `configured_ids` are those of the keys in this command's settings. There is no check if no sealed mail waits.
+/// There is no check if no sealed mail waits.
 pub(super) async fn run_checks(
     connection: &mut PgConnection,
-    configured_ids: &[String],
+    settings: &Settings,
 ) -> Result<Vec<CheckResult>, sqlx::Error> {
     let needed = needed_keys(connection).await?;
-    let checks: Vec<CheckResult> = needed.iter().filter_map(|key| check_key(key, configured_ids)).collect();
+    let checks: Vec<CheckResult> = needed.iter().filter_map(|key| check_key(key, settings)).collect();
     Ok(match checks.is_empty() && !needed.is_empty() {
         true => vec![CheckResult::pass(CHECK_NAME, "no waiting message needs a missing seal key")],
         false => checks,
@@ -22,14 +23,14 @@ pub(super) async fn run_checks(
 
 fn check_key(
     NeededKey { id, channel, deliveries, is_at_hand, .. }: &NeededKey,
-    configured_ids: &[String],
+    settings: &Settings,
 ) -> Option<CheckResult> {
     const ADD_KEY_HINT: &str = "give `serve` the key that your application has or had in POSTRIDER_SEAL_KEY; separate several \
                        by commas. If the key is lost, the messages fail at their maximum age";
     let found = |lack| format!("{channel} has at least {deliveries} waiting for the seal key {id}, which {lack}");
-    match (is_at_hand, configured_ids.contains(id)) {
-        // Without any key, the settings of `serve` were probably not passed.
-        (Some(true), false) if !configured_ids.is_empty() => Some(CheckResult::fail(
+    match (is_at_hand, settings.seal_key_ids().contains(id)) {
+        // Without a key or `none`, the settings of `serve` were probably not passed.
+        (Some(true), false) if !settings.seal_keys.is_empty() => Some(CheckResult::fail(
             CHECK_NAME,
             found("these settings lack"),
             "a running replica still has that key; keep it in POSTRIDER_SEAL_KEY until these messages are sent",

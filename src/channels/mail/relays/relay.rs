@@ -213,7 +213,7 @@ impl Relay {
 
     /// The addresses of a relay that is surely on this machine, without a look-up: a loopback address, or `localhost`
     /// (RFC 6761 6.3).
-    pub(super) fn loopback_addresses(&self) -> Option<Vec<IpAddr>> {
+    pub(crate) fn loopback_addresses(&self) -> Option<Vec<IpAddr>> {
         match &self.host {
             Host::Ipv4(v4) if v4.is_loopback() => Some(vec![(*v4).into()]),
             Host::Ipv6(v6) if v6.is_loopback() => Some(vec![(*v6).into()]),

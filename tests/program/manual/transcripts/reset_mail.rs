@@ -57,7 +57,7 @@ async fn a_reset_is_sealed_expires_with_its_link_and_arrives() {
     let program = built("reset_mail").await;
     let started_after = |line: &str| example_after(line, &program, &scratch, &outside, &database.url());
     let unsealed = run_command(started_after("unset POSTRIDER_SEAL_KEY")).await;
-    assert!(unsealed.code == Some(1) && unsealed.stderr.contains("stored in clear"), "{unsealed:?}");
+    assert!(unsealed.code == Some(1) && unsealed.stderr.contains("there is no seal key"), "{unsealed:?}");
 
     let service = Serve::of(&scratch, started_after("")).await;
     let log = service.stderr();
