@@ -10,21 +10,18 @@ pub(crate) struct DisabledChannelWarning {
     pub(crate) channel: &'static str,
     /// The settings that switch the channel on.
     pub(crate) settings: String,
-    /// Most services never want the channel, and record the event for another purpose.
-    pub(crate) is_optional: bool,
     pub(crate) logged: Once,
 }
 
 impl DisabledChannelWarning {
     pub(super) fn log_once(&self) {
-        let Self { event, channel, settings, is_optional, logged } = self;
+        let Self { event, channel, settings, logged } = self;
         logged.call_once(|| {
-            let line = format!("the event {event} causes no delivery in {channel}, because this process lacks a setting; to send it, set {settings}");
-            if *is_optional {
-                tracing::info!("{line}");
-            } else {
-                tracing::warn!("{line}");
-            }
+            // Most services never want the channel, and record the event for another purpose.
+            tracing::info!(
+                "the event {event} causes no delivery in {channel}, because this process lacks a setting; to send it, \
+                 set {settings}"
+            );
         });
     }
 }

@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::{Receiver, ReceiverKind, Receivers, is_known_customer};
 use crate::model::names::WEBHOOK;
+use crate::queue::pooler::statement;
 use crate::queue::{HoldKind, holds};
 
 /// The receiver with this id, if there is one.
@@ -172,7 +173,7 @@ pub(crate) async fn can_read_tables(
     schema: &str,
     tables: &[&str],
 ) -> Result<Option<bool>, sqlx::Error> {
-    sqlx::query_scalar(
+    statement::query_scalar(
         "select pg_catalog.bool_and(pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select'))
            from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
           where n.nspname = $1::name and c.relname = any ($2::name[])

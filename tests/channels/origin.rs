@@ -100,6 +100,25 @@ impl SharedQueueFixture {
 }
 
 #[tokio::test]
+async fn serve_drops_no_announcement_of_a_host_that_lacks_the_link_key() {
+    let site = SharedQueueFixture::new().await;
+    let mut settings = Settings::default();
+    settings.name_server = Some(without_names());
+    settings.smtp_urls = vec![site.relay()];
+    settings.pages = Some(PAGES.into());
+    let builder = Postrider::builder(settings).database_of(site.idp.database.pool());
+    let keyless = builder.directory(Club).start().await.unwrap();
+    keyless.shut_down().await;
+
+    let mut connection = site.idp.connect().await;
+    Club::join(&mut connection, "ada", "ada@club.example").await;
+    site.announce(&mut connection, &keyless.recorder()).await;
+    let serve = site.serve().await;
+    assert_eq!(site.ends().await, ["pending missing_directory"]);
+    serve.terminate().await;
+}
+
+#[tokio::test]
 async fn all_200_mails_of_a_host_arrive_beside_serve() {
     let site = SharedQueueFixture::new().await;
     let host = site.host().await;

@@ -90,31 +90,12 @@ impl Channel for BackchannelLogout {
             .with_shared_settings(shared_signing_settings(&self.signer.issuer, &self.signer.keys))
     }
 
-    /// One for each client that received tokens from the session and registered a logout URI.
     async fn deliveries(
         &self,
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        let Some(revoked) = event.of::<SessionRevoked>() else { return Ok(Vec::new()) };
-        let clients = self.directory.session_clients_with_options(connection, revoked.session).await?;
-        let mut deliveries = Vec::with_capacity(clients.len());
-        for (client, options) in clients {
-            // A token cannot have an empty claim.
-            let [sub, sid] = [client.sub, client.sid].map(|claim| claim.filter(|text| !text.is_empty()));
-            if sub.is_none() && sid.is_none() {
-                return Err(InvalidDelivery::Empty {
-                    field: "a logout needs a sub or a sid from the Directory, but each",
-                }
-                .into());
-            }
-            let algorithm = client.algorithm;
-            let payload = LogoutPayload { client_id: client.client_id.clone(), sub, sid, algorithm };
-            let payload = RecordedPayload { payload, options };
-            let delivery = NewDelivery::new(client.client_id, client.backchannel_logout_uri, &payload)?;
-            deliveries.push(delivery.about(revoked.account.0.to_string())?);
-        }
-        Ok(deliveries)
+        deliveries_for_event(&*self.directory, connection, event).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
@@ -128,4 +109,30 @@ impl Channel for BackchannelLogout {
             reads: reads.clone(),
         })
     }
+}
+
+/// One for each client that received tokens from the session and registered a logout URI.
+pub(crate) async fn deliveries_for_event(
+    directory: &dyn Directory,
+    connection: &mut PgConnection,
+    event: &Occurred<'_>,
+) -> Result<Vec<NewDelivery>, RecordError> {
+    let Some(revoked) = event.of::<SessionRevoked>() else { return Ok(Vec::new()) };
+    let clients = directory.session_clients_with_options(connection, revoked.session).await?;
+    let mut deliveries = Vec::with_capacity(clients.len());
+    for (client, options) in clients {
+        // A token cannot have an empty claim.
+        let [sub, sid] = [client.sub, client.sid].map(|claim| claim.filter(|text| !text.is_empty()));
+        if sub.is_none() && sid.is_none() {
+            return Err(
+                InvalidDelivery::Empty { field: "a logout needs a sub or a sid from the Directory, but each" }.into()
+            );
+        }
+        let algorithm = client.algorithm;
+        let payload = LogoutPayload { client_id: client.client_id.clone(), sub, sid, algorithm };
+        let payload = RecordedPayload { payload, options };
+        let delivery = NewDelivery::new(client.client_id, client.backchannel_logout_uri, &payload)?;
+        deliveries.push(delivery.about(revoked.account.0.to_string())?);
+    }
+    Ok(deliveries)
 }

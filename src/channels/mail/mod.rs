@@ -73,6 +73,8 @@ pub use self::custom::Mail;
 #[cfg(fuzzing)]
 pub use self::custom::fuzzed_message;
 pub use self::dkim::{DkimError, DkimSigner};
+#[cfg(feature = "embed")]
+pub(crate) use self::email::deliveries_for_event;
 pub use self::email::{Email, EmailMessage, EmailPayload};
 pub use self::mailer::{Letter, Mailer};
 pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, check_header_text, compose};

@@ -184,7 +184,11 @@ pub struct Page {
 
 /// The channels that a host registers. Each name is unique.
 #[derive(Clone)]
-pub struct Channels(Arc<[RegisteredChannel]>);
+pub struct Channels {
+    registered: Arc<[RegisteredChannel]>,
+    /// These get events too, but have no actors. A name may repeat that of a registered channel.
+    recording_only: Arc<[RegisteredChannel]>,
+}
 
 #[derive(Clone)]
 struct RegisteredChannel {
@@ -206,32 +210,32 @@ impl Channels {
             }
             registered.push(RegisteredChannel { channel, policy });
         }
-        Ok(Self(registered.into()))
+        Ok(Self { registered: registered.into(), recording_only: Arc::default() })
     }
 
     /// Replaces the policy of each channel by the result of `change`, for example to apply an operator's settings. A
     /// channel keeps its name.
     pub fn with_policies(&self, change: impl Fn(ChannelPolicy) -> ChannelPolicy) -> Self {
-        let changed = self.0.iter().map(|RegisteredChannel { channel, policy }| RegisteredChannel {
+        let changed = self.registered.iter().map(|RegisteredChannel { channel, policy }| RegisteredChannel {
             channel: Arc::clone(channel),
             policy: change(policy.clone()).with_name(policy.name()),
         });
-        Self(changed.collect())
+        Self { registered: changed.collect(), ..self.clone() }
     }
 
     /// Iterates over the channels in the order of registration.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<dyn Channel>> {
-        self.0.iter().map(|registered| &registered.channel)
+        self.registered.iter().map(|registered| &registered.channel)
     }
 
     /// The number of channels.
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.registered.len()
     }
 
     /// Whether no channel is registered.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.registered.is_empty()
     }
 
     /// The channels' names and maximum ages.
@@ -243,21 +247,36 @@ impl Channels {
 impl Channels {
     /// Each channel with its policy.
     pub(crate) fn iter_with_policies(&self) -> impl Iterator<Item = (&Arc<dyn Channel>, &ChannelPolicy)> {
-        self.0.iter().map(|RegisteredChannel { channel, policy }| (channel, policy))
+        self.registered.iter().map(|RegisteredChannel { channel, policy }| (channel, policy))
+    }
+
+    #[cfg(feature = "embed")]
+    pub(crate) fn with_recording_only(self, channels: Vec<Arc<dyn Channel>>) -> Self {
+        let channels = channels.into_iter().map(|channel| RegisteredChannel { policy: channel.policy(), channel });
+        Self { recording_only: channels.collect(), ..self }
+    }
+
+    /// Each channel that turns events into deliveries, with its policy.
+    pub(crate) fn iter_for_recording(&self) -> impl Iterator<Item = (&Arc<dyn Channel>, &ChannelPolicy)> {
+        let all = self.registered.iter().chain(self.recording_only.iter());
+        all.map(|RegisteredChannel { channel, policy }| (channel, policy))
     }
 
     pub(crate) fn policies_with_timing(&self) -> Vec<(postrider_actors::ChannelPolicy, ChannelTiming)> {
-        self.0.iter().map(|registered| registered.policy.for_engine()).collect()
+        self.registered.iter().map(|registered| registered.policy.for_engine()).collect()
     }
 
     /// Each channel with its own error kinds.
     pub(crate) fn policies_with_error_kinds(&self) -> Vec<(postrider_actors::ChannelPolicy, Vec<ErrorKind>)> {
-        self.0.iter().map(|RegisteredChannel { policy, .. }| (policy.for_engine().0, policy.all_errors())).collect()
+        self.registered
+            .iter()
+            .map(|RegisteredChannel { policy, .. }| (policy.for_engine().0, policy.all_errors()))
+            .collect()
     }
 }
 
 impl std::fmt::Debug for Channels {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|registered| registered.policy.name())).finish()
+        f.debug_list().entries(self.registered.iter().map(|registered| registered.policy.name())).finish()
     }
 }

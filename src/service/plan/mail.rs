@@ -10,7 +10,7 @@ use super::relay_lists::RelayLists;
 use super::relay_url::setting_name;
 use crate::channels::mail::announcement::reference_announcement;
 use crate::channels::mail::content::Letterhead;
-use crate::channels::mail::links::{LinkKey, LinkKeyProblem, LinkKeys, Links, Page, Pages};
+use crate::channels::mail::links::{LinkKeyProblem, LinkKeys, Links, Page, Pages};
 #[cfg(feature = "cli")]
 use crate::channels::mail::relays::Relay;
 use crate::channels::mail::relays::{Smtp, SmtpConfig, SmtpSetupError};
@@ -51,12 +51,7 @@ impl MailChannels {
 
         let from = settings.default_sender(&settings.default_mail_host())?;
         let letterhead = settings.build_letterhead(&from, pages.as_ref());
-        let links = match (pages, link_keys.clone()) {
-            (Some(pages), Some(keys)) => Some(Links { pages, keys }),
-            // Without a relay no link is sent, so any key will do.
-            (Some(pages), None) if !settings.has_relay() => Some(Links { pages, keys: placeholder_link_keys()? }),
-            _ => None,
-        };
+        let links = pages.zip(link_keys.clone()).map(|(pages, keys)| Links { pages, keys });
 
         let dkim = settings.build_dkim_signer(&from)?;
         let renderer = settings.build_renderer(&letterhead)?;
@@ -110,7 +105,7 @@ impl Settings {
         self.has_relay() && !self.link_keys.is_empty()
     }
 
-    fn build_link_pages(&self) -> Result<Option<Pages>, Failure> {
+    pub(super) fn build_link_pages(&self) -> Result<Option<Pages>, Failure> {
         let base = self.pages.as_deref().unwrap_or(&self.issuer);
         if base.is_empty() {
             return Ok(None);
@@ -263,11 +258,6 @@ impl Settings {
         let smtp = Smtp::new(config).map_err(|error| smtp_setup_failure(&error))?;
         Ok(Some(smtp.with_limits(self.smtp_per_second, self.bulk_per_day).with_limit_per_minute(self.smtp_per_minute)))
     }
-}
-
-fn placeholder_link_keys() -> Result<LinkKeys, Failure> {
-    let key = LinkKey::generate().map_err(|error| Failure::of(Exit::Failed, &error))?;
-    LinkKeys::new(&[key]).map_err(|error| Failure::of(Exit::Failed, &error))
 }
 
 /// Names the flags that an error of the library is about.

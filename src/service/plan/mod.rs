@@ -4,6 +4,7 @@
 mod advice;
 pub(crate) mod custom_mail;
 pub(super) mod engine;
+mod keyless;
 pub(super) mod mail;
 pub(super) mod monitor;
 pub(super) mod own;
@@ -207,6 +208,7 @@ impl StartupPlan {
         settings.check_channel_names(&channels)?;
         let channels = channels.with_policies(|policy| settings.apply_to_policy(policy));
         config.prove(&channels).map_err(|error| engine::invalid_config_failure(&error))?;
+        let channels = keyless::add_recording(&channels, settings, parts, link_keys.is_some(), &host_channels);
 
         settings.read_seal_keys()?;
         settings.check_host_seals(parts)?;

@@ -1,4 +1,4 @@
-//! Lists the events that cause no delivery in a built-in channel, because the settings leave the channel off.
+//! Lists the events that cause no security event or SCIM change, because the settings leave those channels off.
 
 use std::sync::Once;
 
@@ -6,9 +6,8 @@ use postrider_actors::ChannelName;
 
 use crate::host::switched_off::DisabledChannelWarning;
 use crate::identity::directory::events::{
-    AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
-    CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, SessionRevoked,
-    StreamUpdated, StreamVerificationRequested, VerificationRequested,
+    AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, CredentialChangeRequired, CredentialChanged,
+    GroupChanged, RecoveryInformationChanged, StreamUpdated, StreamVerificationRequested,
 };
 use crate::model::event::Event;
 use crate::model::names;
@@ -32,43 +31,15 @@ pub(in crate::service) fn events_of_disabled_channels(
             continue;
         }
         let needed = settings.naming.rewrite_flags(flags);
-        let is_optional = [names::SSF_PUSH, names::SCIM].contains(&channel);
         for event in events {
-            switched_off.push(DisabledChannelWarning {
-                event,
-                channel,
-                settings: needed.clone(),
-                is_optional,
-                logged: Once::new(),
-            });
+            switched_off.push(DisabledChannelWarning { event, channel, settings: needed.clone(), logged: Once::new() });
         }
     }
     switched_off
 }
 
-fn built_in_channels(settings: &Settings) -> [BuiltInChannel; 5] {
-    const LINK_MAIL_FLAGS: &str = "--smtp-url, --link-key and --pages";
-    // A process with an issuer and no relay records mail for other processes.
-    let records_mail = settings.sends_links() || (settings.is_signing_enabled() && !settings.has_relay());
+fn built_in_channels(settings: &Settings) -> [BuiltInChannel; 2] {
     [
-        BuiltInChannel {
-            channel: names::BACKCHANNEL_LOGOUT,
-            is_enabled: settings.is_signing_enabled(),
-            flags: "--issuer and --signing-key",
-            events: &[SessionRevoked::KIND],
-        },
-        BuiltInChannel {
-            channel: names::EMAIL,
-            is_enabled: records_mail,
-            flags: LINK_MAIL_FLAGS,
-            events: &[VerificationRequested::KIND, RecoveryRequested::KIND, Notified::KIND],
-        },
-        BuiltInChannel {
-            channel: names::ANNOUNCEMENT,
-            is_enabled: records_mail,
-            flags: LINK_MAIL_FLAGS,
-            events: &[AnnouncementSent::KIND],
-        },
         BuiltInChannel {
             channel: names::SSF_PUSH,
             is_enabled: settings.ssf,

@@ -3,6 +3,7 @@
 mod builder;
 mod guest;
 mod http;
+mod keyless;
 mod linked;
 mod own_mistakes;
 mod running;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use postrider::identity::{AccountId, AddressId, RevokedBy, SessionId, SessionRevoked, VerificationRequested};
-use postrider::{Key, NewDelivery, Postrider, WebhookEvent};
+use postrider::identity::{AccountChanged, AccountId};
+use postrider::{NewDelivery, Postrider, WebhookEvent};
 use postrider_actors::laws::channel;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{no_channel, secret, sign, with_own_channel, with_relay};
+use super::{no_channel, sign, with_own_channel, with_relay};
 use support::outbound::Captured;
 
 #[tokio::test]
@@ -16,32 +16,21 @@ async fn an_event_for_a_channel_that_is_off_is_logged_once_with_the_missing_sett
     let database = support::database().await;
     let (mut settings, _relay, _dns) = with_relay(&database).await;
     let post = Postrider::builder(settings.clone()).start().await.unwrap();
-    let warnings = async || {
+    let lines = async || {
         let log = Captured::default();
         let _capturing = log.everything_of_ours();
-        let connection = &mut database.connect().await;
-        let account = AccountId(Uuid::new_v4());
-        let revoked = SessionRevoked { session: SessionId(Uuid::new_v4()), account, by: RevokedBy::SignOut };
-        post.recorder().record(connection, &revoked).await.unwrap();
-        let requested = VerificationRequested { account, address: AddressId(Uuid::new_v4()) };
-        post.recorder().record(connection, &requested).await.unwrap();
-        Vec::from_iter(
-            log.text()
-                .lines()
-                .filter(|line| line.contains("WARN") && line.contains("causes no delivery"))
-                .map(str::to_owned),
-        )
+        let changed = AccountChanged { account: AccountId(Uuid::new_v4()) };
+        post.recorder().record(&mut database.connect().await, &changed).await.unwrap();
+        Vec::from_iter(log.text().lines().filter(|line| line.contains("causes no delivery")).map(str::to_owned))
     };
-    let first = warnings().await;
-    assert_eq!(first.len(), 2, "{first:?}");
-    assert!(first[0].contains("session_revoked") && first[0].contains("Settings.signing_keys"), "{first:?}");
-    assert!(first[1].contains("verification_requested") && first[1].contains("Settings.link_keys"), "{first:?}");
-    assert!(warnings().await.is_empty());
+    let first = lines().await;
+    assert_eq!(first.len(), 1, "{first:?}");
+    assert!(first[0].contains("account_changed") && first[0].contains("Settings.scim"), "{first:?}");
+    assert!(lines().await.is_empty());
 
-    sign(&mut settings);
-    settings.link_keys = vec![Key::text(secret())];
+    settings.scim = true;
     post.reload(settings).await.unwrap();
-    assert!(warnings().await.is_empty());
+    assert!(lines().await.is_empty());
     post.shut_down().await;
 }
 

@@ -19,7 +19,7 @@ use support::outbound::{Ca, loopback};
 use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
-async fn receiver(ca: &Ca, settings: &mut Settings) -> Receiver {
+pub(super) async fn receiver(ca: &Ca, settings: &mut Settings) -> Receiver {
     sign(settings);
     settings.extra_roots = Some(ca.path().into());
     settings.networks.allow_network_for_tests_and_demos = vec!["127.0.0.1/32".parse().unwrap()];
@@ -70,7 +70,7 @@ async fn a_sealed_mail_a_webhook_and_a_logout_arrive_beside_a_refused_mail() {
 }
 
 /// Every session has one client, with this logout URI.
-struct OneClient(String);
+pub(super) struct OneClient(pub(super) String);
 
 #[async_trait::async_trait]
 impl Directory for OneClient {

@@ -13,7 +13,7 @@ use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 
-pub(super) async fn deliveries_for_event(
+pub(crate) async fn deliveries_for_event(
     directory: &dyn Directory,
     pages: &Pages,
     connection: &mut PgConnection,

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use postrider_actors::{ChannelName, Lease, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 
+pub(crate) use self::fan_out::deliveries_for_event;
 pub use self::payload::{EmailMessage, EmailPayload};
 use super::custom;
 use super::transport::{LinkContext, MailTransport, PreparedMail};
@@ -90,7 +91,7 @@ impl Channel for Email {
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
         let Some(LinkContext { directory, links }) = &self.link_context else { return Ok(Vec::new()) };
-        fan_out::deliveries_for_event(&**directory, &links.pages, connection, event).await
+        deliveries_for_event(&**directory, &links.pages, connection, event).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
@@ -154,6 +155,12 @@ async fn prepare_account_mail(transport: &MailTransport, lease: &Lease) -> Resul
         (EmailMessage::VerificationLink { .. } | EmailMessage::RecoveryLink { .. }, None) => {
             Ok(PreparedMail::missing_link_key())
         }
-        (EmailMessage::Notification { address, notice, .. }, _) => Ok(PreparedMail::letter(address, *notice)),
+        (EmailMessage::Notification { address, notice, .. }, link_context) => {
+            let pages = link_context.as_ref().map(|link_context| &link_context.links.pages);
+            Ok(match notices::complete_links(*notice, pages) {
+                Some(notice) => PreparedMail::letter(address, notice),
+                None => PreparedMail::missing_link_key(),
+            })
+        }
     }
 }

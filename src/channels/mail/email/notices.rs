@@ -27,3 +27,24 @@ pub(super) fn build_content(mail: &NotificationMail, notification: NotificationI
         Notice::Alert { title, text } => Alert { handle, title, text, page, alerts: pages.alerts() }.into(),
     }
 }
+
+/// A process without pages records only the path of each link, and this puts the base of `pages` before it. `None` if
+/// the notice needs a base and there is none.
+pub(super) fn complete_links(mut notice: Content, pages: Option<&Pages>) -> Option<Content> {
+    let links = match &mut notice {
+        Content::AccountRecovered(AccountRecovered { page, undo, .. }) => [Some(page), undo.as_mut()],
+        Content::AccountSecured(AccountSecured { page, .. })
+        | Content::AddressReplaced(AddressReplaced { page, .. })
+        | Content::AddressRemoved(AddressRemoved { page, .. })
+        | Content::AddressAdded(AddressAdded { page, .. })
+        | Content::PasskeyAdded(PasskeyAdded { page, .. })
+        | Content::PasskeyRemoved(PasskeyRemoved { page, .. })
+        | Content::NewSignIn(NewSignIn { page, .. })
+        | Content::Alert(Alert { page, .. }) => [Some(page), None],
+        Content::VerificationLink(_) | Content::RecoveryLink(_) | Content::Announcement(_) => [None, None],
+    };
+    for path in links.into_iter().flatten().filter(|link| link.starts_with('/')) {
+        path.insert_str(0, pages?.home().trim_end_matches('/'));
+    }
+    Some(notice)
+}

@@ -14,6 +14,12 @@ const MAX_URL_BYTES: usize = 900;
 const TOKEN_SAMPLE: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 const ID_SAMPLE: &str = "00000000-0000-7000-8000-000000000000";
 
+const VERIFICATION_PATH: &str = "/email/verify/{token}";
+const RECOVERY_PATH: &str = "/recover/{token}";
+const NOTIFICATION_PATH: &str = "/notifications/{id}";
+const UNDO_PATH: &str = "/recoveries/{id}/undo";
+const UNSUBSCRIBE_PATH: &str = "/unsubscribe/{token}";
+
 /// A page whose path a host can set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
@@ -169,14 +175,28 @@ impl Pages {
 
         let page_template = |page, path| build_url_template(home, page, path);
         Ok(Self {
-            verification: page_template(Page::Verification, "/email/verify/{token}")?,
-            recovery: page_template(Page::Recovery, "/recover/{token}")?,
-            notification: page_template(Page::Notification, "/notifications/{id}")?,
-            undo: page_template(Page::Undo, "/recoveries/{id}/undo")?,
+            verification: page_template(Page::Verification, VERIFICATION_PATH)?,
+            recovery: page_template(Page::Recovery, RECOVERY_PATH)?,
+            notification: page_template(Page::Notification, NOTIFICATION_PATH)?,
+            undo: page_template(Page::Undo, UNDO_PATH)?,
             alerts: None,
-            unsubscribe: page_template(Page::Unsubscribe, "/unsubscribe/{token}")?,
+            unsubscribe: page_template(Page::Unsubscribe, UNSUBSCRIBE_PATH)?,
             home: home.to_owned(),
         })
+    }
+
+    /// Pages whose links are only paths, for a process that records notices and does not know the base URL.
+    #[cfg(feature = "embed")]
+    pub(crate) fn without_base() -> Self {
+        Self {
+            home: String::new(),
+            verification: VERIFICATION_PATH.to_owned(),
+            recovery: RECOVERY_PATH.to_owned(),
+            notification: NOTIFICATION_PATH.to_owned(),
+            undo: UNDO_PATH.to_owned(),
+            alerts: None,
+            unsubscribe: UNSUBSCRIBE_PATH.to_owned(),
+        }
     }
 
     /// Sets the path of a page below the base. The path begins with `/` and contains the page's placeholder once.
