@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use postrider::identity::directory::{Directory, LinkRecipient, SessionClient};
 use postrider::identity::{
     AccountId, AddressId, AnnouncementId, AnnouncementSent, RecoveryId, RecoveryRequested, ReferenceDirectory,
-    SessionId, VerificationRequested, request_verification,
+    SessionId, VerificationRequested, create_account, request_verification,
 };
 use postrider::{Key, Postrider, Recorder, Settings};
 use sqlx::PgConnection;
@@ -16,6 +16,7 @@ use uuid::Uuid;
 use crate::mail::delivery::club::Club;
 use crate::mail::delivery::fixture::{PAGES, SOON, key};
 use crate::mail::delivery::idp::Idp;
+use support::http::Request;
 use support::outbound::dns::without_names;
 use support::program::{ProgramOutput, Serve, run};
 use support::{TempDirExt, eventually, temp_dir};
@@ -115,6 +116,25 @@ async fn serve_drops_no_announcement_of_a_host_that_lacks_the_link_key() {
     site.announce(&mut connection, &keyless.recorder()).await;
     let serve = site.serve().await;
     assert_eq!(site.ends().await, ["pending missing_directory"]);
+    serve.terminate().await;
+}
+
+#[tokio::test]
+async fn serve_confirms_no_unsubscribe_of_a_hosts_account() {
+    let site = SharedQueueFixture::new().await;
+    let serve = site.serve().await;
+    let unsubscribe = async |account| {
+        let line = format!("POST /unsubscribe/{}", site.idp.links.keys.unsubscribe_token(account));
+        let request = Request::new(serve.address(), &line).header("Content-Type", "application/x-www-form-urlencoded");
+        request.body("List-Unsubscribe=One-Click").send().await.status
+    };
+    let mut connection = site.idp.connect().await;
+    let member = Club::join(&mut connection, "ada", "ada@club.example").await;
+    assert_eq!(unsubscribe(member).await, 200, "without a host, the account counts as deleted");
+
+    site.stopped_host().await;
+    assert_eq!(unsubscribe(member).await, 503);
+    assert_eq!(unsubscribe(create_account(&mut connection, "bob").await.unwrap()).await, 200);
     serve.terminate().await;
 }
 

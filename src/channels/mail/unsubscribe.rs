@@ -32,11 +32,15 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use mail_parser::{MessageParser, MessagePart, MimeHeaders};
-use sqlx::PgPool;
+use sqlx::{PgConnection, PgPool};
 
+use super::Announcement;
 use crate::channels::mail::links::LinkKeys;
 use crate::identity::directory::Directory;
-use crate::queue::describe_sqlx_error;
+use crate::identity::directory::ids::AccountId;
+use crate::model::directory::DirectoryTables;
+use crate::queue::pooler::statement;
+use crate::queue::{describe_sqlx_error, was_ever_served_from};
 
 /// The form field that asks to unsubscribe (RFC 8058 3.2).
 const ONE_CLICK_FIELD: &str = "List-Unsubscribe";
@@ -105,10 +109,18 @@ async fn opt_out(
     if let Some(account) = account {
         let unsubscribing = async {
             let mut connection = unsubscribe.pool.acquire().await?;
-            unsubscribe.directory.unsubscribe(&mut connection, account).await
+            unsubscribe.directory.unsubscribe(&mut connection, account).await?;
+            may_be_in_other_tables(&mut connection, &*unsubscribe.directory, account).await
         };
         match tokio::time::timeout(DATABASE_TIMEOUT, unsubscribing).await {
-            Ok(Ok(())) => {}
+            Ok(Ok(false)) => {}
+            Ok(Ok(true)) => {
+                tracing::warn!(
+                    "cannot unsubscribe an account, because Postrider's tables lack it; route /unsubscribe to the \
+                     service that has its own directory"
+                );
+                return try_again_page();
+            }
             Ok(Err(error)) => {
                 tracing::warn!(error = %describe_sqlx_error(&error), "cannot unsubscribe an account");
                 tracing::debug!(%error, "the whole error of the unsubscribe");
@@ -122,6 +134,20 @@ async fn opt_out(
     }
 
     render_page(StatusCode::OK, "Done", "<p>You no longer receive announcements by e-mail.</p>")
+}
+
+/// Whether the reference tables lack the account, while a host announces to accounts of its own.
+async fn may_be_in_other_tables(
+    connection: &mut PgConnection,
+    directory: &dyn Directory,
+    account: AccountId,
+) -> Result<bool, sqlx::Error> {
+    if !directory.reads_reference_tables() {
+        return Ok(false);
+    }
+    let exists = statement::query_scalar("select exists (select from postrider_identity.accounts a where a.id = $1)");
+    let exists: bool = exists.bind(account).fetch_one(&mut *connection).await?;
+    Ok(!exists && was_ever_served_from(connection, &Announcement::channel_name(), DirectoryTables::Host).await?)
 }
 
 fn try_again_page() -> Response {
