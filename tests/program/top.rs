@@ -1,11 +1,8 @@
 //! `postrider top` shows the actors of a running `serve`.
 
-use serde_json::Value;
-use tokio::process::Command;
-
 use crate::fixtures::Receiving;
-use support::peer::{python, script};
-use support::program::run;
+use crate::terminal::on_terminal;
+use support::program::{command, run};
 use support::temp_dir;
 
 #[tokio::test]
@@ -21,12 +18,9 @@ async fn top_shows_the_tree_and_gives_the_terminal_back() {
         assert!(once.contains(line), "{line} in {once}");
     }
     for key in ["q", "\x03"] {
-        let mut live = Command::new(python());
-        live.arg(script("terminal.py")).args(["└── gauge", key, env!("CARGO_BIN_EXE_postrider"), "top", "--listen"]);
-        let output = live.arg(serve.address()).output().await.unwrap();
-        let seen: Value = serde_json::from_slice(&output.stdout).unwrap();
-        assert_eq!((&seen["code"], &seen["restored"]), (&0.into(), &true.into()), "{seen}");
-        let drawn = seen["drawn"].as_str().unwrap();
+        let seen = on_terminal(&command(&["top", "--listen", serve.address()]), "└── gauge", key).await;
+        assert!(seen.code == 0 && seen.restored, "{seen:?}");
+        let drawn = seen.drawn;
         assert!(drawn.starts_with("\x1b[?1049h\x1b[?25l") && drawn.ends_with("\x1b[?25h\x1b[?1049l"), "{drawn:?}");
         let frame = drawn.split("\x1b[H").nth(1).unwrap();
         let lines: Vec<String> = frame.split("\r\n").map(without_escapes).collect();

@@ -1,14 +1,11 @@
 //! Reads a new password of the admin page.
 
-use std::io::IsTerminal;
-
 pub(super) use postrider::internal::CredentialRole;
 use postrider::internal::hash_password;
-use postrider::keys::text_file;
 use postrider::queue::Operator;
 
 use super::failure::{Exit, Failure};
-use super::stderr::print_stderr;
+use super::secret_input::{EndKey, read_secret};
 
 const MIN_PASSWORD_CHARS: usize = 12;
 const MAX_INPUT_BYTES: u64 = 4096;
@@ -19,11 +16,8 @@ pub(super) fn hash_password_from_stdin(name: &str, role: CredentialRole) -> Resu
         return Err(Failure::new(Exit::Usage, "--name is not valid")
             .advise("use up to 200 characters, no colon, and no # at the beginning"));
     }
-    if std::io::stdin().is_terminal() {
-        print_stderr("type the password, then press Enter and Ctrl-D (the password is visible while you type)");
-    }
-    let typed = text_file::read_from(std::io::stdin(), MAX_INPUT_BYTES).and_then(text_file::decode);
-    let password = typed.map_err(|problem| {
+
+    let password = read_secret("password", EndKey::Enter, MAX_INPUT_BYTES, |problem| {
         Failure::new(Exit::Usage, "cannot read the password from standard input").because(&problem)
     })?;
     let password = password.trim_matches('\n');

@@ -21,6 +21,7 @@ mod operator;
 mod or_fail;
 mod progress;
 mod public_listen;
+mod secret_input;
 mod serve;
 mod serve_client;
 mod settings;

@@ -14,4 +14,4 @@ mod running;
 mod surroundings;
 mod tls_faults;
 mod waiting;
-mod without_files;
+pub mod without_files;

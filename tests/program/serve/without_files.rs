@@ -10,7 +10,7 @@ use support::http::{FORM, Request, Response};
 use support::program::{Serve, TIMEOUT, command, key, run_command};
 use support::{eventually, temp_dir};
 
-const PASSWORD: &str = "a-made-up-password";
+pub const PASSWORD: &str = "a-made-up-password";
 pub const ACCOUNTS: &str = "POSTRIDER_ADMIN_ACCOUNTS";
 pub const NO_DATABASE: &str = "postgresql:///none?host=/no/such/folder";
 

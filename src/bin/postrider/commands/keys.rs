@@ -31,7 +31,7 @@ pub(crate) enum KeysCommand {
         /// The file, which must not exist yet.
         file: PathBuf,
     },
-    /// Read a password from standard input, and print its line for --admin-credentials or POSTRIDER_ADMIN_ACCOUNTS.
+    /// Ask for a password, or read it from a pipe. Print its line for --admin-credentials or POSTRIDER_ADMIN_ACCOUNTS.
     HashPassword {
         /// The name of the admin account.
         #[arg(long)]

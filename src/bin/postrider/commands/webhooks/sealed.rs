@@ -7,8 +7,9 @@ use clap::Args;
 use postrider::channels::webhook::{EndpointSecret, HeaderChanges};
 use postrider::keys::text_file::{self, SMALL, TextProblem};
 
-use crate::commands::{STDIN_PATH, read_text};
+use crate::commands::STDIN_PATH;
 use crate::failure::{Exit, Failure};
+use crate::secret_input::{EndKey, read_secret};
 
 #[derive(Debug, Args)]
 pub(super) struct HeaderAndSecretFlags {
@@ -47,7 +48,7 @@ impl HeaderAndSecretFlags {
             changes.set_bearer(&token)?;
         }
         if let Some(file) = &self.headers_file {
-            add_headers(&mut changes, &read_text(file, SMALL).map_err(file_failure("--headers-file"))?)?;
+            add_headers(&mut changes, &read_file("--headers-file", file, EndKey::CtrlD)?)?;
         }
         for name in &self.remove_header {
             changes.name_once(name, None)?;
@@ -69,8 +70,16 @@ fn add_headers(changes: &mut HeaderChanges, text: &str) -> Result<(), Failure> {
 }
 
 fn read_single_line(flag: &'static str, file: Option<&Path>) -> Result<Option<String>, Failure> {
-    let read = |file: &Path| read_text(file, SMALL).and_then(|text| text_file::only_line(&text).map(str::to_owned));
-    file.map(read).transpose().map_err(file_failure(flag))
+    let Some(file) = file else { return Ok(None) };
+    let text = read_file(flag, file, EndKey::Enter)?;
+    Ok(Some(text_file::only_line(&text).map_err(file_failure(flag))?.to_owned()))
+}
+
+fn read_file(flag: &'static str, file: &Path, end: EndKey) -> Result<String, Failure> {
+    if file.as_os_str() == STDIN_PATH {
+        return read_secret(flag, end, SMALL, file_failure(flag));
+    }
+    text_file::read(file, SMALL).map_err(|error| file_failure(flag)(error.problem))
 }
 
 /// The failure does not show the path, which may be a secret that was typed in its place.
