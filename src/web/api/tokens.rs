@@ -86,7 +86,8 @@ impl FromStr for Permission {
     }
 }
 
-/// The privileges of a new token. By default, it manages all receivers and deliveries until it is revoked.
+/// The privileges of a new token. By default, it manages all receivers and deliveries until it is revoked. A token that
+/// is allowed only [`Permission::Events`], [`Permission::Mail`] or both only sends, and manages nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Scope {
@@ -96,10 +97,16 @@ pub struct Scope {
     pub is_read_only: bool,
     /// It expires after this time.
     pub expires_in: Option<Duration>,
-    /// The privileges that it has besides the default.
+    /// What it is allowed. With [`Permission::Tokens`], it also manages all receivers and deliveries.
     pub permissions: Vec<Permission>,
-    /// It has only its `permissions`, which must be [`Permission::Events`], [`Permission::Mail`] or both.
+    /// Refuses `permissions` with which the token would do more than send.
     pub is_send_only: bool,
+}
+
+impl Scope {
+    fn only_sends(&self) -> bool {
+        !self.permissions.is_empty() && !self.permissions.contains(&Permission::Tokens)
+    }
 }
 
 /// The reason that a token was not added.
@@ -192,7 +199,7 @@ pub(super) async fn issue(
 
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
-    let marker = if scope.is_send_only { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
+    let marker = if scope.only_sends() { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
     let token_text = [PREFIX, marker.unwrap_or_default(), &hex(&random)].concat();
 
     let mut transaction = connection.begin().await?;
@@ -214,7 +221,7 @@ pub(super) async fn issue(
     .bind(scope.permissions.iter().map(|permission| permission.as_str()).collect::<Vec<_>>())
     .bind(scope.expires_in.map(interval))
     .bind(latest)
-    .bind(scope.is_send_only)
+    .bind(scope.only_sends())
     .fetch_optional(&mut *transaction)
     .await?;
     let token = Token::from(added.ok_or(TokenError::Taken)?);
@@ -240,7 +247,7 @@ fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
         Err(TokenError::Reserved)
     } else if !scope.permissions.is_empty() && (customer.is_some() || scope.is_read_only) {
         Err(TokenError::Limited)
-    } else if scope.is_send_only && (scope.permissions.is_empty() || scope.permissions.contains(&Permission::Tokens)) {
+    } else if scope.is_send_only && !scope.only_sends() {
         Err(TokenError::SendOnly)
     } else if scope.expires_in.is_some_and(|time| time.as_secs() == 0) {
         Err(TokenError::Expiry)

@@ -36,13 +36,12 @@ pub(crate) enum TokensCommand {
         /// Let the token change nothing and see no secret.
         #[arg(long)]
         read_only: bool,
-        /// Also let the token record `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by
-        /// commas.
+        /// Let the token send `events` or `mail`, or manage customers' `tokens`. Repeat it, or separate them by commas.
+        /// A token that is allowed only `events` or `mail` only sends. With `tokens`, it also manages all receivers.
         #[arg(long, value_name = "PERMISSION", value_delimiter = ',')]
         allow: Vec<Permission>,
-        /// Limit the token to recording `events` or `mail`, as named in --allow. The token cannot read or manage
-        /// anything.
-        #[arg(long, requires = "allow")]
+        /// Refuse an --allow with which the token would do more than send.
+        #[arg(long, requires = "allow", hide = true)]
         send_only: bool,
         /// Let the token expire after this time, such as 12h or 90d. Default: never.
         #[arg(long, value_name = "DURATION", value_parser = crate::duration::parse)]
@@ -84,12 +83,6 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
                 "save the token now, because only its digest is stored; use the token for requests to /api/v1 of \
                  `serve`",
             );
-            if !allow.is_empty() && !allow.contains(&Permission::Tokens) && !send_only {
-                print_stderr(
-                    "this token can also read secrets and remove receivers; for a token that can only send, add one \
-                     with --send-only",
-                );
-            }
             Ok(format!("{token}\n"))
         }
         TokensCommand::List { json } => {

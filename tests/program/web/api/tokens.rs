@@ -1,5 +1,7 @@
 //! Tokens that expire, and their permissions.
 
+use postrider::queue::Operator;
+use postrider::web::api::tokens::{self, Permission, Scope};
 use serde_json::json;
 
 use super::{ApiServer, Client};
@@ -69,13 +71,11 @@ async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_th
 }
 
 #[tokio::test]
-async fn a_token_that_only_sends_is_refused_at_every_other_route() {
+async fn a_token_for_mail_only_sends_and_is_refused_at_every_other_route() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
-    let (token, full) = (
-        site.token(&["mailer", "--allow", "mail", "--send-only"]).await,
-        site.token(&["full", "--allow", "mail"]).await,
-    );
+    let (token, full) =
+        (site.token(&["mailer", "--allow", "mail"]).await, site.token(&["full", "--allow", "mail,tokens"]).await);
     let api = Client { serve: &serve, token: &token };
     api.send("POST /mail", json!({ "recipients": ["ada@rcpt.example"], "subject": "Hi", "text": "Hello" }))
         .await
@@ -104,4 +104,19 @@ async fn a_token_that_only_sends_is_refused_at_every_other_route() {
     site.run(&["tokens", "add", "other", "--send-only", "--allow", "mail,tokens"])
         .await
         .failed(2, &["can have no other"]);
+}
+
+#[tokio::test]
+async fn a_token_for_events_from_rust_only_sends_but_one_of_an_earlier_release_keeps_its_rights() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let mut scope = Scope::default();
+    scope.permissions = vec![Permission::Events];
+    let by = Operator::new("kim").unwrap();
+    let token = tokens::add(&mut site.database.connect().await, "events", &scope, &by).await.unwrap();
+    Client { serve: &serve, token: &token }.ask("GET /endpoints").await.refused(403, "only sends");
+
+    let earlier = site.token(&["earlier"]).await;
+    site.sql("update postrider.api_tokens set permissions = '{events}' where name = 'earlier'").await;
+    Client { serve: &serve, token: &earlier }.ask("GET /endpoints").await.is(200);
 }

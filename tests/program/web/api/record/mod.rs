@@ -20,7 +20,7 @@ const JSON: &str = "Content-Type: application/json\r\n";
 async fn an_event_is_recorded_once_however_its_request_is_repeated() {
     let site = ApiServer::new().await;
     let (first, second) = tokio::join!(site.serve_idle(&[]), site.serve_idle(&[]));
-    let token = site.token(&["backend", "--allow", "events"]).await;
+    let token = site.token(&["backend", "--allow", "events,tokens"]).await;
     let [one, other] = [&first, &second].map(|serve| Client { serve, token: &token });
     for (customer, wanted) in [("acme", "invoice.*"), ("acme", "*"), ("acme", "user.*"), ("globex", "*")] {
         one.add("/endpoints", json!({ "customer": customer, "url": "https://a.example.com", "event_types": [wanted] }))
@@ -58,7 +58,7 @@ async fn an_event_is_recorded_once_however_its_request_is_repeated() {
 async fn an_event_gives_way_to_a_host_that_locks_its_keys_in_another_order() {
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
-    let token = site.token(&["backend", "--allow", "events"]).await;
+    let token = site.token(&["backend", "--allow", "events,tokens"]).await;
     let api = Client { serve: &serve, token: &token };
     for wanted in [["both", "first"], ["both", "second"]] {
         let endpoint =
@@ -85,7 +85,7 @@ async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
     let (relay, key) = (format!("smtp+plain://{}", mailbox.address()), secret(&site.scratch, "seal.key"));
     let flags = ["--smtp-url", &relay, "--mail-from", "post@mill.example", "--seal-key", &key];
     let (serve, keyless) = tokio::join!(site.serve(&flags), site.serve_idle(&[]));
-    let token = site.token(&["backend", "--allow", "mail"]).await;
+    let token = site.token(&["backend", "--allow", "mail,tokens"]).await;
     let [api, keyless] = [&serve, &keyless].map(|serve| Client { serve, token: &token });
     site.sql("update postrider.channels set held_since = now(), held_by = 'kim' where name = 'email'").await;
 
