@@ -23,6 +23,12 @@ pub use crate::service::plan::{build_https_client, local_secrets};
 pub use crate::status::search::selection::retry_warning;
 pub use crate::status::{history, search};
 
+/// One-time links to the admin page.
+#[cfg(feature = "http")]
+pub mod admin_link {
+    pub use crate::web::admin::link::{LIFETIME, create};
+}
+
 /// The checks of `postrider doctor`.
 #[cfg(feature = "embed")]
 pub mod checks {
@@ -67,7 +73,7 @@ pub mod failure {
 #[cfg(feature = "embed")]
 pub mod settings {
     pub use crate::service::settings::{
-        addresses, admin_accounts, admin_notice, clean, invalid_value, key_variables, networks, parse_channel_number,
-        parse_max_age, redaction, secret_arguments, set_admin_notice, warnings,
+        addresses, admin_accounts, admin_notice, admin_page, clean, invalid_value, key_variables, networks,
+        parse_channel_number, parse_max_age, redaction, secret_arguments, set_admin_notice, warnings,
     };
 }

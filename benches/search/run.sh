@@ -13,7 +13,7 @@ sql() { psql -Xq -v ON_ERROR_STOP=1 -v "rows=$rows" "$DATABASE_URL" "$@"; }
 sql -c 'create extension if not exists pg_stat_statements'
 
 "$program" serve --send off --webhook-key "$folder/key" --listen 127.0.0.1:0 --name-server "${POSTRIDER_NAME_SERVER:-127.0.0.1:9}" \
-    --api-per-second 1000 --keep-succeeded 30d 2>"$folder/log" &
+    --admin-page open --api-per-second 1000 --keep-succeeded 30d 2>"$folder/log" &
 serve=$!
 trap 'kill $serve 2>/dev/null || true; wait; rm -r "$folder"' EXIT
 until address=$(grep -o 'listening on http://[0-9.]*:[0-9]*' "$folder/log"); do

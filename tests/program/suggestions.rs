@@ -261,6 +261,11 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
     let checks = operator.type_with_flag(&doctor).await.stdout;
     operator.copy_from(checks.lines().find(|line| line.contains("--algorithm EdDSA")).unwrap()).await;
 
+    let closed = ["--admin-page", "on", "--send", "off", "--settings", &operator.scratch.arg("settings")];
+    let closed = receiving.serve(&operator.scratch, &closed).await;
+    eventually(TIMEOUT, "serve names the command", async || closed.stderr().contains("admin-link")).await;
+    operator.copy_from(closed.terminate().await.lines().find(|line| line.contains("admin-link")).unwrap()).await;
+
     let mut suggested = suggested_in_source();
     for help in ["--help", "migrate --help", "serve --help", "test logout --help", "test webhook --help"] {
         suggested.extend(commands(&operator.enter(help).await.ok()));

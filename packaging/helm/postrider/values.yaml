@@ -25,7 +25,8 @@ settings: {}
 # `name`, and `items` to choose or rename keys.
 secrets: []
 
-# Serves /admin. It needs the key admin-credentials in one of the Secrets.
+# Serves /admin. It opens by a link from `postrider admin-link`, or by a password if one of the Secrets has the key
+# admin-credentials.
 adminPage: false
 # Use "[::]" in a cluster without IPv4.
 listenAddress: 0.0.0.0

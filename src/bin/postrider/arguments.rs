@@ -20,6 +20,7 @@ use super::duration;
 use super::public_listen::PublicListenArguments;
 use super::serve::DevArguments;
 use super::top::TopArguments;
+use crate::commands::admin_link::AdminLinkArguments;
 use crate::commands::announce::AnnounceArguments;
 use crate::commands::audit::AuditArguments;
 use crate::commands::clients::ClientFlags;
@@ -129,6 +130,15 @@ pub(super) enum Command {
         #[command(flatten)]
         public: PublicListenArguments,
     },
+    /// Print a one-time link that opens the admin page.
+    ///
+    /// Without admin accounts, the page opens only by such a link. It works once, within 10 minutes, at any replica of
+    /// this database. The session lasts 12 hours, or until that replica stops or reloads. The history shows your
+    /// actions on the page under the name in --by.
+    ///
+    /// The command needs only the database. Behind an ssh tunnel or a port-forward, pass the address of its local end
+    /// as --listen.
+    AdminLink(AdminLinkArguments),
     /// Catch all e-mail and webhooks, and show them in the browser. Needs no settings.
     ///
     /// Of the settings of `serve`, it takes only those below. The backoff is 1s..30s, and the log level is warn.

@@ -44,7 +44,8 @@ use postrider::model::time::duration;
 
 use self::arguments::{Arguments, Command, GlobalArguments};
 use self::commands::{
-    announce, audit, deliveries, health, keys, mail, manuals, migrate, receivers, scim, streams, test, webhooks,
+    admin_link, announce, audit, deliveries, health, keys, mail, manuals, migrate, receivers, scim, streams, test,
+    webhooks,
 };
 use self::failure::{Exit, Failure};
 use self::or_fail::OrFail;
@@ -131,6 +132,7 @@ async fn dispatch(global: &GlobalArguments, command: &Command) -> Result<Command
         Command::Health(arguments) => return run_until_interrupted(signals, health::run(arguments)).await,
         Command::Scim(command) => return run_until_interrupted(signals, scim::run(global, command)).await,
         Command::Top(arguments) => top::run(arguments, signals).await,
+        Command::AdminLink(arguments) => run_until_interrupted(signals, admin_link::run(global, arguments)).await,
         Command::Announce(arguments) => run_until_interrupted(signals, announce::run(global, arguments)).await,
         Command::Keys(command) => keys::run(command),
         Command::Completions(arguments) => manuals::generate_completions(arguments),

@@ -1,4 +1,5 @@
-//! An HTTP client for a running `postrider serve`. `postrider health` and `postrider top` use it.
+//! An HTTP client for a running `postrider serve`. `postrider health` and `postrider top` use it, and
+//! `postrider admin-link` takes its address.
 
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -13,8 +13,20 @@ use super::shell::shell_quote;
 
 const COMMAND_PREFIX: &str = "`postrider ";
 /// The commands that need nothing but a database. `serve` is missing, because it needs the user's other flags too.
-const DATABASE_COMMANDS: [&str; 11] =
-    ["audit", "clients", "deliveries", "doctor", "erase", "migrate", "scim", "streams", "test", "tokens", "webhooks"];
+const DATABASE_COMMANDS: [&str; 12] = [
+    "admin-link",
+    "audit",
+    "clients",
+    "deliveries",
+    "doctor",
+    "erase",
+    "migrate",
+    "scim",
+    "streams",
+    "test",
+    "tokens",
+    "webhooks",
+];
 
 static DATABASE_FLAGS: OnceLock<String> = OnceLock::new();
 

@@ -14,18 +14,21 @@ use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
 use crate::service::plan::webhooks::read_key;
 use crate::service::settings::Settings;
+use crate::service::settings::admin_page::needs_link;
 use crate::web::admin::{Admin, Notice, Role, Visitor};
 
 pub(crate) enum AdminAuthentication {
-    /// Visitors sign in.
+    /// Visitors sign in with a password.
     Credentials(Arc<ReloadingCredentials>),
+    /// Visitors sign in with a one-time link.
+    Link,
     /// Everyone on this machine may use the page without a login, and acts under this name.
     Local(Operator),
 }
 
 impl Settings {
-    /// Returns `None` if the page is off. `local` is the operator of a page without logins. Only the `postrider`
-    /// program passes one, so a host's page always needs logins.
+    /// Returns `None` if the page is off. `local` is the operator of an open page. Only the `postrider` program passes
+    /// one, so a host's page always needs accounts.
     pub(crate) fn admin_authentication(
         &self,
         local: Option<&Operator>,
@@ -51,13 +54,16 @@ impl Settings {
         }
 
         let (Some(operator), Some(listen)) = (local, self.listen) else { return Ok(None) };
+        if needs_link(self) {
+            return Ok(Some(AdminAuthentication::Link));
+        }
         if !listen.ip().is_loopback() {
             let message = format!(
                 "--listen (POSTRIDER_LISTEN) {listen} would open the admin page to other machines without authentication"
             );
             return Err(Failure::new(Exit::Usage, message).advise(
-                "add admin accounts with --admin-credentials FILE or POSTRIDER_ADMIN_ACCOUNTS, or turn the page off \
-                 with --admin-page off",
+                "set --admin-page on and sign in with a link, add admin accounts with --admin-credentials FILE or \
+                 POSTRIDER_ADMIN_ACCOUNTS, or turn the page off with --admin-page off",
             ));
         }
         Ok(Some(AdminAuthentication::Local(operator.clone())))
@@ -67,7 +73,7 @@ impl Settings {
 impl AdminAuthentication {
     pub(crate) fn build_page(self, settings: &Settings, primary: &Primary) -> Result<Admin, Failure> {
         let admin = match &self {
-            Self::Credentials(_) => Admin::following(primary, |_: &Parts| None),
+            Self::Credentials(_) | Self::Link => Admin::following(primary, |_: &Parts| None),
             Self::Local(operator) => {
                 let visitor = Visitor { operator: operator.clone(), role: Role::Operator };
                 Admin::following(primary, move |parts: &Parts| {
@@ -94,6 +100,7 @@ impl AdminAuthentication {
                     .with_session_check(move |visitor, began| logins_for_sessions.is_session_valid(visitor, began));
                 admin.with_login(move |name, password| logins.verify(name, password))
             }
+            Self::Link => admin.with_login_by_link(),
             Self::Local(operator) => admin.with_remark(format!(
                 "No authentication: everyone on this machine can use this page, as {}.",
                 operator.name()

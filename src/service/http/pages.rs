@@ -49,10 +49,10 @@ impl PagesPlan {
             router = router.merge(ssf.router(super::routes::build_pool(settings, primary))?);
         }
         let routers = Routers::default().with_shared(router);
-        let has_login = matches!(self.admin, Some(AdminAuthentication::Credentials(_)));
+        let has_accounts = matches!(self.admin, Some(AdminAuthentication::Credentials(_)));
         let admin = self.admin.map(|access| access.build_page(settings, primary)).transpose()?;
         Ok(move |subsystem: &Subsystem| match admin {
-            Some(admin) if has_login => routers.with_shared(admin_router(admin, subsystem)),
+            Some(admin) if has_accounts => routers.with_shared(admin_router(admin, subsystem)),
             Some(admin) => routers.with_private(admin_router(admin, subsystem)),
             None => routers,
         })

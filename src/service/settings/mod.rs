@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod admin_accounts;
+pub mod admin_page;
 pub mod clean;
 pub(crate) mod given_keys;
 pub mod invalid_value;
@@ -26,6 +27,7 @@ use clap::{ArgAction, Args};
 use postrider_actors::{Backoff, ChannelName};
 use uuid::Uuid;
 
+use self::admin_page::AccessWithoutAccounts;
 use self::given_keys::Key;
 use self::naming::SettingNameStyle;
 use self::networks::Networks;
@@ -127,21 +129,26 @@ pub struct Settings {
     #[arg(long, env = "POSTRIDER_MONITOR_URL", hide_env_values = true, value_name = "URL")]
     pub monitor_url: Option<String>,
 
-    /// Whether to serve the admin page at /admin.
+    // This must stand before `admin_page`, whose value clap removes from the matches when it fills that field.
+    #[command(flatten)]
+    pub(super) access_without_accounts: AccessWithoutAccounts,
+
+    /// Whether to serve the admin page at /admin. Without admin accounts, `serve` lets you in by the link that
+    /// `postrider admin-link` prints. With `open`, it needs no link: everyone who reaches --listen, which must be a
+    /// loopback address, is an operator, also through a proxy.
     #[arg(
         long,
         env = "POSTRIDER_ADMIN_PAGE",
-        value_name = "on|off",
+        value_name = "on|off|open",
         default_value = "on",
         hide_possible_values = true
     )]
-    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]
+    #[arg(ignore_case = true, action = ArgAction::Set, value_parser = admin_page::parser())]
     #[arg(help_heading = ADMIN_HEADING)]
     pub admin_page: bool,
 
-    /// The file with the admin accounts. `postrider keys hash-password --name NAME` prints its lines. Required if
-    /// --listen is reachable from other machines. Without it, everyone on this machine can use the page, as this
-    /// process's user. In place of a file, POSTRIDER_ADMIN_ACCOUNTS may hold the lines themselves.
+    /// The file with the admin accounts. `postrider keys hash-password --name NAME` prints its lines. With accounts,
+    /// the page opens only by a password. In place of a file, POSTRIDER_ADMIN_ACCOUNTS may hold the lines themselves.
     #[arg(long, env = "POSTRIDER_ADMIN_CREDENTIALS", value_name = "FILE")]
     #[arg(help_heading = ADMIN_HEADING)]
     pub admin_credentials: Option<PathBuf>,

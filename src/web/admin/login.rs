@@ -1,4 +1,4 @@
-//! The login of [`Admin::with_login`]: sessions in memory, bounded in time and number.
+//! The page's own login, by a password or a one-time link. Sessions are in memory, bounded in time and number.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, Request, State};
-use axum::http::header::SET_COOKIE;
+use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, RawQuery, Request, State};
+use axum::http::header::{HOST, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
@@ -19,12 +19,12 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::json;
 use tracing::field::display;
 use url::form_urlencoded::{Serializer, parse};
-use uuid::Uuid;
 
 use super::context::{cookie, is_same_origin, secure_attribute};
-use super::login_throttle::{LoginAttempt, LoginError, LoginThrottle, TrustLevel, VerifyPasswordFn};
+use super::link::{self, random_secret};
+use super::login_throttle::{LoginAttempt, LoginError, LoginThrottle, TrustLevel};
 use super::view::render;
-use super::{Admin, MAX_BODY_BYTES, Visitor, middleware};
+use super::{Admin, MAX_BODY_BYTES, Role, Visitor, middleware};
 use crate::channels::body_limit::add_limit_message;
 use crate::model::mutex::IgnorePoison;
 
@@ -45,8 +45,13 @@ struct Session {
 /// Returns the stored hash of a name's password.
 pub(super) type PasswordHashLookup = dyn Fn(&str) -> Option<String> + Send + Sync;
 
+pub(super) enum LoginMethod {
+    Password(Box<LoginThrottle>),
+    Link,
+}
+
 pub(super) struct Login {
-    throttle: LoginThrottle,
+    method: LoginMethod,
     sessions: Mutex<HashMap<String, Session>>,
     /// Marks browsers if the host names no password hashes.
     secret: String,
@@ -70,20 +75,26 @@ pub(super) fn protect_routes(pages: Router, admin: Admin, login: Arc<Login>) -> 
     pages.layer(from_fn_with_state(state, require_login)).merge(forms)
 }
 
-/// Two UUIDs: 244 random bits.
-fn random_token() -> String {
-    format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
-}
-
 impl Login {
-    pub(super) fn new(verify: Arc<VerifyPasswordFn>) -> Self {
-        Self { throttle: LoginThrottle::new(verify), sessions: Mutex::default(), secret: random_token() }
+    pub(super) fn new(method: LoginMethod) -> Self {
+        Self { method, sessions: Mutex::default(), secret: random_secret() }
+    }
+
+    /// A browser shares cookies among the ports of a host, and links lead to several replicas or tunnels on 127.0.0.1.
+    /// With one name, each link would end the session of the one before.
+    fn session_cookie_name(&self, headers: &HeaderMap) -> String {
+        let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+        let port = host.and_then(|host| host.rsplit_once(':')).and_then(|(_, port)| port.parse::<u16>().ok());
+        match (&self.method, port) {
+            (LoginMethod::Link, Some(port)) => format!("{SESSION_COOKIE}_{port}"),
+            _ => SESSION_COOKIE.to_owned(),
+        }
     }
 
     /// The visitor whose session the request belongs to, and the time at which it began.
     pub(super) fn session(&self, headers: &HeaderMap) -> Option<(Visitor, Instant)> {
         let sessions = self.sessions.locked();
-        let session = sessions.get(cookie(headers, SESSION_COOKIE)?)?;
+        let session = sessions.get(cookie(headers, &self.session_cookie_name(headers))?)?;
         (session.since.elapsed() < SESSION_LIFETIME).then(|| (session.visitor.clone(), session.since))
     }
 
@@ -94,9 +105,17 @@ impl Login {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.since).map(|(token, _)| token.clone());
             oldest.and_then(|token| sessions.remove(&token));
         }
-        let token = random_token();
+        let token = random_secret();
         sessions.insert(token.clone(), Session { visitor, since: Instant::now() });
         token
+    }
+
+    /// Starts a session on the page at `path`, and returns its cookie.
+    fn sign_in(&self, visitor: Visitor, path: &str, headers: &HeaderMap) -> String {
+        let name = self.session_cookie_name(headers);
+        let token = self.start_session(visitor);
+        let age = SESSION_LIFETIME.as_secs();
+        format!("{name}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{}", secure_attribute(headers))
     }
 }
 
@@ -125,7 +144,37 @@ impl LoginState {
     }
 
     fn render_form(&self, base: &str, status: StatusCode, to: &str, error: Option<&str>) -> Response {
-        render(&self.admin, (base, None), status, "log_in", "Sign in", &json!({ "wrong": error, "to": to }))
+        let template = match self.login.method {
+            LoginMethod::Password(_) => "log_in",
+            LoginMethod::Link => "log_in_by_link",
+        };
+        render(&self.admin, (base, None), status, template, "Sign in", &json!({ "wrong": error, "to": to }))
+    }
+
+    /// The redirect takes the secret out of the browser's address bar.
+    async fn log_in_by_link(&self, base: &str, secret: &str, headers: &HeaderMap) -> Response {
+        let refused = |status, error| self.render_form(base, status, "", Some(error));
+        if matches!(self.login.method, LoginMethod::Password(_)) {
+            return refused(StatusCode::FORBIDDEN, "This page has admin accounts, so it accepts no links.");
+        }
+
+        match tokio::time::timeout(middleware::REQUEST_TIMEOUT, link::redeem(&self.admin.0.pool, secret)).await {
+            Ok(Ok(Some(operator))) => {
+                tracing::info!(account = operator.name(), "successful login to the admin page, with a link");
+                let visitor = Visitor { operator, role: Role::Operator };
+                redirect_with_cookies([self.login.sign_in(visitor, base, headers)], base)
+            }
+            // The browser that has used the link opens it again.
+            Ok(Ok(None)) if self.login.session(headers).is_some() => Redirect::to(base).into_response(),
+            Ok(Ok(None)) => {
+                refused(StatusCode::FORBIDDEN, "This link has been used, has expired, or is for another database.")
+            }
+            Ok(Err(_)) | Err(_) => refused(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "The link cannot be checked, because the database does not answer or accepts no writes. Reload this \
+                 page when it is back.",
+            ),
+        }
     }
 }
 
@@ -150,9 +199,18 @@ fn return_path(pairs: &[u8]) -> String {
     if is_path { to } else { String::new() }
 }
 
-async fn show_form(State(state): State<LoginState>, base: NestedPath, request: Request) -> Response {
-    let to = return_path(request.uri().query().unwrap_or_default().as_bytes());
-    state.render_form(base.as_str(), StatusCode::OK, &to, None)
+async fn show_form(
+    State(state): State<LoginState>,
+    base: NestedPath,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let query = query.unwrap_or_default();
+    let secret = parse(query.as_bytes()).find(|(name, _)| name == link::PARAMETER).map(|(_, secret)| secret);
+    match secret {
+        Some(secret) => state.log_in_by_link(base.as_str(), &secret, &headers).await,
+        None => state.render_form(base.as_str(), StatusCode::OK, &return_path(query.as_bytes()), None),
+    }
 }
 
 async fn log_in(
@@ -167,6 +225,9 @@ async fn log_in(
     let return_to = return_path(&form);
 
     let refused = |status, error| state.render_form(base.as_str(), status, &return_to, Some(error));
+    let LoginMethod::Password(throttle) = &state.login.method else {
+        return refused(StatusCode::FORBIDDEN, "This page has no admin accounts.");
+    };
     if !is_same_origin(&headers) {
         return refused(StatusCode::FORBIDDEN, "The form did not come from this page. Sign in here.");
     }
@@ -180,7 +241,7 @@ async fn log_in(
     let account = matches!(trust, TrustLevel::KnownBrowser | TrustLevel::KnownName).then_some(name.as_str());
     let address = attempt.address.and_then(parse_address).map(display);
 
-    let visitor = match state.login.throttle.verify(&attempt).await {
+    let visitor = match throttle.verify(&attempt).await {
         Ok(visitor) => visitor,
         Err(LoginError::TooManyAttempts) => {
             // Nothing limits the rate of these refusals, and no password was checked.
@@ -195,12 +256,9 @@ async fn log_in(
     };
     tracing::info!(account = visitor.operator.name(), address, "successful login to the admin page");
 
-    let token = state.login.start_session(visitor);
     let secure = secure_attribute(&headers);
     let path = base.as_str();
-    let age = SESSION_LIFETIME.as_secs();
-    let session_cookie =
-        format!("{SESSION_COOKIE}={token}; Path={path}; Max-Age={age}; SameSite=Strict; HttpOnly{secure}");
+    let session_cookie = state.login.sign_in(visitor, path, &headers);
     let age = BROWSER_LIFETIME.as_secs();
     let browser_cookie = browser_mark.map(|browser_mark| {
         format!("{BROWSER_COOKIE}={browser_mark}; Path={path}/login; Max-Age={age}; SameSite=Strict; HttpOnly{secure}")
@@ -220,12 +278,13 @@ fn parse_address(text: &str) -> Option<IpAddr> {
 }
 
 async fn log_out(State(state): State<LoginState>, base: NestedPath, headers: HeaderMap) -> Response {
+    let name = state.login.session_cookie_name(&headers);
     if is_same_origin(&headers)
-        && let Some(token) = cookie(&headers, SESSION_COOKIE)
+        && let Some(token) = cookie(&headers, &name)
     {
         state.login.sessions.locked().remove(token);
     }
-    let cookie = format!("{SESSION_COOKIE}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
+    let cookie = format!("{name}=; Path={}; Max-Age=0; SameSite=Strict; HttpOnly", base.as_str());
     redirect_with_cookies([cookie], &format!("{}/login", base.as_str()))
 }
 
@@ -234,7 +293,7 @@ fn redirect_with_cookies(cookies: impl IntoIterator<Item = String>, to: &str) ->
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
+#[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use axum::http::header::{COOKIE as COOKIE_HEADER, HeaderName};
     use axum::http::request::Parts;
@@ -242,7 +301,6 @@ mod tests {
 
     use super::*;
     use crate::queue::Operator;
-    use crate::web::admin::Role;
 
     fn visitor(name: &str) -> Visitor {
         Visitor { operator: Operator::new(name).unwrap(), role: Role::Viewer }
@@ -263,12 +321,13 @@ mod tests {
         let admin = Admin::new(PgConnectOptions::new(), by_host).unwrap().with_login(by_password);
         let admin = admin.with_session_check(|visitor, _| visitor.operator.name() != "removed");
         let login = admin.0.login.clone().unwrap();
+        let LoginMethod::Password(throttle) = &login.method else { panic!("the login takes no password") };
 
         assert_eq!(admin.0.authenticate(&request(colleague, "ada")), Some(visitor("ada")));
         let attempt =
             |password| LoginAttempt { name: "bob", password, trust: TrustLevel::UncheckedName, address: None };
-        assert_eq!(login.throttle.verify(&attempt("wrong")).await, Err(LoginError::InvalidCredentials));
-        let session = login.start_session(login.throttle.verify(&attempt("right")).await.unwrap());
+        assert_eq!(throttle.verify(&attempt("wrong")).await, Err(LoginError::InvalidCredentials));
+        let session = login.start_session(throttle.verify(&attempt("right")).await.unwrap());
         let with_session = |session: &str| request(COOKIE_HEADER, &format!("{SESSION_COOKIE}={session}"));
         assert_eq!(admin.0.authenticate(&with_session(&session)), Some(visitor("bob")));
         assert_eq!(admin.0.authenticate(&with_session("another")), None);

@@ -13,7 +13,7 @@ use axum::response::Response;
 use super::Admin;
 
 /// The time limit for one request, with everything that it asks of the database.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Allows only files of this page. Forbids inline code and frames.
 const CSP_VALUE: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \

@@ -41,6 +41,7 @@ mod history;
 mod holds;
 mod incidents;
 mod json;
+pub(crate) mod link;
 mod list;
 mod login;
 mod login_throttle;
@@ -70,7 +71,8 @@ use postrider_actors::ChannelPolicy;
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 
-use self::login::{Login, PasswordHashLookup};
+use self::login::{Login, LoginMethod, PasswordHashLookup};
+use self::login_throttle::LoginThrottle;
 use self::operations::BulkOperationRunner;
 pub(crate) use self::overview::Notice;
 use crate::channels::body_limit::add_limit_message;
@@ -230,7 +232,17 @@ impl Admin {
     /// last 12 hours and are kept in memory: they end with the process, and a load balancer has to send each visitor to
     /// the same process every time.
     pub fn with_login(self, verify: impl Fn(&str, &str) -> Option<Visitor> + Send + Sync + 'static) -> Self {
-        self.configure(|inner| inner.login = Some(Arc::new(Login::new(Arc::new(verify))))).with_logout()
+        self.with_login_method(LoginMethod::Password(Box::new(LoginThrottle::new(Arc::new(verify)))))
+    }
+
+    /// Like [`Admin::with_login`], but visitors sign in with a [one-time link](link).
+    #[cfg_attr(not(feature = "service"), allow(dead_code))]
+    pub(crate) fn with_login_by_link(self) -> Self {
+        self.with_login_method(LoginMethod::Link)
+    }
+
+    fn with_login_method(self, method: LoginMethod) -> Self {
+        self.configure(|inner| inner.login = Some(Arc::new(Login::new(method)))).with_logout()
     }
 
     /// Tells [`Admin::with_login`] which names exist. `hash_of` returns the stored, salted hash of a name's password,

@@ -58,6 +58,7 @@ const TEMPLATES: &[(&str, &str)] = named_templates![
     "announcement",
     "problem",
     "log_in",
+    "log_in_by_link",
 ];
 
 pub(super) fn register_templates() -> Result<Handlebars<'static>, TemplateError> {

@@ -153,6 +153,13 @@ macro_rules! token_columns_sql {
     };
 }
 
+/// Leaves out the admin page's one-time links, which share the table `t`.
+macro_rules! is_api_token_sql {
+    () => {
+        "'admin_page' <> all (t.permissions)"
+    };
+}
+
 /// Hosts can read a [`Token`] from statements that lack the newer columns, so those stand here.
 #[derive(sqlx::FromRow)]
 struct TokenRow {
@@ -258,7 +265,7 @@ fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
 
 /// Frees `name` if its token has expired, and deletes some others. Those stay for a day, so that a refusal can name its
 /// cause.
-async fn delete_expired(connection: &mut PgConnection, name: &str) -> Result<(), sqlx::Error> {
+pub(in crate::web) async fn delete_expired(connection: &mut PgConnection, name: &str) -> Result<(), sqlx::Error> {
     sqlx::query(
         "delete from postrider.api_tokens
           where (name = $1 and expires_at <= pg_catalog.statement_timestamp())
@@ -284,7 +291,9 @@ pub async fn list(connection: &mut PgConnection) -> Result<Vec<Token>, sqlx::Err
     let all = concat!(
         "select ",
         token_columns_sql!(),
-        " from postrider.api_tokens t where (t.expires_at <= pg_catalog.statement_timestamp()) is not true order by t.name"
+        " from postrider.api_tokens t where (t.expires_at <= pg_catalog.statement_timestamp()) is not true and ",
+        is_api_token_sql!(),
+        " order by t.name"
     );
     Ok(sqlx::query_as::<_, TokenRow>(all).fetch_all(connection).await?.into_iter().map(Token::from).collect())
 }
@@ -361,5 +370,6 @@ pub(super) async fn find(pool: &PgPool, text: &str) -> Result<TokenLookup, sqlx:
 }
 
 pub(super) async fn any_exists(pool: &PgPool) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar("select exists (select from postrider.api_tokens)").fetch_one(pool).await
+    let exists = concat!("select exists (select from postrider.api_tokens t where ", is_api_token_sql!(), ")");
+    sqlx::query_scalar(exists).fetch_one(pool).await
 }

@@ -122,12 +122,20 @@ async fn a_path_parameter_is_read_below_any_prefix() {
 
 /// The listener is on this machine whatever the setting says.
 #[tokio::test]
-async fn an_admin_page_without_a_login_does_not_start_on_all_addresses() {
+async fn on_all_addresses_the_admin_page_starts_with_links_but_not_open() {
     let (database, (mut settings, _dns)) = (support::database().await, no_channel().await);
-    (settings.listen, settings.admin_page) = (Some("0.0.0.0:0".parse().unwrap()), true);
-    let builder = with_own_channel(&settings, &database).listener(TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let started = builder.local_operator(postrider::queue::Operator::new("ada")).start().await;
-    assert!(started.err().unwrap().to_string().contains("without authentication"));
+    let start = async |settings: &postrider::Settings| {
+        let builder = with_own_channel(settings, &database).listener(TcpListener::bind("127.0.0.1:0").await.unwrap());
+        builder.local_operator(postrider::queue::Operator::new("ada")).start().await
+    };
+
+    settings.listen = Some("0.0.0.0:0".parse().unwrap());
+    let post = start(&settings).await.unwrap();
+    assert_eq!(get(&post.address().unwrap().to_string(), "/admin").await.0, 303);
+    post.shut_down().await;
+
+    postrider::internal::settings::admin_page::open(&mut settings);
+    assert!(start(&settings).await.err().unwrap().to_string().contains("without authentication"));
 }
 
 /// As in `serve`, but the port is on this machine whatever the setting says.
@@ -137,7 +145,8 @@ async fn a_reload_judges_the_admin_page_by_the_address_of_the_start() {
     (settings.listen, settings.admin_page) = (Some("0.0.0.0:0".parse().unwrap()), false);
     let builder = with_own_channel(&settings, &database).listener(TcpListener::bind("127.0.0.1:0").await.unwrap());
     let post = builder.local_operator(postrider::queue::Operator::new("ada")).start().await.unwrap();
-    (settings.listen, settings.admin_page) = (Some("127.0.0.1:0".parse().unwrap()), true);
+    settings.listen = Some("127.0.0.1:0".parse().unwrap());
+    postrider::internal::settings::admin_page::open(&mut settings);
     let failure = post.reload(settings).await.unwrap_err().to_string();
     for part in ["without authentication", "admin accounts", "turn the page off"] {
         assert!(failure.contains(part), "{failure}");

@@ -13,6 +13,7 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
     let docs = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md")).unwrap();
     let mut helps = String::new();
     let commands: &[&[&str]] = &[
+        &["admin-link"],
         &["announce"],
         &["audit"],
         &["demo"],

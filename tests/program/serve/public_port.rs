@@ -119,9 +119,12 @@ async fn the_public_port_has_the_admin_page_only_while_there_are_accounts() {
     let serve = Serve::of(&scratch, with_variables("serve", &database.url(), &variables)).await;
     let public = public_address(&serve);
     let statuses = async || [get(&public, "/admin").await.status, get(serve.address(), "/admin").await.status];
-    assert_eq!(statuses().await, [404, 200]);
+    assert_eq!(statuses().await, [404, 303]);
     let without_page = format!("{accounts}\nPOSTRIDER_ADMIN_PAGE=off");
-    for (lines, expected) in [(&*accounts, [303, 303]), ("", [404, 200]), (&without_page, [404, 404])] {
+    let open = "POSTRIDER_ADMIN_PAGE=open";
+    for (lines, expected) in
+        [(&*accounts, [303, 303]), ("", [404, 303]), (open, [404, 200]), (&without_page, [404, 404])]
+    {
         std::fs::write(&settings, lines).unwrap();
         serve.signal("HUP");
         eventually(TIMEOUT, "both ports follow the reload", async || statuses().await == expected).await;

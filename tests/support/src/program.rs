@@ -93,10 +93,10 @@ pub struct Serve {
 }
 
 impl Serve {
-    /// Starts on a free port and waits until it listens.
+    /// Starts on a free port, with an admin page that needs no link, and waits until it listens.
     pub async fn start(scratch: &TempDir, arguments: &[&str]) -> Self {
         let mut command = command(&["serve", "--listen", "127.0.0.1:0"]);
-        command.args(arguments);
+        command.args(arguments).env("POSTRIDER_ADMIN_PAGE", "open");
         Self::of(scratch, command).await
     }
 

@@ -14,7 +14,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 6] = [
     ("Set up and run", &["migrate", "serve", "keys", "tokens", "completions", "man"]),
     ("Manage receivers", &["webhooks", "clients", "streams", "scim"]),
     ("Send", &["test", "announce"]),
-    ("Find and repair", &["deliveries", "history", "erase"]),
+    ("Find and repair", &["deliveries", "admin-link", "history", "erase"]),
     ("Check", &["doctor", "health", "top", "audit"]),
 ];
 

@@ -1,5 +1,6 @@
 //! The commands that end by themselves: one file or folder for each.
 
+pub(crate) mod admin_link;
 pub(crate) mod announce;
 pub(crate) mod audit;
 pub(crate) mod clients;

@@ -14,7 +14,7 @@ use std::io::{Write, stdout};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use postrider::internal::settings::set_admin_notice;
+use postrider::internal::settings::{admin_page, set_admin_notice};
 use postrider::local::ca::Ca;
 use postrider::local::https::Receiver;
 use postrider::outbound::AddressPolicy;
@@ -119,7 +119,7 @@ pub(crate) fn admin_page_settings() -> Result<Settings> {
     let mut settings = Settings::default();
     settings.send = false;
     settings.migrate = false;
-    settings.admin_page = true;
+    admin_page::open(&mut settings);
     set_admin_notice(&mut settings, FINISHED_DEMO_NOTICE);
     settings.keep_succeeded = RETENTION;
     settings.keep_failed = RETENTION;

@@ -1,5 +1,6 @@
 //! `postrider serve`: a host that only delivers. It adds signals and a private PostgreSQL to the library's service.
 
+mod admin_link;
 mod dev;
 mod reload;
 mod start;
@@ -9,13 +10,14 @@ use std::net::SocketAddr;
 use std::process::exit;
 
 use postrider::internal::database::migrate;
-use postrider::internal::settings::admin_notice;
+use postrider::internal::settings::{admin_notice, admin_page};
 use postrider::queue::Operator;
 use postrider::service::Builder;
 use postrider::{Postrider, Settings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
 
+use self::admin_link::print_link_or_command;
 pub(super) use self::dev::{DevArguments, run as dev};
 use self::reload::reload;
 use self::start::{StartResult, start_unless_interrupted};
@@ -77,6 +79,9 @@ pub(super) async fn run(
     running.print_banner(settings);
 
     let reloading = async {
+        if let Some(address) = running.post.address().filter(|_| admin_page::needs_link(settings)) {
+            print_link_or_command(global, &running.database, address, local_operator()).await;
+        }
         loop {
             hangups.recv().await;
             reload(&running.post, global, public).await;
@@ -96,8 +101,12 @@ fn standalone_builder(settings: Settings) -> Builder {
     // say so.
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    let operator = login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"));
-    Postrider::builder(settings).install_metrics().local_operator(operator)
+    Postrider::builder(settings).install_metrics().local_operator(local_operator())
+}
+
+/// The author of actions on an open admin page, or after the link that `serve` prints.
+fn local_operator() -> Option<Operator> {
+    login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"))
 }
 
 impl RunningService {

@@ -5,6 +5,7 @@ mod edit;
 mod holds_and_announcements;
 mod incidents;
 mod jobs;
+mod link;
 mod list;
 mod overview;
 pub mod served;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use postrider::Postrider;
-use postrider::internal::settings::set_admin_notice;
+use postrider::internal::settings::{admin_page, set_admin_notice};
 use postrider::primary::Primary;
 use postrider_actors::ChildId;
 use sqlx::PgConnection;
@@ -60,7 +60,7 @@ impl LiveDemo {
         let ca = create_ca()?;
         let mut settings = base_settings(&ca);
         settings.listen = Some(address);
-        settings.admin_page = true;
+        admin_page::open(&mut settings);
         set_admin_notice(&mut settings, PAGE_NOTICE);
         // The viewer can type any URL into the page.
         settings.networks.is_confined = true;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use postrider::internal::settings::parse_max_age;
+use postrider::internal::settings::{admin_page, parse_max_age};
 use postrider::{Key, Settings};
 
 use super::DevArguments;
@@ -21,6 +21,7 @@ pub(super) fn build_serve_settings(
     let given_key = |name: &PathBuf| Key::from(name.clone().into_os_string());
     let mut settings = Settings::default().named_as_flags();
     settings.listen = Some(listen);
+    admin_page::open(&mut settings);
 
     settings.issuer = dev.issuer.clone().unwrap_or_else(|| format!("http://{listen}"));
     settings.signing_keys = match dev.issuer_keys.as_slice() {

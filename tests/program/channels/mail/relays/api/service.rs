@@ -35,6 +35,7 @@ impl Service {
         serve.args(["--pages", "https://mill.example", "--link-key", &secret(&scratch, "link.key")]);
         serve.args(["--dkim-key", RSA_KEY, "--dkim-selector", "s1"]).args(flags);
         serve.env("POSTRIDER_LOG", "info,postrider=debug");
+        serve.env("POSTRIDER_ADMIN_PAGE", "open");
         Self { serve: Serve::of(&scratch, serve).await, database, scratch }
     }
 
