@@ -1,26 +1,31 @@
--- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
+-- Creates or changes the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
 -- docs/scim.md describes the arguments.
+--
+-- An omitted argument keeps its value. Null removes a name or the language, so their default is a marker. The address has no marker:
+-- the Python package of 0.11.0 omits an address that is None, and mail must not go on to an address that was removed.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
     address     text default null,
-    given_name  text default null,
-    family_name text default null,
-    active      boolean default true,
-    language    text default null
+    given_name  text default '<unchanged>',
+    family_name text default '<unchanged>',
+    active      boolean default null,
+    language    text default '<unchanged>'
 ) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
+    omitted constant text := '<unchanged>';
     account uuid := postrider.account_id(put_account.id);
     typed   text := nullif(btrim(put_account.address), '');
     mailbox text := postrider.mail_address(typed);
-    tag     text := nullif(replace(put_account.language collate "default", '_', '-'), '');
-    given   text := nullif(btrim(put_account.given_name), '');
-    family  text := nullif(btrim(put_account.family_name), '');
-    status  text := case when put_account.active then 'active' else 'disabled' end;
+    tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
+    given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');
+    family  text := nullif(btrim(nullif(put_account.family_name, omitted)), '');
+    status  text := case when put_account.active is false then 'disabled' else 'active' end;
+    stored  record;
     changed boolean;
     present text;
     wanted  text;
@@ -28,9 +33,8 @@ begin
     if pg_collation_for(id) <> '"default"' then
         return postrider.put_account(id collate "default", user_name, address, given_name, family_name, active, language);
     end if;
-    if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true
-       or put_account.active is null then
-        raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters, and active cannot be null'
+    if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true then
+        raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters'
             using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
     end if;
     if typed is not null and mailbox is null then
@@ -62,9 +66,18 @@ begin
             on conflict do nothing;
         changed := found;
         -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
-        perform from postrider_identity.accounts a where a.id = account for no key update;
+        select a.state, a.given_name, a.family_name, a.language into stored
+          from postrider_identity.accounts a
+         where a.id = account
+           for no key update;
         exit when found; -- otherwise the account has just been removed, or its user name taken
     end loop;
+
+    -- These values were read under the lock, so none is older than another transaction's change.
+    status := case when put_account.active is null then stored.state else status end;
+    given := case when put_account.given_name = omitted then stored.given_name else given end;
+    family := case when put_account.family_name = omitted then stored.family_name else family end;
+    tag := case when put_account.language = omitted then stored.language else tag end;
     update postrider_identity.accounts a
        set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
            language = tag
@@ -72,6 +85,7 @@ begin
        and (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
            is distinct from (put_account.id, put_account.user_name, status, given, family, tag);
     changed := changed or found;
+
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.

@@ -107,6 +107,53 @@ async fn each_change_from_sql_records_what_the_same_change_records_from_rust() {
     }
 }
 
+const ACCOUNT: &str = "select concat_ws(' ', a.state, a.given_name, a.family_name, a.language, e.address)
+                         from postrider_identity.accounts a
+                         left join postrider_identity.email_addresses e on e.account_id = a.id and e.is_primary";
+
+#[tokio::test]
+async fn put_account_keeps_each_omitted_value_except_the_address() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    for (arguments, is_change, expected) in [
+        ("null", true, "active"),
+        ("'u@rcpt.example', 'Uli', 'Kern', false, 'de'", true, "disabled Uli Kern de u@rcpt.example"),
+        ("'new@rcpt.example'", true, "disabled Uli Kern de new@rcpt.example"),
+        ("'new@rcpt.example', active => null", false, "disabled Uli Kern de new@rcpt.example"),
+        ("active => true", true, "active Uli Kern de"),
+        ("given_name => null", true, "active Kern de"),
+        ("language => null", true, "active Kern"),
+        ("family_name => ''", true, "active"),
+    ] {
+        let call = format!("put_account('7', 'uli', {arguments})");
+        assert_eq!(changes(connection, &call).await, is_change, "{call}");
+        assert_eq!(database.scalar::<String>(ACCOUNT).await, expected, "{call}");
+    }
+}
+
+#[tokio::test]
+async fn put_account_keeps_the_values_of_the_transaction_that_it_has_waited_for() {
+    // The first transaction creates the account, changes it, or changes it only while the second one waits.
+    let disable = "select postrider.put_account('7', 'uli', null, 'Ulrich', 'Kern', false, 'de')";
+    let create = "select postrider.put_account('7', 'uli', null, 'Uli', language => 'en')";
+    for (before, first) in [("", disable), (create, disable), (create, create)] {
+        let database = support::database().await;
+        let (one, other) = (&mut database.connect().await, &mut database.connect().await);
+        execute(one, before).await;
+        execute(one, &format!("begin; {first}")).await;
+
+        let commit = async {
+            let waits = "select exists (select from pg_stat_activity
+                                         where datname = current_database() and wait_event_type = 'Lock')";
+            eventually(Duration::from_secs(60), "the call waits", async || database.scalar::<bool>(waits).await).await;
+            execute(one, &format!("{disable}; commit")).await;
+        };
+        tokio::join!(changes(other, "put_account('7', 'uli', 'new@rcpt.example')"), commit);
+
+        assert_eq!(database.scalar::<String>(ACCOUNT).await, "disabled Ulrich Kern de new@rcpt.example", "{first}");
+    }
+}
+
 /// Sends the announcements with a German template beside the built-in one, until so many have arrived.
 async fn deliver_announcements(world: &IdentityFixture, count: usize) -> Mailbox {
     let folder = temp_dir();
@@ -165,7 +212,6 @@ async fn announcements_reach_the_hosts_accounts_at_their_present_addresses_and_i
     let wrong = [
         ("put_account('', 'x')", "needs an id and a user_name"),
         ("put_account('9', null)", "pass the address"),
-        ("put_account('9', 'x', active => null)", "active cannot be null"),
         ("put_account('9', 'x', 'nobody')", "mail_address"),
         ("put_account('9', 'x', language => 'Swiss German')", "de-CH"),
         ("put_account('9', 'ada')", "another account has the user name"),

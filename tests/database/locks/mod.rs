@@ -166,8 +166,9 @@ async fn a_call_that_would_change_nothing_undoes_a_change_that_commits_meanwhile
     let world = IdentityFixture::new().await;
     let (first, second) = (&mut world.connect().await, &mut world.connect().await);
     try_execute(first, SITE).await.unwrap();
+    let enable = "put_account('ada', 'ada', 'ada@rcpt.example', active => true)";
     for (change, call) in [
-        ("put_account('ada', 'ada', 'ada@rcpt.example', active => false)", UNCHANGED[0].0),
+        ("put_account('ada', 'ada', 'ada@rcpt.example', active => false)", enable),
         ("put_account('ada', 'ada', 'new@rcpt.example')", UNCHANGED[0].0),
         ("remove_member('bakers', 'ada')", UNCHANGED[2].0),
         ("remove_group('bakers')", UNCHANGED[1].0),
