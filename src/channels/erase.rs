@@ -192,6 +192,7 @@ impl Person {
         // session.
         sqlx::query("set local lock_timeout = '250ms'").execute(&mut *transaction).await?;
 
+        let has_id = self.has_id();
         let mut erasure = Erasure::default();
         for address in self.addresses_to_erase(transaction).await? {
             let call =
@@ -199,8 +200,9 @@ impl Person {
             let call = sqlx::query_as(call).bind(&self.account).bind(address).bind(&self.channels);
             let part: Erasure = call.fetch_one(&mut *transaction).await?;
             erasure.erased += part.erased;
-            // Each call counts the remaining deliveries of her account again, so a sum would be too high.
-            erasure.remaining = erasure.remaining.max(part.remaining);
+            // With her id, each call also counts the deliveries that the earlier calls left.
+            erasure.remaining =
+                if has_id { erasure.remaining.max(part.remaining) } else { erasure.remaining + part.remaining };
         }
 
         // The numbers leave out her account and the history. A transaction gets its id when it first changes or locks a
@@ -209,11 +211,15 @@ impl Person {
         Ok(Erasure { found: has_changed.fetch_one(transaction).await? || erasure.remaining > 0, ..erasure })
     }
 
+    fn has_id(&self) -> bool {
+        self.account.as_ref().is_some_and(|id| !id.is_empty())
+    }
+
     /// The `address` of each call of `postrider.erase`, which knows only one spelling of an international domain. No
     /// spelling may erase another person.
     async fn addresses_to_erase(&self, connection: &mut PgConnection) -> Result<Vec<Option<String>>, sqlx::Error> {
         let mut addresses = vec![self.address.clone()];
-        let has_id = self.account.as_ref().is_some_and(|id| !id.is_empty());
+        let has_id = self.has_id();
         let can_read = can_read_accounts(connection).await?;
         // This role cannot see whether another account has verified a spelling.
         if has_id && !can_read && has_identity_schema(connection).await? {

@@ -22,6 +22,8 @@ declare
     ids       uuid[];
     -- Other people's sealed mail that names the person.
     shared    uuid[];
+    goodbyes  uuid[];
+    person    uuid;
     announcements bigint := 0;
     has_account boolean := false;
     visible   text;
@@ -112,7 +114,7 @@ begin
     -- the empty subject. All deliveries of a call have the same list, so one of them is read.
     shared := array(
         select unnest(calls.ids)
-          from (select array_agg(d.id) as ids
+          from (select array_agg(d.id) as ids, bool_or(d.subject = any (names)) as has_name
                   from postrider.deliveries d
                  where case when d.channel = any ('{email,announcement}')
                             then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
@@ -123,7 +125,7 @@ begin
                        = any (array(select postrider.index_key(p.id, '') from postrider.periods() as p (id)))
                    and (d.channel in ('announcement', 'email')) is true
                  group by d.event_id) calls
-         where (select d.subject = any (names) or exists (
+         where (select calls.has_name or exists (
                        select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
                         where case when r.recipient ~ '[^ -~]' -- an invisible character can stand inside the address
                                         or exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
@@ -137,8 +139,11 @@ begin
      cross join lateral (
             select case when d.channel in ('announcement', 'email') then
                             d.subject = any (names) or d.owner = any (names)
-                            or lower(d.payload #>> '{message,address}') = any (mailboxes)
-                            or d.created_at < (former ->> lower(d.payload #>> '{message,address}'))::timestamptz
+                            or (lower(d.payload #>> '{message,address}') = any (mailboxes)
+                                or d.created_at < (former ->> lower(d.payload #>> '{message,address}'))::timestamptz)
+                               -- She may have signed up again. Mail that names no account has its address as its owner.
+                               and (named is null or d.status <> 'pending'
+                                    or d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text)
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
@@ -171,6 +176,24 @@ begin
                end is not true
          order by d.id
            for update);
+
+    -- Any urgent mail without a delay may be her goodbye. But a hold of her mail could keep it, and her address, for ever.
+    goodbyes := array(
+        select d.id
+          from postrider.deliveries d
+         where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
+           and d.metadata -> 'delay_seconds' is null
+           and not exists (select from postrider.delivery_holds h
+                            where h.channel = 'email' and h.owner = d.owner and not h.is_probed));
+    if cardinality(goodbyes) > 0 then
+        ids := array(select unnest(ids) except select unnest(goodbyes));
+        -- Her addresses have gone with her account, so a later call can find this mail only by its subject.
+        person := coalesce(postrider.account_id(named), (array_remove(accounts, null))[1]);
+        update postrider.deliveries d set subject = person::text
+         where d.id = any (goodbyes) and person is not null and d.subject = d.owner
+           and d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text;
+    end if;
+
     perform postrider.erase_deliveries(ids);
     erased := cardinality(ids) + announcements;
     -- This comes last, so that the call waits for nothing while it holds the rows of tokens and holds.

@@ -10,10 +10,13 @@ use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::identity::accounts::RECEIVERS;
 use crate::identity::messages_from_sql::refused;
+use crate::queue::harness::operator;
 use support::sql::execute;
 use support::{TestDatabase, eventually};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const SEND_ALL_MAIL: &str =
+    "update postrider.deliveries set status = 'succeeded' where channel = 'email' and status = 'pending'";
 
 /// The rows of both schemas, in lower case.
 fn dump(database: &TestDatabase) -> String {
@@ -73,8 +76,10 @@ async fn nothing_of_a_person_is_left_once_the_messages_that_end_her_access_are_s
         let before = dump(&database);
         assert!(personal.iter().all(|word| before.contains(word)));
 
-        // Three mails and two failures go. The logout, the event and the SCIM deletion remain.
-        assert_eq!(erase(connection, arguments).await, (5, 3), "{arguments}");
+        // Two mails and two failures go. The waiting mail, the logout, the event and the SCIM deletion remain.
+        assert_eq!(erase(connection, arguments).await, (4, 4), "{arguments}");
+        execute(connection, SEND_ALL_MAIL).await;
+        assert_eq!(erase(connection, "'user-seven'").await.1, 3, "{arguments}");
         audits_clean(connection).await;
         let after = dump(&database);
         assert_eq!(personal.map(|word| after.matches(word).count() > 0), [true, false, false, false, false, true]);
@@ -99,6 +104,92 @@ async fn nothing_of_a_person_is_left_once_the_messages_that_end_her_access_are_s
         assert_eq!(personal.iter().find(|word| after.contains(**word)), None, "{arguments}");
         assert_eq!(after.matches("charles@rcpt.example").count(), 2, "another person's address and mail stay");
     }
+}
+
+fn mail(address: &str, text: &str, more: &str) -> String {
+    format!("select postrider.send_mail('{{{address}}}', 'Hi', '{text}'{more});")
+}
+
+async fn waiting_texts(database: &TestDatabase) -> String {
+    let texts =
+        "select coalesce(string_agg(payload #>> '{message,text}', ' ' order by payload #>> '{message,text}'), '')
+                   from postrider.deliveries where status = 'pending'";
+    database.scalar(texts).await
+}
+
+#[tokio::test]
+async fn only_urgent_mail_that_waits_without_a_delay_or_a_hold_survives_until_it_is_sent() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let ada = "ada@rcpt.example";
+    let history = [
+        &mail(ada, "sent", ""),
+        SEND_ALL_MAIL,
+        ";",
+        &mail(ada, "failed", ""),
+        "update postrider.deliveries set status = 'failed' where status = 'pending';",
+        &mail(ada, "reminder", ", delay => '1 hour'"),
+        &mail(ada, "news", ", bulk => true"),
+        &mail("held@rcpt.example", "held", ", account => 'held'"),
+    ];
+    execute(connection, &history.concat()).await;
+    let owner = database.scalar::<String>("select postrider.account_id('held')::text").await;
+    assert!(queue::hold(connection, &"email".parse().unwrap(), &owner, &operator()).await.unwrap());
+    assert_eq!(erase(connection, "'held'").await, (1, 0));
+
+    let goodbyes = [mail(ada, "goodbye", ", account => '42'"), mail(ada, "receipt", "")];
+    execute(connection, &format!("begin; {}", goodbyes.concat())).await;
+    assert_eq!(erase(connection, "'42', 'ada@rcpt.example'").await, (4, 2));
+    execute(connection, "commit").await;
+    assert_eq!(erase(connection, "'42', 'ada@rcpt.example'").await, (0, 2));
+    assert_eq!(waiting_texts(&database).await, "goodbye receipt");
+    assert_eq!(claim(&actors(&database), "email").await.len(), 2);
+
+    execute(connection, &SEND_ALL_MAIL.replace("set", "set claim_token = null,")).await;
+    assert_eq!(erase(connection, "'42', 'ada@rcpt.example'").await, (2, 0));
+    assert!(!dump(&database).contains(ada));
+}
+
+#[tokio::test]
+async fn a_repeat_with_the_account_alone_finds_the_spared_mail_to_each_of_her_addresses() {
+    for arguments in ["account => '42'", "address => 'new@rcpt.example'"] {
+        let database = support::database().await;
+        let connection = &mut database.connect().await;
+        let life = [
+            "select postrider.put_account('42', 'ada', 'old@rcpt.example');
+             select postrider.put_account('42', 'ada', 'new@rcpt.example');
+             select postrider.send_mail('{bob@rcpt.example,new@rcpt.example}', sealed => decode(repeat('01', 60), 'hex'));",
+            &mail("old@rcpt.example", "goodbye", ""),
+        ];
+        execute(connection, &life.concat()).await;
+        // Bob's sealed copy names her too.
+        assert_eq!(erase(connection, arguments).await, (0, 3), "{arguments}");
+        assert_eq!(erase(connection, "'42'").await, (0, 3), "{arguments}");
+
+        execute(connection, SEND_ALL_MAIL).await;
+        assert_eq!(erase(connection, "'42'").await, (2, 0), "{arguments}");
+        let after = dump(&database);
+        assert_eq!(["old@", "new@", "bob@"].map(|word| after.contains(word)), [false, false, true], "{arguments}");
+    }
+}
+
+#[tokio::test]
+async fn erasing_an_account_spares_the_waiting_mail_of_another_account_with_the_same_address() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let ada = "ada@rcpt.example";
+    let mails = [
+        mail(ada, "verification", ", account => '43'"),
+        mail(ada, "reminder", ", account => '43', delay => '1 hour'"),
+        mail(ada, "news", ", account => '7b0f7e0c-2f0b-4a53-9d0e-5a1c3e9f6b21', bulk => true"),
+        mail("Ada@rcpt.example", "without an account", ", delay => '1 hour'"),
+    ];
+    execute(connection, &mails.concat()).await;
+
+    assert_eq!(erase(connection, "'42', 'ada@rcpt.example'").await, (1, 0));
+    assert_eq!(waiting_texts(&database).await, "news reminder verification");
+
+    assert_eq!(erase(connection, "address => 'ada@rcpt.example'").await, (2, 1), "an address alone means all accounts");
 }
 
 #[tokio::test]
@@ -169,7 +260,7 @@ async fn mail_to_a_former_address_is_erased_unless_it_went_to_the_next_holder() 
         let put =
             |id: u8, address: &str| format!("select postrider.put_account('{id}', '{id}', '{address}@rcpt.example')");
         let mail = |address: &str, text: &str| {
-            format!("select postrider.send_mail('{{{address}@rcpt.example}}', 'Hi', '{text}')")
+            format!("select postrider.send_mail('{{{address}@rcpt.example}}', 'Hi', '{text}', delay => '1 hour')")
         };
         for statement in [
             put(1, "First"),
@@ -259,9 +350,11 @@ async fn a_sealed_mail_to_several_people_still_goes_to_the_others_and_then_names
             "select postrider.send_mail('{Ada <Lovelace@rcpt.example>,charles@rcpt.example,charles@rcpt.example}',
                                                sealed => decode(repeat('01', 60), 'hex'))";
         execute(connection, &format!("{send}; update postrider.deliveries set channel = '{channel}'")).await;
-        assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (1, 1));
+        // Her own copy stays too if it is urgent.
+        let urgent = i64::from(channel == "email");
+        assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (1 - urgent, 1 + urgent));
         execute(connection, "update postrider.deliveries set status = 'succeeded'").await;
-        assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (0, 0));
+        assert_eq!(erase(connection, "address => 'lovelace@rcpt.example'").await, (urgent, 0));
         let after = dump(&database);
         assert!(!after.contains("lovelace") && after.contains("charles@rcpt.example"));
     }

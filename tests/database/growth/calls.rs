@@ -88,5 +88,5 @@ async fn an_erasure_parses_no_address_of_other_peoples_sealed_mail() {
     let erased: (i64, i64) = erase.fetch_one(&mut *host).await.unwrap();
     let parsed = sqlx::query_scalar("select calls from pg_stat_xact_user_functions where funcname = 'mail_address'");
     let parsed: i64 = parsed.fetch_one(host).await.unwrap();
-    assert!(erased == (1, 99) && parsed < 10, "{erased:?}, {parsed} addresses");
+    assert!(erased == (0, 100) && parsed < 10, "{erased:?}, {parsed} addresses");
 }

@@ -53,9 +53,10 @@ async fn an_address_loses_its_invisible_characters_in_sql_as_in_rust() {
 async fn erase_finds_a_pasted_address_with_and_without_its_invisible_characters() {
     let database = support::database().await;
     let record = "select postrider.put_account('7', 'ida', '\u{202a}ida@rcpt.example\u{202c}');
-         select postrider.send_mail('{ida@rcpt.example}', 'Of an earlier release', 'Hello');
+         select postrider.send_mail('{ida@rcpt.example}', 'Of an earlier release', 'Hello', bulk => true);
          update postrider.deliveries set payload = jsonb_set(payload, '{message,address}', '\"\u{200b}ida@rcpt.example\"');
-         select postrider.send_mail('{i\u{ad}da@rcpt.example, bob@rcpt.example}', sealed => decode('01' || repeat('00', 49), 'hex'))";
+         select postrider.send_mail('{i\u{ad}da@rcpt.example, bob@rcpt.example}', sealed => decode('01' || repeat('00', 49), 'hex'),
+                                    bulk => true)";
     database.execute(record).await;
     let erase =
         |account| format!("select e::text from postrider.erase({account}, address => '\u{200b}ida@rcpt.example') e");

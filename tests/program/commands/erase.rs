@@ -6,7 +6,7 @@ use crate::web::api::ApiServer;
 use crate::web::api::plans::answer;
 
 const ADA: &str = "select postrider.put_account('42', 'ada', 'ada@rcpt.example'),
-                          postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Hello')";
+                          postrider.send_mail('{ada@rcpt.example}', 'Hello', 'Hello', delay => '1 hour')";
 const FOUND: &str = "found the account 42: handle ada, address ada@rcpt.example";
 
 impl ApiServer {
@@ -20,11 +20,11 @@ impl ApiServer {
 }
 
 #[tokio::test]
-async fn erase_accepts_every_listed_identifier_and_is_idempotent() {
+async fn erase_accepts_every_listed_id_or_address_and_is_idempotent() {
     let site = ApiServer::new().await;
     let owner = site.sql("select postrider.account_id('42')::text").await;
     let by_address = site.sql("select postrider.mail_owner(null, 'ada@rcpt.example')::text").await;
-    for (name, erasures) in ["ada", "42", "Ada@rcpt.example", &owner, &by_address].into_iter().zip(1..) {
+    for (name, erasures) in ["42", "Ada@rcpt.example", &owner, &by_address].into_iter().zip(1..) {
         site.sql(ADA).await;
         let dry = site.run(&["erase", name, "--dry-run"]).await;
         assert!(dry.stderr.contains(FOUND) && site.handles().await == "ada", "{name}: {dry:?}");
@@ -39,10 +39,43 @@ async fn erase_accepts_every_listed_identifier_and_is_idempotent() {
 }
 
 #[tokio::test]
+async fn a_script_cannot_erase_the_holder_of_a_handle() {
+    let site = ApiServer::new().await;
+    site.sql(ADA).await;
+    let dry = site.run(&["erase", "ada", "--dry-run", "--yes"]).await;
+    assert!(dry.stderr.contains(FOUND), "{dry:?}");
+    site.run(&["erase", "ada", "--yes"]).await.failed(2, &["is a handle", "--account 42"]);
+    assert_eq!(site.handles().await, "ada");
+
+    // The next person takes the erased id as her handle.
+    site.run(&["erase", "42", "--yes"]).await.ok();
+    site.sql("select postrider.put_account('43', '42')").await;
+    site.run(&["erase", "42", "--yes"]).await.failed(2, &["is a handle", "--account 43"]);
+
+    // These handles are also an id and an address.
+    site.sql("select postrider.put_account('7', '7'), postrider.put_account('8', 'b@rcpt.example', 'b@rcpt.example')")
+        .await;
+    for name in ["7", "b@rcpt.example"] {
+        site.run(&["erase", name, "--yes"]).await.ok();
+    }
+    assert_eq!(site.handles().await, "42");
+}
+
+#[tokio::test]
+async fn waiting_urgent_mail_remains_in_both_spellings_of_its_domain() {
+    let site = ApiServer::new().await;
+    site.sql(&MAIL_TO_BOTH.replace(", delay => '1 hour'", "")).await;
+    let by_address = ["erase", "--address", SPELLINGS[0], "--yes"];
+    for command in [&by_address[..], &[&by_address[..], &["--account", "7"]].concat()] {
+        assert_eq!(site.run(command).await.ok(), "erased 0 deliveries; 2 remaining\n", "{command:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_person_without_an_account_is_found_by_her_deliveries_or_by_the_history() {
     let site = ApiServer::new().await;
     site.sql(
-        "select postrider.send_mail('{ida@rcpt.example}', 'Hello', 'Hello', account => '7'),
+        "select postrider.send_mail('{ida@rcpt.example}', 'Hello', 'Hello', account => '7', delay => '1 hour'),
                 postrider.log_out_client('shop', 'https://shop.example/logout', '7')",
     )
     .await;
@@ -116,7 +149,8 @@ async fn a_script_gets_no_name_that_it_has_not_passed_and_an_announcement_counts
 
 const SPELLINGS: [&str; 3] = ["ida@mühle.example", "ida@xn--mhle-0ra.example", "\u{202a}Ida@MÜHLE.example\u{202c}"];
 const MAIL_TO_BOTH: &str =
-    "select postrider.send_mail('{ida@mühle.example, ida@xn--mhle-0ra.example, ida@muhle.example}', 'Hello', 'Hello')";
+    "select postrider.send_mail('{ida@mühle.example, ida@xn--mhle-0ra.example, ida@muhle.example}',
+                                'Hello', 'Hello', delay => '1 hour')";
 
 #[tokio::test]
 async fn the_search_holds_and_erasure_find_both_spellings_of_an_international_domain() {

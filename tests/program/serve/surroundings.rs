@@ -91,7 +91,8 @@ async fn find_and_erase_in_any_letter_case(database: support::TestDatabase) {
     let program = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
     program(&["migrate"]).await.ok();
     let record = "select postrider.put_account('1', 'one', 'Ida@mill.example')::text,
-                         postrider.send_mail('{Ida@mill.example,ida@mIll.example,ida@mill.example,ada@mill.example}', 'Hi', 'Hi')";
+                         postrider.send_mail('{Ida@mill.example,ida@mIll.example,ida@mill.example,ada@mill.example}', 'Hi', 'Hi',
+                                             bulk => true)";
     for person in ["--address=ida@mill.example", "--address=IDA@MILL.EXAMPLE", "--account=1"] {
         database.scalar::<String>(record).await;
         let listed = program(&["deliveries", "list", "--to", "ida@mill.example", "--json"]).await.json();

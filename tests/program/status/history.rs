@@ -258,7 +258,8 @@ async fn after_the_command_erase_no_dump_has_the_address_and_before_it_no_page_s
     let site = ApiServer::new().await;
     let serve = site.serve_idle(&[]).await;
     site.sql(&format!(
-        "select postrider.put_account('u1', 'zq', '{ZOE}'), postrider.send_mail('{{{ZOE}}}', 'Hello', 'Hello')"
+        "select postrider.put_account('u1', 'zq', '{ZOE}'),
+                postrider.send_mail('{{{ZOE}}}', 'Hello', 'Hello', delay => '1 hour')"
     ))
     .await;
     let portal = site.token(&["portal", "--allow", "tokens"]).await;

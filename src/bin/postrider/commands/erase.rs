@@ -22,7 +22,7 @@ const CONFIRMATION_PROMPT: &str =
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("person").required(true).multiple(true)))]
 pub(crate) struct EraseArguments {
-    /// The person's handle, account id, address or owner id, as a list shows it. In a script, pass the flags instead.
+    /// The person's handle, account id, address or owner id, as a list shows it.
     #[arg(group = "person", conflicts_with_all = ["account", "address"])]
     name: Option<String>,
     /// The id of the person's account in your service, not the handle. Pass it if the person has an account, because a
@@ -39,7 +39,7 @@ pub(crate) struct EraseArguments {
     /// Print who would be erased and the number of deliveries, and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask for confirmation.
+    /// Do not ask for confirmation. A handle is then refused, because it can pass to another person.
     #[arg(long)]
     yes: bool,
     /// Print a JSON object with `erased`, `remaining`, `found` and `account`.
@@ -158,22 +158,46 @@ async fn resolve_person(session: &mut ReconnectingSession<'_>, arguments: &Erase
         return Ok(person);
     };
     let people = session.run_with_retry(async |connection| Person::named(connection, name, channels).await).await;
+    let is_unconfirmed = arguments.yes && !arguments.dry_run;
     let people = match <[Person; 1]>::try_from(people.map_err(to_failure)?) {
+        Ok([person]) if is_unconfirmed => return refuse_handle(session, name).await.map(|()| person),
         Ok([person]) => return Ok(person),
         Err(people) => people,
     };
+
     let mut failure = Failure::new(
         Exit::Usage,
         format!("nothing was erased, because {} names several people", escape_controls(name)),
     );
     for person in &people {
         let account = ignore_permission_denied(person.her_account(session).await)?;
-        failure = failure.advise(match (arguments.yes && !arguments.dry_run, &account) {
-            (true, Some(account)) => format!("pass --account {}; --dry-run says who that is", shell_quote(&account.id)),
+        failure = failure.advise(match (is_unconfirmed, &account) {
+            (true, Some(account)) => pass_the_id_hint(account),
             _ => format!("run {} for {}", format_erase_command(person), describe_person(person, account.as_ref())),
         });
     }
     Err(failure)
+}
+
+/// Fails if only an account's handle has this name. An erasure frees the handle, so a script that repeats the command
+/// would erase the next person who takes it.
+async fn refuse_handle(session: &mut ReconnectingSession<'_>, name: &str) -> Result<(), Failure> {
+    let Some(holder) = ignore_permission_denied(Account::find(session, Key::Handle(name)).await)? else {
+        return Ok(());
+    };
+    for key in [Key::Id(name), Key::Address(name)] {
+        if ignore_permission_denied(Account::find(session, key).await)?.is_some() {
+            return Ok(());
+        }
+    }
+
+    let handle = escape_controls(name);
+    let message = format!("nothing was erased, because {handle} is a handle, which can pass to another person");
+    Err(Failure::new(Exit::Usage, message).advise(pass_the_id_hint(&holder)))
+}
+
+fn pass_the_id_hint(account: &Account) -> String {
+    format!("pass --account {}; --dry-run says who that is", shell_quote(&account.id))
 }
 
 async fn is_stored(session: &mut ReconnectingSession<'_>, person: &Person) -> Result<bool, Failure> {

@@ -190,6 +190,8 @@ async fn a_body_lasts_as_long_as_one_of_its_deliveries() {
     both.clone().send(connection).await.unwrap();
     both.send(connection).await.unwrap();
     assert_eq!(database.scalar::<String>(BODIES).await, "1", "the second mail is a duplicate for both");
+    // An erasure spares urgent mail that waits.
+    database.execute("update postrider.deliveries set status = 'cancelled'").await;
     for (address, left) in [("ada", "1"), ("bob", "0")] {
         queue.clean_up(&Retention::default()).await.unwrap();
         assert_eq!(database.scalar::<String>(BODIES).await, "1");
