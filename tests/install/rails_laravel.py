@@ -164,6 +164,12 @@ class Application:
         said = self.acts("failed_reset ada@example.com")
         self.assertEqual(said, "Set POSTRIDER_SEAL_KEY to one key of 64 hex digits.\ntokens: 0")
 
+    def test_the_key_none_stores_mail_in_clear_and_it_arrives_whole(self):
+        self.variables["POSTRIDER_SEAL_KEY"] = "none"
+        self.acts("news 1")
+        self.assertIn(b"bytes.bin", decoded(self.types(f"pg_dump --data-only {self.database}")))
+        self.assertEqual([mail["Subject"] for mail in self.deliver()], ["Grüße ✓"] * 2)
+
 
 class Rails(Application, unittest.TestCase):
     ACT = "bin/rails runner script/act.rb"
@@ -180,13 +186,18 @@ class Rails(Application, unittest.TestCase):
         self.types(f"createdb {self.database}_test")
         del self.variables["POSTRIDER_SEAL_KEY"]
         for workers in (1, 2):
-            self.assertIn("2 runs", self.types(f"PARALLEL_WORKERS={workers} bin/rails test"))
+            self.assertIn("3 runs", self.types(f"PARALLEL_WORKERS={workers} bin/rails test"))
 
     def test_a_senders_name_with_punctuation_raises_unless_it_is_quoted(self):
         for header, name in [("from", "Shop (Staging)"), ("from", "[Test] Zoë"), ("sender", "Shop (Staging)")]:
             self.assertIn("has punctuation", self.acts(f"{header} '{name} <news@shop.example>'"))
         self.acts("""from '"Shop (Staging)" <news@shop.example>'""")
         self.assertEqual([mail["From"] for mail in self.deliver()], ['"Shop (Staging)" <news@shop.example>'])
+
+    def test_deliver_later_records_in_the_transaction_and_makes_a_job_only_for_a_wait(self):
+        self.assertEqual(self.acts("later ada@example.com").splitlines(), ["in an hour", "tomorrow"])
+        [mail] = self.deliver()
+        self.assertIn("token=committed", mail.get_body("html").get_content())
 
     def test_a_mail_without_a_recipient_raises(self):
         self.assertEqual(self.acts("to ''"), "The mail has no recipient.")
@@ -221,6 +232,20 @@ class Laravel(Application, unittest.TestCase):
         self.types(block("make:migration"))
         self.saves("database/migrations/*_install_postrider.php", block("extends Migration"))
         self.types("php artisan migrate")
+
+    def queues_only_committed_mail(self, queue, jobs_before_the_commit):
+        self.assertEqual(self.acts(f"queue {queue}"), f"jobs before the commit: {jobs_before_the_commit}")
+        self.assertEqual(self.asks("select count(*) from jobs"), "2")
+        self.assertNotIn(b"committed", decoded(self.asks("select payload from jobs")))
+        self.types(f"php artisan queue:work {queue} --once; php artisan queue:work {queue} --once")
+        subjects = [mail["Subject"] for mail in self.deliver()]
+        self.assertCountEqual(subjects, ["mailable committed", "notification committed"])
+
+    def test_a_job_in_the_database_is_encrypted_and_commits_with_the_change(self):
+        self.queues_only_committed_mail("inside", jobs_before_the_commit=2)
+
+    def test_a_job_in_another_queue_is_encrypted_and_waits_for_the_commit(self):
+        self.queues_only_committed_mail("outside", jobs_before_the_commit=0)
 
     def test_migrate_fresh_keeps_the_mail_unless_the_schemas_are_dropped(self):
         counts = "select (select count(*) from users), count(*) from postrider.deliveries"

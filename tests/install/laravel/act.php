@@ -3,7 +3,11 @@
 // Does what tests/install/rails_laravel.py names in the first argument.
 
 use App\Models\User;
+use Illuminate\Bus\Queueable;
+use Illuminate\Contracts\Queue\ShouldQueue;
 use Illuminate\Database\QueryException;
+use Illuminate\Mail\Mailable;
+use Illuminate\Notifications\Notification;
 use Illuminate\Support\Facades\{Artisan, DB, Mail, Password};
 use Symfony\Component\Mime\Email;
 
@@ -25,6 +29,49 @@ function news(): Email
 {
     return (new Email)->from('Shop <news@shop.example>')->to("o'neil@example.com")->subject('Grüße ✓')
         ->text("Grüße?\n.\nEnde")->html('<p>Grüße</p>')->attach(pack('C*', ...range(0, 255)), 'bytes.bin');
+}
+
+// Both send with `send` above, so that they work in Laravel 8 too.
+class QueuedMailable extends Mailable implements ShouldQueue
+{
+    use Queueable;
+
+    public function __construct(public string $token)
+    {
+    }
+
+    public function send($mailer)
+    {
+        send('postrider', news()->subject("mailable $this->token"));
+    }
+}
+
+class QueuedNotification extends Notification implements ShouldQueue
+{
+    use Queueable;
+
+    public function __construct(public string $token)
+    {
+    }
+
+    public function via(): array
+    {
+        return [NotificationChannel::class];
+    }
+}
+
+class NotificationChannel
+{
+    public function send($user, QueuedNotification $notification): void
+    {
+        send('postrider', news()->subject("notification $notification->token"));
+    }
+}
+
+function queue_both(User $user, string $token): void
+{
+    (new QueuedMailable($token))->queue(app('queue'));
+    $user->notify(new QueuedNotification($token));
 }
 
 function reset_password(string $email): void
@@ -49,6 +96,17 @@ Artisan::command('act {action} {argument?}', function (string $action, ?string $
             DB::beginTransaction();
             reset_password($argument);
             DB::rollBack();
+            break;
+        case 'queue':
+            config(['queue.default' => $argument]);
+            $user = User::create(['email' => 'ada@example.com']);
+            DB::beginTransaction();
+            queue_both($user, 'rolled-back');
+            DB::rollBack();
+            DB::transaction(function () use ($user) {
+                queue_both($user, 'committed');
+                echo 'jobs before the commit: ', DB::table('jobs')->count(), "\n";
+            });
             break;
         case 'news':
             send('news', news()->bcc(...array_map(fn ($number) => "hidden$number@example.com", range(1, $argument))));

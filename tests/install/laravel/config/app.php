@@ -5,6 +5,7 @@ return [
     'env' => 'local',
     'url' => 'http://shop.example',
     'key' => str_repeat('k', 32),
+    'cipher' => 'AES-256-CBC',
     'locale' => 'en',
     'providers' => [
         Illuminate\Auth\AuthServiceProvider::class,
@@ -12,6 +13,7 @@ return [
         Illuminate\Bus\BusServiceProvider::class,
         Illuminate\Cache\CacheServiceProvider::class,
         Illuminate\Database\DatabaseServiceProvider::class,
+        Illuminate\Encryption\EncryptionServiceProvider::class,
         Illuminate\Filesystem\FilesystemServiceProvider::class,
         Illuminate\Foundation\Providers\ConsoleSupportServiceProvider::class,
         Illuminate\Foundation\Providers\FoundationServiceProvider::class,

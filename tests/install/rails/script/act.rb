@@ -16,6 +16,19 @@ when "rollback"
     user.send_reset_password_instructions
     raise ActiveRecord::Rollback
   end
+when "later"
+  ActiveJob::Base.queue_adapter = :test
+  user = add_user.call
+  %i[deliver_later deliver_later!].each do |deliver|
+    User.transaction do
+      Devise.mailer.reset_password_instructions(user, "rolled-back").public_send(deliver)
+      raise ActiveRecord::Rollback
+    end
+  end
+  User.transaction { Devise.mailer.reset_password_instructions(user, "committed").deliver_later(queue: "mail") }
+  NewsMailer.news(subject: "in an hour").deliver_later(wait: 1.hour)
+  NewsMailer.with(edition: 2).news(subject: "tomorrow").deliver_later!(wait_until: 1.day.from_now)
+  ActiveJob::Base.queue_adapter.enqueued_jobs.each { |job| puts job[:args].to_json[/rolled-back|committed|in an hour|tomorrow/] }
 when "news"
   bcc = Array.new(Integer(argument)) { |number| "hidden#{number}@example.com" }
   NewsMailer.news(bcc: bcc, delivery_method_options: { bulk: true, reference: "news" }).deliver_now

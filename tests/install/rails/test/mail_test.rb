@@ -1,8 +1,14 @@
 require "test_helper"
 
 class MailTest < ActiveSupport::TestCase
+  include ActionMailer::TestHelper
+
   test "the list of deliveries has the mail" do
     assert_difference("ActionMailer::Base.deliveries.size") { NewsMailer.news.deliver_now }
+  end
+
+  test "another delivery method still gets its job" do
+    assert_enqueued_emails(1) { NewsMailer.news.deliver_later }
   end
 
   test "Postrider records the mail" do
